@@ -33,6 +33,9 @@ HANDSHAKE_TIMEOUT_S: Final = 10.0
 QUEUE_LIMIT: Final = 64
 GOODBYE_S: Final = 0.1
 """So long a client may be silent before its connection is closed, when the service ends."""
+CANCEL_AGAIN_S: Final = 0.05
+"""How often a request that is cancelled is told so, in s."""
+
 SHARE: Final = 16
 """Requests of one client that the loop begins before it is the others' turn."""
 _ALIVE: Final = protocol.encode(protocol.ALIVE)
@@ -54,6 +57,7 @@ class ClientLink(asyncio.Protocol):
         self._farewell: Error | None = None
         self._server_session: ServerSession | None = None
         self._transport: asyncio.Transport | None = None
+        self._cancel_again: asyncio.TimerHandle | None = None
         self._timer: asyncio.TimerHandle | None = None
 
     # --- the socket --------------------------------------------------------------------------------------------------
@@ -101,7 +105,7 @@ class ClientLink(asyncio.Protocol):
         if self._server_session is None:
             self._service.links.discard(self)
             return
-        self._server_session.session.cancel()
+        self._cancel_running()
         if not self._is_running:
             self._end_session()
 
@@ -130,7 +134,7 @@ class ClientLink(asyncio.Protocol):
             self._refuse(error)
             return
         self._farewell = self._server_session.ending = error
-        self._server_session.session.cancel()
+        self._cancel_running()
         if not self._is_running:
             self._say_goodbye(error)
 
@@ -197,13 +201,26 @@ class ClientLink(asyncio.Protocol):
         assert self._server_session is not None
         if self._is_running and request_id == self._running:
             self._cancelled = request_id
-            self._server_session.session.cancel()
+            self._cancel_running()
             return
         for request in self._queue:
             if request[0] == request_id:
                 self._queue.remove(request)
                 self._write(self._server_session.refuse(request_id, _cancelled()))
                 return
+
+    def _cancel_running(self) -> None:
+        """Again and again until the request is over: a statement does not hear it while it is about to begin, or between its plan and its run."""
+        assert self._server_session is not None
+        self._stop_cancelling()
+        if self._is_running and self in self._service.links:
+            self._cancel_again = asyncio.get_running_loop().call_later(CANCEL_AGAIN_S, self._cancel_running)
+        self._server_session.session.cancel()
+
+    def _stop_cancelling(self) -> None:
+        if self._cancel_again is not None:
+            self._cancel_again.cancel()
+            self._cancel_again = None
 
     def _refuse_queue(self, error: Error) -> None:
         assert self._server_session is not None
@@ -268,6 +285,7 @@ class ClientLink(asyncio.Protocol):
         """In the loop: a fiber has ended. An error is none of the database's: the loop ends, or a bug."""
         if error is not None:
             self._is_running = False
+            self._stop_cancelling()
             if self._transport is not None:
                 self._transport.abort()
             raise error
@@ -276,6 +294,7 @@ class ClientLink(asyncio.Protocol):
 
     def _finished(self, reply: bytes) -> None:
         self._is_running = False
+        self._stop_cancelling()
         assert self._transport is not None
         if self._transport.is_closing():
             self._end_session()

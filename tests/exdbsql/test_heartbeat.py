@@ -6,6 +6,7 @@ import signal
 import socket
 import sys
 import threading
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from types import FrameType
@@ -20,6 +21,7 @@ from exdbsql.client import connect_remote
 from exdbsql.client_options import ClientOptions, read_options
 from exdbsql.connection import Connection
 from exdbsql.schema.errors import InterfaceError, OperationalError
+from exdbsql.server_session import ServerSession
 from exdbsql.service import SqlService
 from exdbsql.wire_socket import WireSocket
 
@@ -291,8 +293,15 @@ def test_a_cancel_reaches_a_statement_that_was_asked_after(service: SqlService) 
     assert con.execute("SELECT 1").fetchone() == (1,)
 
 
-def test_ctrl_c_reaches_a_statement_that_was_asked_after(service: SqlService, monkeypatch: pytest.MonkeyPatch) -> None:
-    send = WireSocket.send
+@pytest.mark.parametrize("begins_after_s", [0, 0.3], ids=["runs", "is about to begin"])
+def test_ctrl_c_reaches_a_statement_that_was_asked_after(
+    service: SqlService, monkeypatch: pytest.MonkeyPatch, begins_after_s: float
+) -> None:
+    send, reply = WireSocket.send, ServerSession.reply
+
+    def late(*arguments: Any) -> bytes:
+        time.sleep(begins_after_s)
+        return reply(*arguments)
 
     def interrupted(wire: WireSocket, message: list[Any]) -> None:
         send(wire, message)
@@ -302,6 +311,7 @@ def test_ctrl_c_reaches_a_statement_that_was_asked_after(service: SqlService, mo
 
     monkeypatch.setattr(WireSocket, "send", interrupted)
     con = Connection(connect_remote(f"exdb://{service.address}/?heartbeat=0.02&heartbeat_timeout=20"))
+    monkeypatch.setattr(ServerSession, "reply", late)
     series = "generate_series(1, 100000) AS a(x), generate_series(1, 100000) AS b(y)"
     with pytest.raises(KeyboardInterrupt):
         con.execute(f"SELECT count(*) FROM {series} WHERE sqrt(x * y + random()) > 5")
