@@ -137,6 +137,8 @@ def context_of(parameters: SslParameters, *, server: bool) -> ssl.SSLContext:
     context.check_hostname = False
     context.verify_mode = _verification(parameters, server)
     if parameters.cipher_list:
+        # Python cannot choose among the suites of TLS 1.3: two nodes would take one of those, whatever the list says.
+        context.maximum_version = ssl.TLSVersion.TLSv1_2
         try:
             context.set_ciphers(parameters.cipher_list)
         except ssl.SSLError:

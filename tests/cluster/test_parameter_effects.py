@@ -33,11 +33,15 @@ from .host_models import KeyValueMachine, ModelStore
 class Authority:
     """Certificates of one authority, as files."""
 
-    def __init__(self, folder: Path, intermediate: bool = False) -> None:
+    def __init__(self, folder: Path, intermediates: int = 0) -> None:
         folder.mkdir(parents=True)
         self._folder = folder
+        self._between: list[trustme.Blob] = []
         root = trustme.CA()
-        self._issuer = root.create_child_ca() if intermediate else root
+        self._issuer = root
+        for _ in range(intermediates):
+            self._issuer = self._issuer.create_child_ca()
+            self._between.append(self._issuer.cert_pem)
         self.ca_file = str(folder / "ca.pem")
         root.cert_pem.write_to_path(self.ca_file)
 
@@ -45,7 +49,7 @@ class Authority:
         """ssl_params with a certificate for one node."""
         issued = self._issuer.issue_cert(name)
         cert, key = self._folder / f"{name}.pem", self._folder / f"{name}.key"
-        cert.write_bytes(b"".join(blob.bytes() for blob in issued.cert_chain_pems))
+        cert.write_bytes(b"".join(blob.bytes() for blob in (issued.cert_chain_pems[0], *reversed(self._between))))
         issued.private_key_pem.write_to_path(str(key))
         return {"cert_file_pem": str(cert), "pkey_file_pem": str(key), "ca_file": self.ca_file}
 
@@ -148,21 +152,26 @@ def test_verify_mode_0_lets_everybody_in(tmp_path: Path) -> None:
 def test_the_ciphers_are_those_of_the_list(tmp_path: Path) -> None:
     authority = Authority(tmp_path / "ca")
     with cluster(tmp_path, (1, 1), start=False) as made:
-        ciphers = {"cipher_list": "ECDHE+AESGCM"}
-        two_with(made, authority.of("a") | ciphers, authority.of("b") | ciphers)
+        only = "ECDHE-ECDSA-CHACHA20-POLY1305"
+        two_with(made, authority.of("a") | {"cipher_list": only}, authority.of("b"))
         made.ready()
-        context = runtime_of(made.nodes[0])._transport._network._server_context  # type: ignore[union-attr]
-        assert context is not None
-        old = [c["name"] for c in context.get_ciphers() if c["protocol"] != "TLSv1.3"]
-        assert old and all("GCM" in name and "ECDHE" in name for name in old)
+        assert {link.transport.get_extra_info("cipher")[0] for link in links_of(made.nodes[1])} == {only}
+        other = SslParameters.from_mapping(authority.of("c") | {"cipher_list": "ECDHE+AESGCM"})
+        with pytest.raises(ClusterError):
+            discover(made.nodes_list[0].addr, 5000, other)
 
 
 @pytest.mark.parametrize(
     ("limit", "joins"),
-    [({"max_cert_list": 100}, False), ({"max_cert_list": 100_000}, True), ({"verify_depth": 1}, True)],
+    [
+        ({"max_cert_list": 100}, False),
+        ({"max_cert_list": 100_000}, True),
+        ({"verify_depth": 1}, False),
+        ({"verify_depth": 2}, True),
+    ],
 )
 def test_certificates_have_a_bounded_size_and_depth(tmp_path: Path, limit: dict[str, int], joins: bool) -> None:
-    authority = Authority(tmp_path / "ca", intermediate=True)
+    authority = Authority(tmp_path / "ca", intermediates=2)
     with cluster(tmp_path, (1, 1), start=False) as made:
         two_with(made, authority.of("a") | limit, authority.of("b"))
         if joins:
@@ -179,6 +188,7 @@ def test_certificates_have_a_bounded_size_and_depth(tmp_path: Path, limit: dict[
         ({"cert_file_pem": "/nowhere.pem"}, "cert_file_pem"),
         ({"cipher_list": "no such thing"}, "cipher_list"),
         ({"ca_file": "/nowhere.pem"}, "ca_file"),
+        ({"pkey_file_pem": "/nowhere.key"}, "pkey_file_pem"),
         ({"verify_mode": "all"}, "verify_mode"),
         ({"ca_flie": "x"}, "ca_flie"),
     ],
