@@ -9,7 +9,8 @@ Alvaro, "Elle: Inferring Isolation Anomalies from Experimental Observations", VL
 * rw: T1 read a list, T2 appended the element that comes next.
 
 A cycle is an anomaly (Adya, "Weak Consistency", 1999). Snapshot isolation forbids every cycle without two rw edges in a row
-(Cerone and Gotsman, "Analysing Snapshot Isolation", PODC 2016: (WR ∪ WW) ; RW? is acyclic); serializability forbids all.
+(Cerone and Gotsman, "Analysing Snapshot Isolation", PODC 2016: (WR ∪ WW) ; RW? is acyclic); serializability forbids all; READ COMMITTED those
+without any rw edge (G0, G1c), and there a list may have grown when a transaction reads it again.
 
 Found without cycles: an acknowledged append that is gone, one that was refused or rolled back and yet is there, one that is
 there twice, a read of an unfinished transaction, reads of one list that contradict each other, and a transaction that does not
@@ -25,7 +26,7 @@ from typing import Literal, TypeVar
 Row = tuple[int, int, str]
 OK, VOID, UNKNOWN = "ok", "void", "unknown"
 Kind = Literal["ww", "wr", "rw"]
-Level = Literal["snapshot", "serializable"]
+Level = Literal["read committed", "snapshot", "serializable"]
 
 
 @dataclass(frozen=True)
@@ -70,7 +71,7 @@ def anomalies(
         final: the lists as every node shows them at the end, by key.
     """
     writers = {op.element: t for t in history for op in t.operations if isinstance(op, Append)}
-    found = [*_wrong_elements(history, final, writers), *_wrong_reads(history, final, writers)]
+    found = [*_wrong_elements(history, final, writers), *_wrong_reads(history, final, writers, level)]
     return found or _cycles(_dependencies(history, final, writers), level)
 
 
@@ -119,7 +120,7 @@ def _wrong_elements(
 
 
 def _wrong_reads(
-    history: Sequence[Transaction], final: Mapping[int, Sequence[int]], writers: Mapping[int, Transaction]
+    history: Sequence[Transaction], final: Mapping[int, Sequence[int]], writers: Mapping[int, Transaction], level: Level
 ) -> Iterable[str]:
     for transaction in history:
         own: dict[int, tuple[int, ...]] = defaultdict(tuple)
@@ -133,6 +134,8 @@ def _wrong_reads(
                 yield f"{transaction.name} does not see its own appends {mine} in {op}"
                 continue
             others = op.elements[: len(op.elements) - len(mine)]
+            if level == "read committed" and len(others) > len(seen.get(op.key, ())):
+                seen[op.key] = others
             if seen.setdefault(op.key, others) != others:
                 yield f"{transaction.name} reads list {op.key} as {seen[op.key]} and as {others}"
             if others != tuple(final.get(op.key, ()))[: len(others)]:
@@ -176,8 +179,12 @@ def _took_no_effect(transaction: Transaction, final: Mapping[int, Sequence[int]]
 
 def _cycles(graph: Graph, level: Level) -> list[str]:
     """Strongly connected parts; under snapshot isolation of the graph whose nodes remember whether an rw edge led in."""
-    if level == "serializable":
-        plain = {source: list(targets) for source, targets in graph.edges.items()}
+    if level != "snapshot":
+        allowed = {"rw"} if level == "read committed" else set()
+        plain = {
+            source: [target for target, kinds in targets.items() if kinds - allowed]
+            for source, targets in graph.edges.items()
+        }
         return [_described(graph, part) for part in components(plain)]
     walk: dict[tuple[str, bool], list[tuple[str, bool]]] = defaultdict(list)
     for source, targets in graph.edges.items():

@@ -21,12 +21,25 @@ CLEAN = [
 ]
 
 
-@pytest.mark.parametrize("level", ["snapshot", "serializable"])
+@pytest.mark.parametrize("level", ["read committed", "snapshot", "serializable"])
 def test_a_clean_history(level: str) -> None:
     assert anomalies(CLEAN, {X: (1, 2), Y: (5,)}, level) == []
 
 
 WRITE_SKEW = [committed("t1", R(X, ()), R(Y, ()), A(X, 1)), committed("t2", R(X, ()), R(Y, ()), A(Y, 2))]
+
+
+def test_read_committed_allows_newer_rows_and_nothing_dirty() -> None:
+    grows = [committed("t1", A(X, 1)), committed("t2", R(X, ()), R(X, (1,)))]
+    assert anomalies(grows, {X: (1,)}, "snapshot") and not anomalies(grows, {X: (1,)}, "read committed")
+    shrinks = [committed("t1", A(X, 1)), committed("t2", R(X, (1,)), R(X, ()))]
+    g0 = [committed("t1", A(X, 1), A(Y, 2)), committed("t2", A(X, 3), A(Y, 4))]
+    g1a = [Transaction("t1", (A(X, 1),), VOID), committed("t2", R(X, (1,)))]
+    g1c = [committed("t1", A(X, 1), R(Y, (2,))), committed("t2", A(Y, 2), R(X, (1,)))]
+    assert "and as ()" in anomalies(shrinks, {X: (1,)}, "read committed")[0]
+    assert "cycle" in anomalies(g0, {X: (1, 3), Y: (4, 2)}, "read committed")[0]
+    assert "which ended as" in anomalies(g1a, {X: ()}, "read committed")[0]
+    assert "cycle" in anomalies(g1c, {X: (1,), Y: (2,)}, "read committed")[0]
 
 
 def test_write_skew_is_forbidden_by_serializable_alone() -> None:

@@ -24,7 +24,11 @@ from loopback import free_ports
 HERE = Path(__file__).parent
 NODES = 3
 CAN_CUT = namespaces.available()
-LEVELS: list[tuple[str, Level]] = [("REPEATABLE READ", "snapshot"), ("SERIALIZABLE", "serializable")]
+LEVELS: list[tuple[str, Level]] = [
+    ("REPEATABLE READ", "snapshot"),
+    ("SERIALIZABLE", "serializable"),
+    ("READ COMMITTED", "read committed"),
+]
 
 
 @contextmanager
@@ -111,6 +115,7 @@ def short_run(cluster: LocalCluster, faults: Sequence[str], sql_level: str, leve
             *LEVELS[0], id="repeatable-read", marks=pytest.mark.soak if CAN_CUT else ()
         ),  # the other test has it
         pytest.param(*LEVELS[1], id="serializable"),
+        pytest.param(*LEVELS[2], id="read-committed"),
     ],
 )
 def test_killed_and_paused_nodes(tmp_path: Path, sql_level: str, level: Level) -> None:
@@ -127,7 +132,7 @@ def test_nodes_that_are_cut_off(tmp_path: Path) -> None:
 
 @pytest.mark.soak
 @pytest.mark.timeout(0)
-@pytest.mark.parametrize(("sql_level", "level"), LEVELS, ids=["repeatable-read", "serializable"])
+@pytest.mark.parametrize(("sql_level", "level"), LEVELS, ids=["repeatable-read", "serializable", "read-committed"])
 def test_a_long_mixed_run(tmp_path: Path, sql_level: str, level: Level) -> None:
     """For as many seconds as HISTORY_S says, every fault at random, under twice as many clients, and a node that comes and goes.
 
