@@ -1,11 +1,12 @@
 """Cluster parameters: defaults of the reference, and one clear error for each wrong one."""
 
+from dataclasses import fields, replace
 from typing import Any
 
 import pytest
 
 from exdbsql.cluster.core.messages import MAX_MEMBERS
-from exdbsql.cluster.parameters import ClusterNodeParams, ClusterParams, ClusterWindow, TcpParameters
+from exdbsql.cluster.parameters import ClusterNodeParams, ClusterParams, ClusterWindow, SslParameters, TcpParameters
 from exdbsql.schema.errors import InvalidParameterError
 
 ONE = [ClusterNodeParams("127.0.0.1:2010")]
@@ -110,3 +111,18 @@ def test_an_unknown_key_says_which_are_known() -> None:
         TcpParameters.from_mapping({"keepalive": 1})
     assert "'keepalive'" in caught.value.message
     assert caught.value.hint is not None and "keepAliveTime" in caught.value.hint
+
+
+@pytest.mark.parametrize("wrong", [-1, 2**70, 1.5, b"1"])
+@pytest.mark.parametrize(
+    "right",
+    [ClusterParams(nodeId=0, nwtype="TCP", nodes=ONE), ONE[0], ClusterWindow(), TcpParameters(), SslParameters()],
+    ids=lambda right: type(right).__name__,
+)
+def test_every_parameter_refuses_wrong_types_and_values_by_its_name(right: Any, wrong: object) -> None:
+    for name in (field.name for field in fields(right) if field.init):
+        with pytest.raises(InvalidParameterError, match=name):
+            if isinstance(right, TcpParameters):
+                ClusterParams(nodeId=0, nwtype="TCP", nodes=ONE, nwparams={name: wrong})
+            else:
+                replace(right, **{name: wrong})

@@ -164,3 +164,19 @@ def test_a_rank_for_a_node_that_does_not_answer_holds_up_nobody_and_is_not_given
     cuts.clear()
     three.nodes[away].put("k", 2)
     eventually(lambda: three.nodes[away].node.members()[away].qrank == 0, "the rank")
+
+
+@pytest.mark.patches
+def test_of_two_histories_one_stops_keeps_its_data_and_says_so(tmp_path: Path, cuts: set[frozenset[int]]) -> None:
+    """R5, where the application's rule has said yes to both sides of a cut."""
+    keep_alive = {"keepAliveTime": KEEP_ALIVE_MS, "connectTimeout": 500}
+    with cluster(tmp_path, (1, 1), nwparams=keep_alive, quorumCallback=lambda others: bool(others or cuts)) as made:
+        nodes = made.nodes.values()
+        cuts.add(frozenset((0, 1)))
+        eventually(lambda: all(hosted.node.status().role == "leader" for hosted in nodes), "two leaders")
+        for hosted in nodes:
+            hosted.put("side", hosted.node.node_id)
+        cuts.add(frozenset())  # the rule goes on to say yes
+        cuts.remove(frozenset((0, 1)))
+        eventually(lambda: any("another history" in str(hosted.error) for hosted in nodes), "one that stops")
+        assert [hosted.machine.values for hosted in nodes] == [{"side": 0}, {"side": 1}]
