@@ -5,11 +5,21 @@ Every scene has its own cluster of three processes, and gives one line of the ta
 """
 
 import json
+import signal
 import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from itertools import chain
 from typing import Any, Protocol
 
 Run = dict[str, Any]
+
+JOINS = 3
+"""So often each kind of join is played: what two spans of some seconds give differs by a fifth on a shared machine."""
+
+SLICE_S = 0.5
+"""Writers beside a join work for so long at a time, until it is over."""
 
 
 class Nodes(Protocol):
@@ -51,55 +61,76 @@ def windows(cluster: Nodes, seconds: float) -> Iterator[str]:
             )
 
 
-def busy_thread(cluster: Nodes, seconds: float) -> Iterator[str]:
-    """A thread that calculates in the leader's process, and then in a follower's: what the others' commits cost."""
+def busy_thread(cluster: Nodes, seconds: float, busy: str) -> Iterator[str]:
+    """A thread that is `busy` with a "loop" or a "query" in the leader's process, and then in a follower's: what the others' commits cost."""
     leader, (follower, writer) = leader_and_others(cluster)
+    if busy == "query":
+        cluster.ask(leader, ask="load", rows=300_000, changes=0)
     quiet = cluster.ask(writer, **writing(seconds, 1))
     for who, node in (("the leader", leader), ("a follower", follower)):
-        cluster.begin(node, **writing(seconds + 1, 0, busy=True))
+        cluster.begin(node, **writing(seconds + 1, 0, busy=busy))
         time.sleep(0.3)
         run = cluster.ask(writer, **writing(seconds, 1))
         cluster.finish(node)
         yield (
-            f"busy thread in {who}'s process | p50 of another node's commits {quiet['p50_us']:,.0f} to "
+            f"busy thread ({busy}) in {who}'s process | p50 of another node's commits {quiet['p50_us']:,.0f} to "
             f"{run['p50_us']:,.0f} µs ({run['p50_us'] / quiet['p50_us']:.1f} times), p99 {run['p99_us']:,.0f} µs"
         )
     after, _ = leader_and_others(cluster)
-    yield f"who leads after the busy threads | {'the same node' if after == leader else 'another node'}"
+    yield f"who leads after the busy threads ({busy}) | {'the same node' if after == leader else 'another node'}"
 
 
-def failover(cluster: Nodes, seconds: float) -> Iterator[str]:
-    """SIGKILL of the leader: the longest that a writer on another node had to wait."""
+def failover(cluster: Nodes, seconds: float, by: signal.Signals) -> Iterator[str]:
+    """The leader is killed, or paused with its connections open: the longest that a writer on another node had to wait."""
     leader, (writer, _) = leader_and_others(cluster)
     cluster.begin(writer, **writing(seconds + 3, 1, stubborn=True))
     time.sleep(1)
-    cluster.nodes[leader].kill()
+    cluster.nodes[leader].send_signal(by)
     run = cluster.finish(writer)
-    yield f"failover after SIGKILL of the leader | {run['max_us'] / 1000:,.0f} ms to the next commit"
+    yield f"failover after {by.name} of the leader | {run['max_us'] / 1000:,.0f} ms to the next commit"
 
 
-def joining(cluster: Nodes, seconds: float, rows: int, changes: int, given: str) -> Iterator[str]:
-    """A node that comes back without its memory while others write at full speed.
+def one_join(cluster: Nodes, seconds: float, rows: int, at_leader: bool) -> tuple[float, float, float]:
+    """A node comes back without its memory while others write at full speed.
 
-    It is `given` the log from its beginning, or a snapshot where each row has had so many changes that the log is compacted.
+    Returns:
+        Commits per second of the two other nodes alone, the same from the start of its process until it is a member, and that time in s.
     """
-    leader, (writer, comer) = leader_and_others(cluster)
-    cluster.ask(leader, ask="load", rows=rows, changes=changes)
+    cluster.ask(0, **writing(1))  # until the load is digested, and it is settled who leads
+    leader, (follower, comer) = leader_and_others(cluster)
+    writer = leader if at_leader else follower
     cluster.nodes[comer].kill()
     cluster.nodes[comer].wait()
     quiet = cluster.ask(writer, **writing(seconds))
-    cluster.begin(writer, **writing(seconds))
-    began = time.perf_counter()
-    cluster.restart(comer)
+    began, commits = time.perf_counter(), 0
+    with ThreadPoolExecutor(1) as pool:
+        joined = pool.submit(cluster.restart, comer)
+        while not joined.done():
+            commits += cluster.ask(writer, **writing(SLICE_S))["commits"]
+        joined.result()
     taken = time.perf_counter() - began
-    beside = cluster.finish(writer)
     found = cluster.ask(comer, ask="count")["rows"]
     assert found >= rows, f"the node that joined has {found} rows"
-    yield (
-        f"joining with {rows:,} rows by {given} while 4 writers write | {taken:.1f} s from the start of the process, "
-        f"{found / taken:,.0f} rows/s; writers {rate(quiet):,.0f} to {rate(beside):,.0f} commits/s "
-        f"({(1 - rate(beside) / rate(quiet)) * 100:.0f} % fewer)"
-    )
+    return rate(quiet), commits / taken, taken
+
+
+def joining(make: Callable[..., Any], seconds: float, rows: int) -> Iterator[str]:
+    """The node is given the log from its beginning, or a snapshot where each row has had so many changes that the log is compacted."""
+    for given, changes in (("the log", 0), ("a snapshot", 10)):
+        for where, at_leader in (("a follower", False), ("the leader", True)):
+            joins: list[tuple[float, float, float]] = []
+            while len(joins) < JOINS:
+                with closing(make()) as cluster:
+                    cluster.ask(0, ask="load", rows=rows, changes=changes)
+                    times = JOINS if changes else 1  # what the writers add would have a whole log compacted
+                    joins += [one_join(cluster, seconds, rows, at_leader) for _ in range(times)]
+            quiet, beside, taken = (sum(figures) / JOINS for figures in zip(*joins, strict=True))
+            each = ", ".join(f"{(1 - during / before) * 100:.0f}" for before, during, _ in joins)
+            yield (
+                f"joining with {rows:,} rows by {given}, 4 writers on {where} | {taken:.1f} s from the start of the process, "
+                f"{rows / taken:,.0f} rows/s; writers {quiet:,.0f} to {beside:,.0f} commits/s "
+                f"({(1 - beside / quiet) * 100:.0f} % fewer; in each join {each})"
+            )
 
 
 def clients(cluster: Nodes, clients_of: Callable[[int], Any], seconds: float) -> Iterator[str]:
@@ -150,10 +181,10 @@ def all_lines(make: Callable[..., Any], clients_of: Callable[[int], Any], second
     scenes: list[Callable[[Any], Iterator[str]]] = [
         lambda cluster: windows(cluster, seconds),
         lambda cluster: clients(cluster, clients_of, seconds),
-        lambda cluster: busy_thread(cluster, seconds),
-        lambda cluster: failover(cluster, seconds),
-        lambda cluster: joining(cluster, max(seconds, 5.0), rows, 0, "the log"),
-        lambda cluster: joining(cluster, max(seconds, 5.0), rows, 10, "a snapshot"),
+        lambda cluster: busy_thread(cluster, seconds, "loop"),
+        lambda cluster: busy_thread(cluster, seconds, "query"),
+        lambda cluster: failover(cluster, seconds, signal.SIGKILL),
+        lambda cluster: failover(cluster, seconds, signal.SIGSTOP),
     ]
     for scene in scenes:
         cluster = make()
@@ -162,7 +193,7 @@ def all_lines(make: Callable[..., Any], clients_of: Callable[[int], Any], second
                 yield f"| {line} |"
         finally:
             cluster.close()
-    for line in (*growth(make, seconds), *early_data(make, 200_000)):
+    for line in chain(joining(make, seconds, rows), growth(make, seconds), early_data(make, 200_000)):
         yield f"| {line} |"
 
 

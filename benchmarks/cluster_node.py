@@ -1,7 +1,7 @@
 """One node process of the cluster benchmark: a member with writers in it, told what to do over standard input.
 
 Protocol with the driver (:mod:`cluster`): one JSON object per line. In: ``{"writers": n, "seconds": s, "rows": r}`` runs
-n writer threads for s seconds, each commit changing r rows; with ``"tasks": true`` they are tasks of one event loop (exdbsql alone); ``"busy": true`` runs a loop in pure Python beside them, and
+n writer threads for s seconds, each commit changing r rows; with ``"tasks": true`` they are tasks of one event loop (exdbsql alone); ``"busy": "loop"`` runs a loop in pure Python beside them, ``"query"`` long queries, and
 ``"stubborn": true`` tries again after an error. ``{"ask": name}`` and ``{"window": [bsize, length, timeout]}`` are for
 exdbsql alone (`Exdbsql.answer`). ``{}`` ends. Out: ``{"ready": true}``, or ``{"error": why}`` and the end, then per run the commits, the percentiles of their
 latency and the longest in microseconds. Every writer changes rows of its own, so that what is
@@ -31,6 +31,9 @@ class System(Protocol):
 
 
 UPDATE_RANGE = "UPDATE counter SET value = value + 1 WHERE id BETWEEN ? AND ?"
+LONG_QUERY = (
+    "SELECT a.id % 99991, sum(b.value) FROM counter a JOIN counter b ON b.id = a.id + 1 GROUP BY 1 ORDER BY 2, 1"
+)
 
 
 def writes(con: Any, number: int, rows: int, ranged: bool = False) -> Commit:
@@ -157,6 +160,13 @@ class Exdbsql:
                     con.commit()
             return {"rows": con.execute("SELECT count(*) FROM counter").fetchone()[0]}
 
+    def query_until(self, end: threading.Event) -> None:
+        """Join, group and sort all rows, over and over."""
+        with self.db.connect() as con:
+            con.autocommit = True
+            while not end.is_set():
+                con.execute(LONG_QUERY).fetchall()
+
     def large(self, rows: int) -> dict[str, Any]:
         """How long the statement of a large transaction takes, and how long its commit, in s."""
         with self.db.connect() as con:
@@ -262,7 +272,7 @@ def be_busy(end: threading.Event) -> None:
 
 
 def measure(
-    system: System, writers: int, seconds: float, rows: int, busy: bool = False, stubborn: bool = False
+    system: System, writers: int, seconds: float, rows: int, busy: str = "", stubborn: bool = False
 ) -> dict[str, Any]:
     """Commit from `writers` threads for `seconds`."""
     commits = [system.writer(number, rows) for number in range(writers)]
@@ -287,7 +297,10 @@ def measure(
     threads = [
         threading.Thread(target=work, args=(commit, taken)) for commit, taken in zip(commits, latencies, strict=True)
     ]
-    if busy:
+    if busy == "query":
+        assert isinstance(system, Exdbsql)
+        threads.append(threading.Thread(target=system.query_until, args=(end,)))
+    elif busy:
         threads.append(threading.Thread(target=be_busy, args=(end,)))
     for thread in threads:
         thread.start()
