@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.definitions import adopt
 from exdbsql.engine.dots import Dot
-from exdbsql.engine.replicated_state import row_chunks
+from exdbsql.engine.replicated_state import table_chunks
 from exdbsql.engine.table import TableStore
 from exdbsql.engine.transaction import Transaction
 from exdbsql.engine.versions import Key
@@ -72,10 +72,9 @@ def _chunks(
         yield head
         sent = 0
         for store in stores:
-            items = iter(transaction.items(store))
-            while batch := list(islice(items, ROWS)):
-                sent += len(batch)
-                yield from row_chunks(store, batch, BYTES)
+            rows = store.rows_at(transaction.snapshot)
+            sent += len(rows)
+            yield from table_chunks(store, rows, ROWS, BYTES)
         for store, by_key, vector, floor in numbered:
             table_id = store.definition.id
             keyed = iter(sorted(by_key.items(), key=lambda one: one[1]))

@@ -27,7 +27,6 @@ from exdbsql.engine.own_rows import own_part
 from exdbsql.engine.table import TableStore
 from exdbsql.engine.transaction import Transaction
 from exdbsql.engine.versions import Key, Row
-from exdbsql.engine.write_set import key_from_wire
 from exdbsql.schema.codec import pack, unpack, unpack_tuples
 from exdbsql.schema.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.errors import ProtocolError
@@ -72,16 +71,15 @@ def _chunks(
         yield b""
         yield pack(["head", FORMAT, transaction.position, dictionary_to_wire(dictionary)])
         sent = 0
-        for store in tables.values():
-            if store.kind is not TableKind.REPLICATED:
-                continue
-            items = iter(transaction.items(store))
-            while batch := list(islice(items, max_rows)):
-                sent += len(batch)
-                yield from row_chunks(store, batch, max_bytes)
+        live = [store for store in tables.values() if store.kind is TableKind.REPLICATED]
+        for store in live:
+            rows = store.rows_at(transaction.snapshot)
+            if store is live[-1]:
+                transaction.end()  # each commit keeps versions for it
+            sent += len(rows)
+            yield from table_chunks(store, rows, max_rows, max_bytes)
         if sequences:
             yield pack(["sequences", sequences])
-        live = [store for store in tables.values() if store.kind is TableKind.REPLICATED]
         for entries in _memory_batches(memory, {id(store.touched) for store in live}, KEYS_PER_ROW * max_rows):
             yield from _memory_chunks(entries, max_bytes)
         yield pack(["end", sent])
@@ -89,15 +87,22 @@ def _chunks(
         transaction.end()
 
 
-def row_chunks(store: TableStore, items: list[tuple[Key, Row]], max_bytes: int) -> Iterator[bytes]:
-    keys = None if store.key_of is not None else [key for key, _ in items]
-    chunk = pack(["rows", store.definition.id, keys, [row for _, row in items]])
-    if not max_bytes or len(chunk) <= max_bytes or len(items) == 1:
+def table_chunks(store: TableStore, rows: Mapping[Key, Row], max_rows: int, max_bytes: int) -> Iterator[bytes]:
+    """These rows of a table, which nobody changes meanwhile, as chunks within the bounds; 0 bytes: any size."""
+    keys, values = iter(rows), iter(rows.values())
+    while batch := list(islice(values, max_rows)):
+        row_ids = None if store.key_of is not None else list(islice(keys, max_rows))
+        yield from _row_chunks(store.definition.id, row_ids, batch, max_bytes)
+
+
+def _row_chunks(table_id: int, keys: list[Key] | None, rows: list[Row], max_bytes: int) -> Iterator[bytes]:
+    chunk = pack(["rows", table_id, keys, rows])
+    if not max_bytes or len(chunk) <= max_bytes or len(rows) == 1:
         yield chunk
         return
-    middle = len(items) // 2
-    yield from row_chunks(store, items[:middle], max_bytes)
-    yield from row_chunks(store, items[middle:], max_bytes)
+    middle = len(rows) // 2
+    for half in (slice(middle), slice(middle, None)):
+        yield from _row_chunks(table_id, None if keys is None else keys[half], rows[half], max_bytes)
 
 
 def _memory_chunks(entries: list[Any], max_bytes: int) -> Iterator[bytes]:
@@ -254,7 +259,7 @@ def _read_memory(arrived: _Arrived, parts: list[Any]) -> None:
             raise ProtocolError(
                 f"the snapshot remembers a change of a table {table_id!r:.40} that its dictionary lacks"
             )
-        arrived.memory.append((position, origin, table_id, [key_from_wire(key) for key in keys]))
+        arrived.memory.append((position, origin, table_id, list(keys)))
 
 
 def _difference(there: Mapping[Key, Row], wanted: dict[Key, Row]) -> dict[Key, Row | None]:
