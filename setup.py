@@ -14,12 +14,12 @@ from setuptools import Extension, setup
 from setuptools.command.build_ext import build_ext
 
 COMPILED = {
-    "exdbsql/cluster/core": "ballot core describe elections following founding invariants leading lineage log membership message_codec "
+    "exdbsql/cluster/core": "ballot core describe elections entries following founding invariants leading lineage log membership message_codec "
     "phases progress quorum ready recovery saving settings",
-    "exdbsql/cluster": "agreements bell duplicates everywhere handoff helm lateness lines link listener lookout machine node outbox proposals pump "
+    "exdbsql/cluster": "agreements bell duplicates everywhere fencing fine_timer handoff helm lanes lateness lines link listener lookout machine node outbox peer proposals pump "
     "replica replica_status runtime socket_calls transport_tcp window wire",
-    "exdbsql/engine": "certification commits database references single_row snapshots versions write_set",
-    "exdbsql/schema": "codec packers",
+    "exdbsql/engine": "certification commits database references reservations single_row snapshots table versions write_set",
+    "exdbsql/schema": "codec packers untracking",
     "exdbsql": "applied_log commit_names detachment guarantees replication session session_commits session_definitions transaction_block "
     "turns",
 }

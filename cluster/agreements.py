@@ -14,13 +14,12 @@ verdict
     The first verdict for an operation counts (R11); later ones are answered with it.
 """
 
-from collections.abc import Sequence
 from typing import Any, Final
 
 import msgpack
 
+from exdbsql.cluster.core.entries import COMMAND, CONFIG, ENTRY_KINDS, FENCE, MEETING, VERDICT, Entry
 from exdbsql.cluster.core.message_codec import configuration_from_wire
-from exdbsql.cluster.core.messages import COMMAND, CONFIG, ENTRY_KINDS, FENCE, MEETING, VERDICT, Entry
 from exdbsql.schema.errors import ProtocolError
 
 KEPT_VERDICTS: Final = 10_000
@@ -59,7 +58,7 @@ def is_sound(kind: int, data: bytes) -> bool:
     return isinstance(value, list) and [type(v) for v in value] == [str, bool]
 
 
-def check_entries(entries: Sequence[Entry]) -> None:
+def check_entries(entries: tuple[Entry, ...]) -> None:
     """Raise ProtocolError where a leader sends an entry of the cluster's own that no node can read."""
     for entry in entries:
         kind = entry.kind

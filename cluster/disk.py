@@ -10,7 +10,7 @@ a replica with a disk (``pump.py``, and the simulator):
 from collections.abc import Iterable
 from typing import Protocol
 
-from exdbsql.cluster.core.messages import Entry
+from exdbsql.cluster.core.entries import Entry
 from exdbsql.cluster.core.ready import Checkpoint, Save, Saved, SnapshotData
 from exdbsql.cluster.replica import Replica
 from exdbsql.schema import sqlstate

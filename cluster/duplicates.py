@@ -22,7 +22,7 @@ from collections import deque
 from collections.abc import Collection
 from typing import Any, Final
 
-from exdbsql.cluster.core.messages import Entry
+from exdbsql.cluster.core.entries import Entry
 from exdbsql.cluster.state_machine import Origin
 
 KEPT_OUTCOMES: Final = 20_000
@@ -77,8 +77,8 @@ class Duplicates:
 
     def __init__(self) -> None:
         self._nodes: dict[int, _Incarnations] = {}
-        self._outcomes: dict[tuple[int, int, int], bool] = {}
-        self._order: deque[tuple[int, int, int]] = (
+        self._outcomes: dict[tuple[int, ...], bool] = {}
+        self._order: deque[tuple[int, ...]] = (
             deque()
         )  # a dictionary is slow to find its first key where many were deleted
 
@@ -120,14 +120,14 @@ class Duplicates:
 
     def admit(self, entry: Entry) -> bool:
         """Whether this entry is to be applied; True once for each proposal."""
-        _, _, node_id, incarnation, number, low, _ = entry
-        node = self._nodes.get(node_id)
-        if node is None or node.newest != incarnation:
+        number, low = entry.number, entry.low
+        node = self._nodes.get(entry.node_id)
+        if node is None or node.newest != entry.incarnation:
             return False
         current = node.settled
-        if current is None or number <= current.floor or number in current.above:
+        if current is None or number <= current.floor or (len(current.above) and number in current.above):
             return False
-        if number == current.floor + 1 and not current.above:
+        if number == current.floor + 1 and len(current.above) == 0:
             current.floor = number
             if low <= number:
                 return True
@@ -138,13 +138,14 @@ class Duplicates:
 
     def record(self, entry: Entry, committed: bool) -> None:
         """How an admitted entry ended."""
-        name = entry[2:5]  # node, incarnation and number: a plain tuple, which the collector lets be
+        # Any: of a tuple whose type it knows, compiled code makes another object for each use.
+        name: Any = (entry.node_id, entry.incarnation, entry.number)
         self._outcomes[name] = committed
         self._order.append(name)
         if len(self._order) > KEPT_OUTCOMES:
             self._forget(self._order.popleft())
 
-    def _forget(self, name: tuple[int, int, int]) -> None:
+    def _forget(self, name: tuple[int, ...]) -> None:
         del self._outcomes[name]
         node_id, incarnation, number = name
         node = self._nodes[node_id]

@@ -14,7 +14,7 @@ stays the newest of its id and is fenced off by nobody; only its own next start,
 import msgpack
 
 from exdbsql.cluster.core.core import Core
-from exdbsql.cluster.core.messages import FENCE, Proposal
+from exdbsql.cluster.core.entries import FENCE, Proposal
 from exdbsql.cluster.core.phases import ENDED, LEADER, LEFT, NORMAL
 from exdbsql.cluster.core.ready import Refused
 from exdbsql.cluster.duplicates import Duplicates

@@ -7,18 +7,49 @@ Linux has timers that are descriptors: the loop waits for one as it waits for a 
 import asyncio
 import ctypes
 import os
+import struct
 import sys
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Any, Final
 
+from exdbsql.schema.c_module import c_calls
+
 _NONBLOCK_CLOEXEC: Final = os.O_NONBLOCK | getattr(os, "O_CLOEXEC", 0)
+_SETTING: Final = struct.Struct("4l")
+"""struct itimerspec: the interval, which stays 0, and the time until it rings; each in s and ns."""
 
 
-class _Setting(ctypes.Structure):
-    """struct itimerspec: the interval, which stays 0, and the time until it rings."""
+class TimerDescriptor:
+    """A timer of Linux, for any thread. It is closed when nobody has it any more, so nobody sets another file of its number.
 
-    _fields_ = [(name, ctypes.c_long) for name in ("interval_s", "interval_ns", "seconds", "nanoseconds")]
+    Attributes:
+        descriptor: can be read from when it rings until it is set again.
+
+    Raises:
+        OSError: the system gives none.
+    """
+
+    def __init__(self) -> None:
+        self.descriptor = -1
+        library = ctypes.PyDLL(None, use_errno=True)  # the calls are short, and keep the interpreter's lock
+        self._set_time: Any = library.timerfd_settime
+        self.descriptor = library.timerfd_create(time.CLOCK_MONOTONIC, _NONBLOCK_CLOEXEC)
+        if self.descriptor < 0:
+            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+
+    def set(self, seconds: float) -> None:
+        """Ring after so long, and not when it was to before; 0: never."""
+        nanoseconds = int(seconds * 1e9)
+        if c_calls is not None:
+            c_calls.set_timer(self.descriptor, nanoseconds)
+        else:
+            self._set_time(self.descriptor, 0, _SETTING.pack(0, 0, *divmod(nanoseconds, 1_000_000_000)), None)
+
+    def __del__(self) -> None:
+        if self.descriptor >= 0:
+            os.close(self.descriptor)
 
 
 class FineTimer:
@@ -29,23 +60,18 @@ class FineTimer:
         self._loop = asyncio.get_running_loop()
         self._action = action
         self._handle: asyncio.TimerHandle | None = None
-        self._library: Any = None
-        self._descriptor = -1
+        self._timer: TimerDescriptor | None = None
         self._is_set = self._is_closed = False
         if sys.platform == "linux":
-            self._library = ctypes.PyDLL(
-                None
-            )  # the calls take less than a microsecond, and keep the interpreter's lock
-            self._descriptor = self._library.timerfd_create(time.CLOCK_MONOTONIC, _NONBLOCK_CLOEXEC)
-        if self._descriptor >= 0:
-            self._setting = _Setting()
-            self._where = ctypes.byref(self._setting)
-            self._loop.add_reader(self._descriptor, self._ring)
+            with suppress(OSError):
+                self._timer = TimerDescriptor()
+        if self._timer is not None:
+            self._loop.add_reader(self._timer.descriptor, self._ring)
 
     def set(self, seconds: float) -> None:
         """Ring after so long, and not when it was to before."""
-        if self._descriptor >= 0:
-            self._arm(int(seconds), max(1, int(seconds % 1 * 1e9)))
+        if self._timer is not None:
+            self._timer.set(max(seconds, 1e-6))
             self._is_set = True
             return
         if self._is_closed:
@@ -54,23 +80,17 @@ class FineTimer:
             self._handle.cancel()
         self._handle = self._loop.call_later(seconds, self._action)
 
-    def _arm(self, seconds: int, nanoseconds: int) -> None:
-        """Nothing at all stops it; either way it is no longer readable."""
-        self._setting.seconds, self._setting.nanoseconds = seconds, nanoseconds
-        self._library.timerfd_settime(self._descriptor, 0, self._where, None)
-
     def _ring(self) -> None:
         self._is_set = False
         self._action()
-        if not self._is_set:
-            self._arm(0, 0)
+        if not self._is_set and self._timer is not None:
+            self._timer.set(0)
 
     def close(self) -> None:
         """Never ring again."""
         self._is_closed = True
         if self._handle is not None:
             self._handle.cancel()
-        if self._descriptor >= 0:
-            self._loop.remove_reader(self._descriptor)
-            os.close(self._descriptor)
-            self._descriptor = -1
+        if self._timer is not None:
+            self._loop.remove_reader(self._timer.descriptor)
+            self._timer = None

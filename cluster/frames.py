@@ -1,8 +1,11 @@
 """The kinds of frames that nodes exchange, by connection.
 
 Two nodes keep, in each direction, a *control* connection, and where needed a *bulk* connection: a heartbeat must never
-queue behind a snapshot. The node that dials sends; the other answers only the handshake and pings. So each direction
-is mended by the one that needs it, and no rule is needed for two nodes that dial each other at once.
+queue behind a snapshot. Each node mends the connections that it dials, so no rule is needed for two that dial each other at once.
+
+The node that dials sends, and the other answers only the handshake and pings. But where control connections are lines (``lines.py``), both send
+on the one that the lower id has dialled: an answer then takes TCP's acknowledgement along, which would else be a packet of its own. (Not with
+TLS, which asyncio cannot close in one direction: see ``Link.close``.)
 
 ==========  =====================================================================================================
 frame       content after the kind
@@ -11,7 +14,7 @@ HELLO       see ``handshake.py``; the first frame of every connection
 WELCOME     the acceptor's own hello
 REFUSED     see ``handshake.py``; the connection is closed after it
 PING, PONG  a number; sent where a connection was silent for ``keepAliveTime``. A ping may tell, behind it, for how many ms its sender will be silent
-CONSENSUS   one message of the replica; pieces of a snapshot go over the bulk connection
+CONSENSUS   one message of the replica; ``lanes.py`` says which go over a bulk connection
 STOP        nothing: the sender's application has called ``stop()``; counts only where there is no quorum
 ASK_APPLIED number of the question, log position: tell when that is applied there
 APPLIED     number of the question

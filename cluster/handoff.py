@@ -11,11 +11,15 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final
 
-from exdbsql.cluster import fibers
+from greenlet import getcurrent
+
+from exdbsql.cluster.fibers import Fiber
 from exdbsql.schema.errors import ClusterStoppedError
 
 LOOK_UP_S: Final = 1.0
 """A sleeping thread sees for itself after so long whether its result is there: whoever was about to wake it may have been hit by Ctrl-C."""
+
+_new_lock: Final = threading.Lock
 
 
 class Call:
@@ -28,7 +32,7 @@ class Call:
     __slots__ = ("_done", "_lock", "_result", "watcher")
 
     def __init__(self) -> None:
-        self._lock = threading.Lock()
+        self._lock = _new_lock()
         self._lock.acquire()
         self._done = False
         self._result: object = None
@@ -51,8 +55,8 @@ class Call:
 
     def wait(self, timeout_s: float | None = None) -> bool:
         """Wait until the result is there; False when `timeout_s` has passed before."""
-        fiber = fibers.current()
-        if fiber is not None:
+        fiber = getcurrent()
+        if type(fiber) is Fiber:
             return fiber.wait_for(self, timeout_s)
         if not self._lock.acquire(True, -1 if timeout_s is None else max(0.0, timeout_s)):  # by name it takes longer
             return self._done
@@ -141,7 +145,7 @@ class Submission(Call):
         self.command = command
         self.number = 0
         self.awake = False
-        self.of_fiber = fibers.current() is not None
+        self.of_fiber = type(getcurrent()) is Fiber
         self._alarm = alarm
 
     def settle(self, result: object) -> None:
@@ -151,7 +155,7 @@ class Submission(Call):
         elif not self._done:
             self._result = result
             self._done = True  # before `watcher` is read: whoever sets that looks here afterwards
-            if self.of_fiber:
+            if self.of_fiber or self.awake:
                 self._lock.release()
             else:
                 self._alarm.add(self)
@@ -161,10 +165,16 @@ class Submission(Call):
 
     def wait(self, timeout_s: float | None = None) -> bool:
         """As of every call."""
+        if self.awake and self._done:  # its thread has carried it through
+            return True
         if timeout_s is not None or self.of_fiber:
             return super().wait(timeout_s)
-        while not super().wait(LOOK_UP_S):
-            pass
+        if self._alarm is None:  # it may be waited for again, and by a fiber
+            while not super().wait(LOOK_UP_S):
+                pass
+        else:
+            while not (self._lock.acquire(True, LOOK_UP_S) or self._done):
+                pass
         return True
 
     def abandon(self, told: Callable[[object], object]) -> None:

@@ -45,7 +45,7 @@ from exdbsql.schema.errors import (
     SyncError,
 )
 
-PROTOCOL_VERSION: Final = 6
+PROTOCOL_VERSION: Final = 7
 """Raised with whatever nodes would understand differently: frames, entries of the log, snapshots."""
 MAGIC: Final = "exdbsql"
 MAX_DIGESTS: Final = 256

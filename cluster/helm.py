@@ -12,8 +12,8 @@ Rules:
 2. The listener's thread says when it wants the helm (a timer is due, asyncio has something to do); whoever steers gives it
    up at the next occasion, and sleeps until its outcome is there.
 3. What belongs to asyncio, and every callback of the application, is done in the listener's thread: `Helm.later`.
-4. While others steer again and again, the listener's thread dozes for ``DOZE_S`` (``lookout.py``) at a time and lets them; it takes over
-   when one such time has passed without a commit.
+4. While others steer again and again, the listener's thread sleeps and lets them. Each sets a timer *after* it has given up the helm, and so
+   puts it off: it rings, and the listener's thread takes over, when nobody has done that for :data:`DOZE_S`, or at most for twice as long.
 5. The main thread never steers, nor does the middle of a statement (`ClusterNode.ask`): Ctrl-C, or who cancels the statement, may
    raise an exception there between any two bytecodes.
 6. The main thread may listen, though. Whatever is raised there while it waits comes out when it has the helm again: all that
@@ -23,9 +23,33 @@ Rules:
 
 import asyncio
 import contextlib
+import sys
 import threading
 from collections.abc import Callable
-from typing import Any
+from time import monotonic
+from typing import Any, Final
+
+from exdbsql.cluster.fine_timer import TimerDescriptor
+from exdbsql.schema.c_module import c_calls
+
+DOZE_S: Final = 0.001
+"""For how long the helm is left to a thread that may commit again, in s."""
+
+MAX_DEPTH: Final = 200
+"""A thread with more calls within each other than this does not steer: what it applies needs room on the stack as well, and a
+verdict must not depend on how much there is."""
+
+
+def _is_deeper_than(calls: int) -> bool:
+    try:
+        sys._getframe(calls)
+    except ValueError:
+        return False
+    return True
+
+
+is_deeper_than: Final = _is_deeper_than if c_calls is None else c_calls.is_deeper_than
+get_ident: Final = threading.get_ident
 
 
 class Helm:
@@ -37,9 +61,10 @@ class Helm:
         voyages: how many commits were steered by their own threads.
         away: it is not the listener's thread that steers.
         steersman: identity of the thread that does while `away`, else 0.
+        timer: of rule 4; None where only the listener's thread steers.
     """
 
-    __slots__ = ("_loop", "away", "lock", "steersman", "voyages", "wanted")
+    __slots__ = ("_loop", "_main_thread", "_rings_at", "away", "lock", "steersman", "timer", "voyages", "wanted")
 
     def __init__(self) -> None:
         self.lock = threading.RLock()
@@ -48,6 +73,13 @@ class Helm:
         self.away = False
         self.steersman = 0
         self._loop: asyncio.AbstractEventLoop | None = None
+        self.timer: TimerDescriptor | None = None
+        self._rings_at = 0.0
+        self._main_thread = threading.main_thread().ident or 0
+
+    def may_steer(self) -> bool:
+        """Whether the calling thread may: not the main thread, which Ctrl-C may hit anywhere, nor one that is deep in calls."""
+        return get_ident() != self._main_thread and not is_deeper_than(MAX_DEPTH)
 
     def board(self, loop: asyncio.AbstractEventLoop | None) -> None:
         """From now on `later` means this loop."""
@@ -64,7 +96,7 @@ class Helm:
     def begin_voyage(self) -> None:
         """A committing thread has got the lock."""
         self.away = True
-        self.steersman = threading.get_ident()
+        self.steersman = get_ident()
 
     def end_voyage(self) -> None:
         """It gives the lock back."""
@@ -72,6 +104,10 @@ class Helm:
         self.away = False
         self.steersman = 0
         self.lock.release()
+        now, timer = monotonic(), self.timer
+        if self._rings_at < now + DOZE_S and timer is not None:
+            self._rings_at = now + 2 * DOZE_S
+            timer.set(2 * DOZE_S)
 
     def demand(self) -> None:
         """The listener's thread wants to steer, whoever does. It has the helm afterwards, also where this raises."""

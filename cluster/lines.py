@@ -2,22 +2,24 @@
 
 A line is a connection that has passed its handshake. asyncio goes on to own its socket, and closes it, but reads it no longer.
 Three sets are kept in the kernel: the lines alone, which a committing thread waits for; the lines together with
-asyncio's own selector, which the listener's thread waits for; and that selector alone, for while others read the lines.
+asyncio's own selector, which the listener's thread waits for; and that selector with the helm's timer, for while others read the lines.
 
 Left out: TLS, and systems without epoll. There asyncio reads, and only the listener's thread steers.
 """
 
 import contextlib
 import select
-from collections.abc import Sequence
 from typing import Any, Final, Protocol
 
 from exdbsql.cluster.bell import Bell
 from exdbsql.cluster.socket_calls import receiver
 
-Events = Sequence[tuple[int, int]]
+Events = list[tuple[int, int]]
 
 READABLE: Final = 1
+
+_AT_ONCE: Final = 32
+"""Events that one wait brings, at most; others come with the next. Python would make room for a thousand each time."""
 
 
 class Line(Protocol):
@@ -62,8 +64,9 @@ class Lines:
             self._together: Any = select.epoll()
             self._ashore: Any = select.epoll()
 
-    def watch(self, selector: int) -> None:
-        """The descriptor of asyncio's selector."""
+    def watch(self, selector: int, timer: int) -> None:
+        """The descriptors of asyncio's selector, and of the timer that ends `wait_ashore`."""
+        self._ashore.register(timer, READABLE | select.EPOLLET)  # told once each time, without being read
         self._asyncio = selector
         for poll in (self._together, self._ashore):
             poll.register(selector, READABLE)
@@ -85,15 +88,17 @@ class Lines:
 
     def wait(self, seconds: float) -> Events:
         """What the lines bring; for a committing thread."""
-        return self._alone.poll(seconds)  # type: ignore[no-any-return]  # no type of it is known where there is no epoll
+        return self._alone.poll(seconds, _AT_ONCE)  # type: ignore[no-any-return]  # no type of it is known where there is no epoll
 
     def wait_for_all(self, seconds: float | None) -> Events:
         """What the lines, or asyncio, bring; for the listener's thread."""
-        return self._together.poll(seconds)  # type: ignore[no-any-return]  # likewise
+        return self._together.poll(seconds, _AT_ONCE)  # type: ignore[no-any-return]  # likewise
 
-    def wait_ashore(self, seconds: float) -> bool:
-        """Whether asyncio has something to do within this time; for the listener's thread, while another has the helm."""
-        return bool(self._ashore.poll(seconds, 1))
+    def wait_ashore(self, seconds: float | None) -> bool:
+        """Whether the timer rings before asyncio has something to do, or this time is over; for the listener's thread, while
+        another has the helm."""
+        events: Events = self._ashore.poll(seconds, 2)
+        return len(events) == 1 and events[0][0] != self._asyncio
 
     def serve(self, events: Events) -> bool:
         """Have the crew work on what has arrived; whether asyncio has something to do."""

@@ -13,6 +13,8 @@ import logging
 import socket
 import struct
 import sys
+from contextlib import suppress
+from time import monotonic
 from typing import Any, Final, Protocol, cast
 
 from exdbsql.cluster.frames import CONSENSUS, PING, PONG
@@ -27,6 +29,8 @@ log = logging.getLogger("exdbsql.cluster")
 UNSENT_LIMIT: Final = 1024 * 1024 * 1024
 """Bytes that may wait for a peer that does not read; above, the link is given up."""
 
+LINGER_S: Final = 0.3
+"""For how long a line that is closed waits for the other end to close too, in s: TCP repeats what was lost after 0.2."""
 
 LONGEST_SILENCE_MS: Final = 600_000
 """Nobody may announce a longer one: a node that dies in it without closing its connections is not missed before."""
@@ -119,15 +123,13 @@ class Link(asyncio.Protocol):
         node_id: the node at the other end, or -1 until the handshake has told.
         incarnation: the incarnation at the other end.
         channel: "control" or "bulk", "" until the handshake has told.
-        last_heard: the event loop's time, in s, at which something last arrived.
+        last_heard: `time.monotonic()`, which is the event loop's time, in s, at which something last arrived.
         last_pong: number of the newest ping that was answered.
         silent_until: the other end has said that it will be silent until then; 0 from its next word on.
         deciding: the handshake waits for the answer of a third process.
         problem: what ended it; where the handshake was not over, the owner says so.
         closed: done when the connection is gone.
     """
-
-    _read_size = 256 * 1024
 
     def __init__(self, owner: LinkOwner, traffic: Traffic, turn: Turn, dialled: bool, level: int = 0) -> None:
         self.dialled = dialled
@@ -145,7 +147,6 @@ class Link(asyncio.Protocol):
         self._traffic = traffic
         self._level = level
         self._turn = turn
-        self._loop = asyncio.get_running_loop()
         self._transport: asyncio.Transport | None = None
         self._unsent: list[bytes] = []
         self._pings = 0
@@ -154,6 +155,10 @@ class Link(asyncio.Protocol):
         self._lines: Lines | None = None
         self._descriptor = -1
         self._backlog: list[bytes] = []
+        self._read_size = 256 * 1024
+        self._lingers = False
+        self._is_clear = False
+        """It is a line that is open, and asyncio holds nothing of it to send: so that need not be asked for each frame."""
 
     @property
     def transport(self) -> asyncio.Transport:
@@ -164,12 +169,12 @@ class Link(asyncio.Protocol):
     @property
     def is_open(self) -> bool:
         """Whether frames can be sent."""
-        return self._transport is not None and not self._transport.is_closing()
+        return self._is_clear or (self._transport is not None and not (self._lingers or self._transport.is_closing()))
 
     @property
     def unsent_bytes(self) -> int:
         """What the operating system has not taken yet."""
-        if self._transport is None:
+        if self._transport is None or self._is_clear:
             return 0
         return self._transport.get_write_buffer_size() + sum(map(len, self._backlog))
 
@@ -196,7 +201,7 @@ class Link(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast(asyncio.Transport, transport)
-        self.last_heard = self._loop.time()
+        self.last_heard = monotonic()
         self._owner.link_opened(self)
 
     def set_buffers(self, send_bytes: int, receive_bytes: int) -> None:
@@ -216,9 +221,8 @@ class Link(asyncio.Protocol):
         assert self._transport is not None
         self._helm, self._lines = helm, lines
         self._descriptor = self._transport.get_extra_info("socket").fileno()
-        if not self.dialled:
-            self._transport.pause_reading()
-            lines.add(self._descriptor, self)
+        self._transport.pause_reading()
+        lines.add(self._descriptor, self)
 
     def hear(self) -> None:
         """Something has come, or the end."""
@@ -242,7 +246,7 @@ class Link(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         self._traffic.received += len(data)
-        self.last_heard = self._loop.time()
+        self.last_heard = monotonic()
         self.silent_until = 0.0
         try:
             for frame in self.reader.feed(data):
@@ -259,14 +263,15 @@ class Link(asyncio.Protocol):
     def _take(self, frame: Frame) -> None:
         if not self.is_open:
             return
-        if frame[0] == PING:
+        kind: int = frame[0]
+        if kind == PING:
             if len(frame) > 2 and type(frame[2]) is int:
                 self.silent_until = self.last_heard + min(frame[2], LONGEST_SILENCE_MS) / 1000
             self.send([PONG, *frame[1:2]])
-        elif frame[0] == PONG:
+        elif kind == PONG:
             if len(frame) > 1 and type(frame[1]) is int:
                 self.last_pong = frame[1]
-        elif frame[0] != CONSENSUS and self._helm is not None and self._helm.away:
+        elif kind != CONSENSUS and self._helm is not None and self._helm.away:
             self._helm.later(self._take_ashore, frame)
         else:
             self._owner.frame_received(self, frame)
@@ -298,12 +303,22 @@ class Link(asyncio.Protocol):
 
     def close(self) -> None:
         """Close once everything that was sent has left. What comes meanwhile is not heard: a line would have it reported over
-        and over."""
+        and over.
+
+        The other end may be sending on a line. A socket that is closed answers that by a reset, and drops what it has not delivered
+        (RFC 9112, 9.6): so only this direction ends at first, and asyncio reads on.
+        """
         self.flush()
+        self._is_clear = False
         self._write_backlog()
         if self._lines is not None:
             self._lines.remove(self._descriptor)
-        if self._transport is not None:
+            self._lingers = True
+            with suppress(OSError):  # broken already
+                self.transport.write_eof()
+            self.transport.resume_reading()
+            self.closed.get_loop().call_later(LINGER_S, self.transport.close)
+        elif self._transport is not None:
             self._transport.close()
 
     def ping(self) -> int:
@@ -322,13 +337,14 @@ class Link(asyncio.Protocol):
         """Hand everything that was sent to the operating system."""
         if self._transport is None or not self._unsent:
             return
-        data = b"".join(self._unsent)
+        data = self._unsent[0] if len(self._unsent) == 1 else b"".join(self._unsent)
         self._unsent.clear()
         self._traffic.sent += len(data)
         if self._descriptor >= 0:
             data = self._write_now(data)
             if not data:
                 return
+        self._is_clear = False
         self._backlog.append(data)  # behind what may wait there
         if self._helm is not None and self._helm.away:
             self._helm.later(self._write_backlog)
@@ -338,13 +354,16 @@ class Link(asyncio.Protocol):
     def _write_now(self, data: bytes) -> bytes:
         """Hand a line's bytes to the operating system; what it did not take."""
         assert self._transport is not None
-        if self._backlog or self._transport.get_write_buffer_size() or self._transport.is_closing():
-            return data
+        if not self._is_clear:
+            if self._backlog or self._transport.get_write_buffer_size() or self._transport.is_closing():
+                return data
+            self._is_clear = True
         sent = send(self._descriptor, data)
-        if sent is None:
-            self._give_up()
+        if sent is None:  # broken: `hear` finds that out, behind the last words of the other end
+            with suppress(OSError):
+                self._transport.get_extra_info("socket").shutdown(socket.SHUT_RDWR)
             return b""
-        return data[sent:] if sent else data
+        return b"" if sent == len(data) else data[sent:]
 
     def _write_backlog(self) -> None:
         """In the listener's thread: leave to asyncio what is to be sent."""
@@ -359,6 +378,7 @@ class Link(asyncio.Protocol):
 
     def abort(self) -> None:
         """Close at once; what was not sent is lost."""
+        self._is_clear = False
         self._unsent.clear()
         self._backlog.clear()
         if self._transport is not None:
@@ -371,7 +391,7 @@ class Link(asyncio.Protocol):
     def connection_lost(self, error: Exception | None) -> None:
         if self._lines is not None:
             self._lines.remove(self._descriptor)
-        self._descriptor = -1
+        self._descriptor, self._is_clear = -1, False
         self.problem = self.problem or error
         if not self.closed.done():
             self.closed.set_result(None)

@@ -17,8 +17,8 @@ from typing import Final
 from exdbsql.cluster import callbacks
 from exdbsql.cluster.descriptors import descriptors_of
 from exdbsql.cluster.handoff import Alarm, Mailbox, Request, Submission
-from exdbsql.cluster.helm import Helm
-from exdbsql.cluster.helm_loop import HelmLoop, HelmSelector, may_steer
+from exdbsql.cluster.helm import Helm, get_ident
+from exdbsql.cluster.helm_loop import HelmLoop, HelmSelector
 from exdbsql.cluster.lines import Lines
 from exdbsql.cluster.proposals import DETACH
 from exdbsql.cluster.runtime import Runtime, carry_out
@@ -55,6 +55,7 @@ class Listener:
     Attributes:
         runtime: the node's stay in a cluster: the present one, or the last.
         is_detached: the node is in no cluster, by its own wish.
+        is_over: `listen()` has returned.
         alarm: wakes the threads whose commits have an outcome.
         since: when `has_quorum` last changed, by `time.monotonic()`, in s.
         state: what the node is doing, in one word or two; see :data:`STATES`.
@@ -75,7 +76,7 @@ class Listener:
         self.alarm = Alarm()
         self._thread: int | None = None
         self._loop: asyncio.AbstractEventLoop | None = None
-        self._over = threading.Event()
+        self.is_over = False
         self._changed = threading.Condition()
         self._go_on = asyncio.Event()
         self.join_anew: Callable[[], Runtime] | None = None
@@ -85,12 +86,12 @@ class Listener:
 
     def listen(self) -> None:
         """See ``ClusterNode.listen``."""
-        if self._over.is_set():
+        if self.is_over:
             raise ClusterStoppedError("the cluster runtime of this node has stopped", hint="Open the database again.")
         with self._changed:
             if self._thread is not None:
                 raise ClusterError("listen() runs already in another thread of this process")
-            self._thread = threading.get_ident()
+            self._thread = get_ident()
             self._changed.notify_all()
         interval = sys.getswitchinterval()
         sys.setswitchinterval(min(interval, SWITCH_INTERVAL_S))
@@ -106,6 +107,7 @@ class Listener:
             self._helm.board(None)
             self._end()
             self._helm.abandon()
+            self._helm.timer = None
             self._lines.close()
 
     def descriptors(self) -> list[int]:
@@ -119,7 +121,7 @@ class Listener:
         return loop
 
     def _end(self) -> None:
-        self._over.set()
+        self.is_over = True
         self._mailbox.close()
         self.note_change()
 
@@ -196,7 +198,7 @@ class Listener:
             self._changed.notify_all()
 
     def _state(self) -> str:
-        if self._over.is_set():
+        if self.is_over:
             return "stopped"
         if self.is_detached:
             return "detached"
@@ -216,7 +218,7 @@ class Listener:
         with self._changed:
             if self._thread is not None:
                 return False
-            self._over.set()
+            self.is_over = True
         self._end()
         return True
 
@@ -234,20 +236,15 @@ class Listener:
         return callbacks.holds_up(self._thread)
 
     @property
-    def is_over(self) -> bool:
-        """Whether `listen()` has returned."""
-        return self._over.is_set()
-
-    @property
     def is_listening(self) -> bool:
         """Whether `listen()` runs."""
-        return self._thread is not None and not self._over.is_set()
+        return self._thread is not None and not self.is_over
 
     @property
     def is_current_thread(self) -> bool:
         """Whether the caller is a callback, or something else in the loop, or runs inside of a commit of its own thread."""
-        own = threading.get_ident()
-        return (own == self._thread and not self._over.is_set()) or own == self._helm.steersman
+        own = get_ident()
+        return (own == self._thread and not self.is_over) or own == self._helm.steersman
 
     def refuse_in_callback(self, call: str) -> None:
         """Raise ClusterError if the caller is a callback; `call` names what it wanted."""
@@ -256,7 +253,7 @@ class Listener:
 
     def refuse_when_over(self) -> None:
         """Raise ClusterStoppedError if `listen()` has returned; it says why, where the node ended by itself."""
-        if self._over.is_set():
+        if self.is_over:
             failure = self.runtime.failure
             why = f": {failure.message}" if failure is not None else ""
             raise ClusterStoppedError(f"the cluster runtime of this node has stopped{why}") from failure
@@ -304,13 +301,13 @@ class Listener:
     def carry_through(self, submission: Submission) -> None:
         """Begin a commit, and take it as far as this thread may; then it has an outcome, or others go on with it."""
         mailbox, lock = self._mailbox, self._helm.lock
-        if not may_steer():
+        if not self._helm.may_steer():
             # Nor take the lock for a moment: Ctrl-C may hit the main thread between that and the release.
             mailbox.put(submission)
             return
         mailbox.leave(submission)
         voyage: Submission | None = submission
-        while lock.acquire(False):
+        while not self._helm.away and lock.acquire(False):  # who is away looks into the mailbox afterwards
             runtime = self.runtime
             if not runtime.pump.can_be_steered:
                 lock.release()
@@ -345,4 +342,4 @@ class Listener:
     def wait_until(self, condition: Callable[[], bool], timeout: float | None) -> bool:
         """Wait until the condition holds or `listen()` has returned; False after `timeout` seconds."""
         with self._changed:
-            return self._changed.wait_for(lambda: self._over.is_set() or condition(), timeout)
+            return self._changed.wait_for(lambda: self.is_over or condition(), timeout)

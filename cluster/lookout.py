@@ -5,14 +5,10 @@ What arrives on the lines is dealt with here: a loop of asyncio takes as long fo
 
 import time
 from collections.abc import Callable
-from typing import Final
 
 from exdbsql.cluster.handoff import Mailbox
 from exdbsql.cluster.helm import Helm
 from exdbsql.cluster.lines import Events, Lines
-
-DOZE_S: Final = 0.001
-"""The shortest that the operating system's wait can be told, in s."""
 
 
 class Lookout:
@@ -64,27 +60,23 @@ class Lookout:
         try:
             helm.lock.release()
             if self._mailbox.has_submissions:
-                events: Events = ()  # of one who found the helm taken
+                events: Events = []  # of one who found the helm taken
             else:
                 events = self._lines.wait_for_all(rest)
             if helm.lock.acquire(False):
                 return events
             if self._doze(end):
-                return ()
+                return []
         except BaseException:
             helm.demand()
             raise
         helm.demand()
-        return ()
+        return []
 
     def _doze(self, end: float | None) -> bool:
         """Somebody else steers, and reads the lines. Whether the helm could be had when nobody did any longer; else there is
         something to do."""
-        helm = self._helm
-        while True:
-            voyages = helm.voyages
-            nap = DOZE_S if end is None else min(DOZE_S, max(0.0, end - time.monotonic()))
-            if self._lines.wait_ashore(nap) or (end is not None and time.monotonic() >= end):
-                return False
-            if voyages == helm.voyages and helm.lock.acquire(False):
+        while self._lines.wait_ashore(None if end is None else max(0.0, end - time.monotonic())):
+            if self._helm.lock.acquire(False):  # else whoever has it sets the timer again
                 return True
+        return False

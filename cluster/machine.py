@@ -53,11 +53,11 @@ class CountedMachine:
         if self._first_state is not None:
             self._begin()
         result = self._machine.apply(index, origin, command)
-        if origin.node_id != self._node_id and not isinstance(result, Part):
-            if isinstance(result, Exception):
-                self.rolled_back += 1
-            else:
+        if origin.node_id != self._node_id:
+            if result is None or not isinstance(result, (Part, Exception)):
                 self.committed += 1
+            elif isinstance(result, Exception):
+                self.rolled_back += 1
         return result
 
     def snapshot(self) -> Iterator[bytes]:

@@ -200,8 +200,7 @@ class ClusterNode:
             else:
                 self._listener.put(submission)
             if not submission.wait(timeout):
-                why = f"no answer within {timeout} s"
-                self._listener.put(Request(lambda request: self._runtime.proposals.give_up(submission, why)))
+                self._give_up(submission, f"no answer within {timeout} s")
                 submission.wait()
         except BaseException:
             if unheard is not None:
@@ -210,9 +209,12 @@ class ClusterNode:
         finally:
             submission.leave()
         result = submission.result
-        if isinstance(result, _RAISED):  # errors of the database come back as values
+        if result is not None and isinstance(result, _RAISED):  # errors of the database come back as values
             raise result
         return result
+
+    def _give_up(self, submission: Submission, why: str) -> None:
+        self._listener.put(Request(lambda request: self._runtime.proposals.give_up(submission, why)))
 
     def ask(self, command: bytes) -> object:
         """As `submit`, for a thread that an exception of another thread may hit meanwhile: it does not steer, and nobody's

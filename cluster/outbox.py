@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from exdbsql.cluster.core.messages import Proposal, of_fields
+from exdbsql.cluster.core.entries import Proposal
 
 BATCH_BYTES: Final = 1 << 20
 
@@ -20,7 +20,7 @@ class Outbox:
         self.next_number = 1
         self._sent_up_to = 0
         self._ever_sent = 0
-        self._route: tuple[int, int] | None = None
+        self._route = (-1, -1)
         self._since_ms = 0
         self._stuck_at = 0
 
@@ -63,17 +63,23 @@ class Outbox:
         if self._sent_up_to >= self.next_number - 1:
             return []
         low = self._low()
-        first = self._sent_up_to + 1
+        unsettled = self.unsettled
         if self._sent_up_to == 0:
-            chosen = list(self.unsettled.items())
+            numbers = list(unsettled)
         else:
-            chosen = [(n, self.unsettled[n]) for n in range(first, self.next_number) if n in self.unsettled]
+            numbers = [n for n in range(self._sent_up_to + 1, self.next_number) if n in unsettled]
         self._sent_up_to = self._ever_sent = self.next_number - 1
-        return [of_fields(Proposal, (kind, number, min(low, number - 1), data)) for number, (kind, data) in chosen]
+        proposals = []
+        for number in numbers:
+            kind, data = unsettled[number]
+            proposals.append(Proposal(kind, number, min(low, number - 1), data))
+        return proposals
 
     def _low(self) -> int:
         """Every number up to this is settled or withdrawn, and will not be proposed again."""
-        return next(iter(self.unsettled), self.next_number) - 1
+        for number in self.unsettled:
+            return number - 1
+        return self.next_number - 1
 
 
 def batches(proposals: list[Proposal]) -> list[tuple[Proposal, ...]]:

@@ -15,8 +15,8 @@ class Peer:
         incarnation: of the process that the connections lead to; meaningless while there are none.
         cluster_id: of the cluster that it ran in when this node, which was in none, let it in; else 0.
         up: what the owner was told last.
-        outgoing: by channel, the connection that we dialled; it carries what we send.
-        incoming: by channel, the connection that the peer dialled; it carries what the peer sends.
+        outgoing: by channel, the connection that we dialled.
+        incoming: by channel, the connection that the peer dialled.
         waiting: by channel, frames for a bulk connection until it is there.
         dialling: by channel, the task that keeps the outgoing connection.
     """

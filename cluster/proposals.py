@@ -5,8 +5,7 @@ stops, the proposal is withdrawn: one that surely never left this node is a defi
 :class:`ClusterStoppedError`), and any other is :class:`CommitOutcomeUnknownError` with the transaction's id.
 """
 
-from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from typing import Final
 
 from exdbsql.cluster.handoff import Submission
@@ -34,6 +33,13 @@ def leaving_error(ended_by: str) -> ClusterStoppedError:
     )
 
 
+def _tell(waiter: Submission | Settle, result: object) -> None:
+    if isinstance(waiter, Submission):
+        waiter.settle(result)
+    else:
+        waiter(result)
+
+
 class Proposals:
     """The proposals of one replica. All calls come from whoever has the helm.
 
@@ -44,11 +50,11 @@ class Proposals:
     def __init__(self, replica: Replica) -> None:
         self.ended_by = ""
         self._replica = replica
-        self._waiting: dict[int, Settle] = {}
+        self._waiting: dict[int, Submission | Settle] = {}
         self._asked: set[int] = set()  # numbers of what is no command
-        self._rounds: deque[int] = deque()
+        self._rounds: list[int] = []
 
-    def submit(self, submissions: Sequence[Submission]) -> None:
+    def submit(self, submissions: list[Submission]) -> None:
         """Give commands to the replica, or refuse them."""
         refusal = self._refusal()
         waiting = self._waiting
@@ -65,7 +71,7 @@ class Proposals:
                 submission.settle(error)
                 continue
             submission.number = number
-            waiting[number] = submission.settle
+            waiting[number] = submission
         if number:
             self._rounds.append(number)
 
@@ -79,7 +85,7 @@ class Proposals:
         """How many groups of submissions are on their way: those whose last one has no outcome."""
         rounds = self._rounds
         while rounds and rounds[0] not in self._waiting:
-            rounds.popleft()
+            rounds.pop(0)
         return len(rounds)
 
     def _refusal(self) -> Error | None:
@@ -99,7 +105,7 @@ class Proposals:
         self._waiting[number] = settle
         self._asked.add(number)
 
-    def settle(self, outcomes: Sequence[tuple[int, object]], *, away: bool = False) -> list[tuple[int, object]]:
+    def settle(self, outcomes: list[tuple[int, object]], *, away: bool = False) -> list[tuple[int, object]]:
         """The replica has found these.
 
         Args:
@@ -116,9 +122,10 @@ class Proposals:
                     ashore.append((number, result))
                     continue
                 self._asked.discard(number)
-            settle = self._waiting.pop(number, None)
-            if settle is not None:
-                settle(result)
+            waiter = self._waiting.get(number)
+            if waiter is not None:
+                del self._waiting[number]
+                _tell(waiter, result)
         return ashore
 
     def forget(self, number: int) -> bool:
@@ -140,8 +147,8 @@ class Proposals:
         """Nobody waits any longer; what never left this node gets the definite error."""
         waiting, self._waiting = self._waiting, {}
         self._asked.clear()
-        for number, settle in waiting.items():
-            settle(self._last_word(number, why, definite))
+        for number, waiter in waiting.items():
+            _tell(waiter, self._last_word(number, why, definite))
 
     def _last_word(self, number: int, why: str, definite: type[NoQuorumError] | type[ClusterStoppedError]) -> Error:
         if self._replica.withdraw(number):

@@ -23,14 +23,16 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Final, Protocol
 
-from exdbsql.cluster.core import messages
 from exdbsql.cluster.core import ready as core_ready
+from exdbsql.cluster.core.entries import Append
 from exdbsql.cluster.core.message_codec import to_wire
+from exdbsql.cluster.core.messages import Message
 from exdbsql.cluster.disk import DiskKeeper
 from exdbsql.cluster.everywhere import Everywhere
 from exdbsql.cluster.frames import CONSENSUS
 from exdbsql.cluster.handoff import Alarm, Mailbox, Submission
 from exdbsql.cluster.helm import Helm
+from exdbsql.cluster.lanes import Lanes
 from exdbsql.cluster.lines import Events, Lines
 from exdbsql.cluster.marker import MarkerFile
 from exdbsql.cluster.parameters import ClusterWindow
@@ -110,6 +112,8 @@ class Pump:
         self._marker_file = marker_file
         self._disk = disk
         self._owner = owner
+        self._lanes = Lanes(replica.core.leading)
+        self._everywhere = owner.everywhere
         self._may_be_steered = may_be_steered
         self._at_work = self._pump_due = False
         self._news_behind, self._news_at = 0, 0.0
@@ -131,7 +135,7 @@ class Pump:
     def can_be_steered(self) -> bool:
         """Whether a committing thread may carry its commit through by itself. Not where asyncio has a part in it, or the
         application: its callbacks run in the listener's thread."""
-        return self._may_be_steered and self.lines.crew is self and not self.window.bounds.length
+        return self._may_be_steered and self.lines.crew is self and not self.window.is_on
 
     def steer(self, submission: Submission | None = None) -> None:
         """In a committing thread that has just got the helm, and gives it back by this: carry a commit through, as far as
@@ -140,10 +144,10 @@ class Pump:
         helm.begin_voyage()
         try:
             if submission is None:
-                self.work(())
+                self.work([])
             else:
                 submission.awake = True
-                self.work(())
+                self.work([])
                 while not (submission.done or helm.wanted or self.ended):
                     events = lines.wait(STEER_S if self._gather_until is None else GATHER_S)
                     if not events and self.replica.owes_news():
@@ -163,15 +167,12 @@ class Pump:
         """Take the commands that may leave now: all, or none while answers are due, or others are about to come."""
         mailbox = self.mailbox
         mailbox.rung = False  # before the commands are looked at: whoever leaves one afterwards rings again
-        if self.window.bounds.length:
-            wait = False
-        else:
-            wait = self._expects_answers() or (not mailbox.is_empty and self._gathers())
+        wait = not self.window.is_on and (self._expects_answers() or (not mailbox.is_empty and self._gathers()))
         if not wait and not mailbox.is_empty:
             self._cut_at = time.monotonic()
             self.window.add(mailbox.take_commands())
             self.pump()
-            wait = not self.window.bounds.length and self._expects_answers()
+            wait = not self.window.is_on and self._expects_answers()
         mailbox.expecting = wait
 
     def _expects_answers(self) -> bool:
@@ -256,14 +257,14 @@ class Pump:
             self._send(ready.messages)
         if ready.outcomes:
             self._settle(ready.outcomes)
-        self._owner.everywhere.advance()
+        self._everywhere.advance()
         if ready.events:
             if self.helm.away:
                 self.helm.later(self._owner.take_events, ready.events)
             else:
                 self._owner.take_events(ready.events)
 
-    def _settle(self, outcomes: Sequence[tuple[int, object]]) -> None:
+    def _settle(self, outcomes: list[tuple[int, object]]) -> None:
         """Wake those who wait."""
         alarm = self.alarm
         alarm.held = True
@@ -277,15 +278,17 @@ class Pump:
         if ashore:
             self.helm.later(self.proposals.settle, ashore)
 
-    def _send(self, outgoing: Sequence[tuple[int, messages.Message]]) -> None:
+    def _send(self, outgoing: list[tuple[int, Message]]) -> None:
         """All messages of a turn; what several nodes are told alike is packed once."""
         assert self.transport is not None
         transport = self.transport
-        packed, data = None, b""
+        packed: Message | None = None
+        data = b""
         for to, message in outgoing:
-            if message != packed:
+            is_repeated = isinstance(message, Append) and isinstance(packed, Append) and message.repeats(packed)
+            if message is not packed and not is_repeated:
                 packed, data = message, transport.pack([CONSENSUS, to_wire(message)])
-            transport.send_packed(to, data, 0 if messages.is_bulk(message) else None, may_drop=True)
+            transport.send_packed(to, data, self._lanes.choose(to, message, len(data)), may_drop=True)
         transport.turn.flush()
 
     def before_waiting(self) -> float | None:
@@ -298,7 +301,7 @@ class Pump:
         if self._gather_until is not None:
             if time.monotonic() < self._gather_until:
                 return GATHER_S
-            self.work(())
+            self.work([])
         return self._tell_in_time()
 
     def _tell_in_time(self) -> float | None:
@@ -313,7 +316,7 @@ class Pump:
             return self._news_at - now
         self._news_at = now + TICK_S  # for those who are not to be told now: they lack more than news
         replica.tell()
-        self.work(())
+        self.work([])
         return TICK_S if replica.owes_news() else None
 
     def tell_now(self) -> None:

@@ -32,8 +32,7 @@ from exdbsql.cluster.agreements import (
 )
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.core import Core
-from exdbsql.cluster.core.invariants import check as check_invariants
-from exdbsql.cluster.core.messages import (
+from exdbsql.cluster.core.entries import (
     COMMAND,
     CONFIG,
     FENCE,
@@ -43,13 +42,11 @@ from exdbsql.cluster.core.messages import (
     VERDICT,
     Append,
     Entry,
-    Join,
-    Leave,
-    Message,
     Proposal,
     Propose,
-    of_fields,
 )
+from exdbsql.cluster.core.invariants import check as check_invariants
+from exdbsql.cluster.core.messages import Join, Leave, Message
 from exdbsql.cluster.core.phases import ENDED, IN_CLUSTER, LEADER, NORMAL, STOPPED
 from exdbsql.cluster.core.ready import Checkpoint, Ready, Save, Stopped, VerdictReached
 from exdbsql.cluster.core.settings import ReplicaConfig
@@ -64,6 +61,8 @@ from exdbsql.schema.errors import ClusterStoppedError, CommitOutcomeUnknownError
 __all__ = ["Replica", "ReplicaConfig"]
 
 _ENTER: Final = msgpack.packb(BARRIER)
+_of_fields: Final = tuple.__new__
+"""Makes a named tuple without a call into Python."""
 
 
 class Replica:
@@ -110,10 +109,10 @@ class Replica:
             ProtocolError: it holds an entry of the cluster's own that no node can read; nothing has changed then.
         """
         self._dirty = True
-        if type(message) is Propose:
+        if isinstance(message, Propose):
             self._on_propose(sender, message)
             return
-        if type(message) is Append:
+        if isinstance(message, Append):
             check_entries(message.entries)
         self.core.step(sender, message)
 
@@ -150,8 +149,9 @@ class Replica:
                 core.compact()
         if self.config.debug:
             check_invariants(core)
-        core.events += self._passed
-        self._passed = []
+        if self._passed:
+            core.events += self._passed
+            self._passed = []
         ready = Ready(core.marker, core.saving.take(), core.remove_marker, core.out, self._outcomes, core.events)
         if core.remove_marker:
             core.holds_what_it_promised = False  # the disk is erased, and stays so
@@ -367,8 +367,9 @@ class Replica:
             return
         elif core.role == LEADER:
             if core.leading.accepts():
-                route = (core.id, core.term)
-                self._append(core.id, core.incarnation, self._outbox.take(route, core.now, self._patience()))
+                proposals = self._outbox.take((core.id, core.term), core.now, self._patience())
+                if proposals:
+                    self._append(core.id, core.incarnation, tuple(proposals))
         elif core.leader in core.present:
             route = (core.leader, core.term)
             for some in batches(self._outbox.take(route, core.now, self._patience())):
@@ -394,11 +395,11 @@ class Replica:
             self._append(sender, m.incarnation, m.proposals)
             core.leading.expect(sender)
 
-    def _append(self, node_id: int, incarnation: int, proposals: Sequence[Proposal]) -> None:
+    def _append(self, node_id: int, incarnation: int, proposals: tuple[Proposal, ...]) -> None:
         core = self.core
-        for kind, number, low, data in proposals:
-            if kind in (COMMAND, READ_MARK) or (kind in CHECKED and is_sound(kind, data)):
-                core.append(of_fields(Entry, (core.term, kind, node_id, incarnation, number, low, data)))
+        for p in proposals:
+            if p.kind in (COMMAND, READ_MARK) or (p.kind in CHECKED and is_sound(p.kind, p.data)):
+                core.append(Entry(core.term, p.kind, node_id, incarnation, p.number, p.low, p.data))
 
     # ---- applying ----
 
@@ -448,10 +449,10 @@ class Replica:
         if self._detached:
             self._missed = True
             return
-        _, _, node_id, incarnation, number, _, data = entry
-        result = self._machine.apply(index, of_fields(Origin, (node_id, incarnation, number)), data)
-        self._duplicates.record(entry, not isinstance(result, Exception))
-        self._settle(node_id, incarnation, number, result)
+        origin = _of_fields(Origin, (entry.node_id, entry.incarnation, entry.number))
+        result = self._machine.apply(index, origin, entry.data)
+        self._duplicates.record(entry, result is None or not isinstance(result, Exception))
+        self._settle(entry.node_id, entry.incarnation, entry.number, result)
 
     def _apply_own(self, index: int, entry: Entry) -> None:
         """An entry of the cluster's own that some node waits for."""
@@ -475,7 +476,7 @@ class Replica:
 
     def _exit(self, entry: Entry, number: int, entered: bool) -> None:
         """A barrier is given up; if its own entry has not come by now, it comes too late."""
-        self._duplicates.admit(entry._replace(number=number, low=0))
+        self._duplicates.admit(replace(entry, number=number, low=0))
         met = entered and not self._agreements.exit(entry)
         self._settle(entry.node_id, entry.incarnation, number, None)
         self._settle(entry.node_id, entry.incarnation, entry.number, met)
@@ -519,7 +520,7 @@ class Replica:
         members = core.configuration.ids()
         if core.log.last_index > core.applied or any(asked.get(i) != active[i] for i in active if i in members):
             return False
-        self._append(core.id, core.incarnation, [self._own_meeting(STOP_DONE)])
+        self._append(core.id, core.incarnation, (self._own_meeting(STOP_DONE),))
         return True
 
     def _own_meeting(self, what: str) -> Proposal:

@@ -80,6 +80,9 @@ ROW_MS: Final = 0.05
 FAR_S: Final = 0.0002
 """Where the network takes longer than this to the nearest node and back, in s, it is most of what a commit takes. (Loopback has 10 µs.)"""
 
+INCARNATION_BITS: Final = 62
+"""Each entry of the log names an incarnation, and the compiled build keeps so many bits without an object for them."""
+
 STATUS_TICKS: Final = 5
 """The status that others read is renewed at events, and every so many ticks."""
 
@@ -122,7 +125,7 @@ class Runtime:
         self.node_id = params.nodeId
         self.addr = params.nodes[params.nodeId].addr
         self.rank = params.nodes[params.nodeId].qrank
-        self.incarnation: int = secrets.randbits(63) | 1 if resumed is None else resumed.incarnation
+        self.incarnation: int = secrets.randbits(INCARNATION_BITS) | 1 if resumed is None else resumed.incarnation
         self.failure: Error | None = None
         self.was_ready = False
         self.goes_on = resumed is not None
@@ -297,7 +300,7 @@ class Runtime:
         if self.pump.ended:
             return
         requests = self.pump.mailbox.take_requests()
-        self.pump.work(())
+        self.pump.work([])
         for request in requests:
             carry_out(request)
 
@@ -471,22 +474,23 @@ class Runtime:
         """A frame of a peer. Raises ProtocolError for garbage."""
         if self.pump.ended:
             return
-        if frame[0] == CONSENSUS and len(frame) == 2:
+        kind: int = frame[0]
+        if kind == CONSENSUS and len(frame) == 2:
             self.replica.step(node_id, from_wire(frame[1]))
             self.pump.schedule_pump()
-        elif frame[0] == STOP:
+        elif kind == STOP:
             self.departure.hear(node_id)
-        elif frame[0] == LATENESS:
+        elif kind == LATENESS:
             self.succession.received(node_id, frame)
-        elif frame[0] == REACH:
+        elif kind == REACH:
             self.reach.received(node_id, frame)
-        elif frame[0] == EXCHANGE:
+        elif kind == EXCHANGE:
             self.desk.received(node_id, frame)
-        elif frame[0] in (ASK_APPLIED, APPLIED):
+        elif kind in (ASK_APPLIED, APPLIED):
             self.pump.tell_now()
             self.everywhere.received(node_id, frame)
         else:
-            raise ProtocolError(f"unknown kind of frame {frame[0]}")
+            raise ProtocolError(f"unknown kind of frame {kind}")
 
     def members_frame(self) -> Frame:
         """The answer to a discovery."""

@@ -10,12 +10,9 @@ import errno
 import os
 import socket
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Any, Final, cast
 
-try:
-    from exdbsql.schema import c_calls
-except ImportError:
-    c_calls = None  # type: ignore[assignment]  # of a build without it
+from exdbsql.schema.c_module import c_calls
 
 _AGAIN: Final = frozenset({errno.EAGAIN, errno.EWOULDBLOCK, errno.EINTR})
 _BUFFER_BYTES: Final = 256 * 1024
@@ -58,7 +55,7 @@ def receiver(buffer_bytes: int = _BUFFER_BYTES) -> Receive:
     """A function that gives what has come, at most so many bytes; b"" at the end of the connection or for an error, None
     where nothing is there. It has a buffer: one thread at a time may use it."""
     if c_calls is not None:
-        return c_calls.receive
+        return cast(Receive, c_calls.receive)
     found = _find()
     if found is None:
         return _python_receive
@@ -77,7 +74,7 @@ def receiver(buffer_bytes: int = _BUFFER_BYTES) -> Receive:
 
 def _sender() -> Send:
     if c_calls is not None:
-        return c_calls.send
+        return cast(Send, c_calls.send)
     found = _find()
     if found is None:
         return _python_send

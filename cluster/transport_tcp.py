@@ -237,13 +237,13 @@ class TcpTransport:
     def silences(self) -> dict[int, float]:
         """Nodes that are up, and have left a ping unanswered for longer than the next one was due; for how long nothing has come, in s."""
         now, longest = self._loop.time(), 2 * self.parameters.keepAliveTime / 1000
-        links = {peer.node_id: peer.outgoing.get(CONTROL) for peer in self._peers.values() if peer.up}
+        links = {peer.node_id: self._control_link(peer) for peer in self._peers.values() if peer.up}
         silences = {node_id: now - link.last_heard for node_id, link in links.items() if link is not None}
         return {node_id: silent for node_id, silent in silences.items() if silent > max(longest, SHORTEST_SILENCE_S)}
 
     def round_trip_s(self) -> float:
         """How far the nearest node is: what the network takes there and back, in s; 0 where nobody is there, or nothing is known."""
-        links = [peer.outgoing.get(CONTROL) for peer in self._peers.values() if peer.up]
+        links = [self._control_link(peer) for peer in self._peers.values() if peer.up]
         return min((link.round_trip_s() for link in links if link is not None), default=0.0)
 
     def send(self, node_id: int, frame: list[Any], lane: int | None = None, may_drop: bool = False) -> bool:
@@ -260,7 +260,7 @@ class TcpTransport:
     def announce_silence(self, silence_ms: int) -> None:
         """All peers are told that this node is about to do something long: it is not to be taken for dead for so long, or until its next word."""
         for peer in self._peers.values():
-            link = peer.outgoing.get(CONTROL)
+            link = self._control_link(peer)
             if link is not None:
                 link.announce_silence(silence_ms)
 
@@ -274,7 +274,7 @@ class TcpTransport:
         if peer is None or not peer.up:
             return False
         channel = CONTROL if lane is None and len(data) < BULK_FROM else bulk_channel(lane or 0, self.pool)
-        link = peer.outgoing.get(channel)
+        link = self._control_link(peer) if channel == CONTROL else peer.outgoing.get(channel)
         if link is not None:
             if may_drop and link.unsent_bytes > self.send_buffer:
                 return False
@@ -286,6 +286,10 @@ class TcpTransport:
         waiting.append(data)
         self._keep_dialling(peer, channel)
         return True
+
+    def _control_link(self, peer: Peer) -> Link | None:
+        """The control connection that this node sends on (``frames.py``)."""
+        return (peer.outgoing if self._steered is None or self.node_id < peer.node_id else peer.incoming).get(CONTROL)
 
     def _peer(self, node_id: int) -> Peer:
         peer = self._peers.get(node_id)

@@ -16,7 +16,7 @@ class Window:
     """Gathers submissions and passes them on in groups.
 
     Attributes:
-        bounds: the window's parameters; may be replaced at any time, from any thread.
+        is_on: whether its bounds let it gather anything.
     """
 
     def __init__(
@@ -26,17 +26,27 @@ class Window:
         later: Callable[[Callable[[float], None], float], None],
     ) -> None:
         """`send` gets what was gathered; `later` has the listener's thread call something with a number."""
-        self.bounds = bounds
+        self._bounds = bounds
+        self.is_on = bounds.length > 0
         self._send = send
         self._later = later
         self._gathered: list[Submission] = []
         self._bytes = 0
         self._timer: asyncio.TimerHandle | None = None
 
+    @property
+    def bounds(self) -> ClusterWindow:
+        """The window's parameters; may be replaced at any time, from any thread."""
+        return self._bounds
+
+    @bounds.setter
+    def bounds(self, bounds: ClusterWindow) -> None:
+        self._bounds, self.is_on = bounds, bounds.length > 0
+
     def add(self, submissions: list[Submission]) -> None:
         """Take these in; send what is gathered if a bound is reached."""
         bounds = self.bounds
-        if not bounds.length and not self._gathered:
+        if not self.is_on and not self._gathered:
             self._send(submissions)
             return
         self._gathered += submissions

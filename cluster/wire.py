@@ -14,7 +14,6 @@ Rules:
 Left out: what the kinds mean (``frames.py``), and reading from sockets (``transport_tcp.py``).
 """
 
-import struct
 import zlib
 from typing import Any, Final
 
@@ -32,11 +31,11 @@ FRAME_LIMIT: Final = 256 * 1024 * 1024
 COMPRESS_FROM: Final = 512
 """Bodies below so many bytes are never compressed: it would cost more than it saves."""
 
-_HEADER: Final = struct.Struct(">I")
 _COMPRESSED: Final = 0x8000_0000
 _TLS: Final = (0x16_03_01, 0x16_03_03, 0x15_03_01, 0x15_03_03)
 """What a handshake or an alert of TLS begins with: as the length of a frame, above every limit."""
 _packers: Final = Packers()
+_unpack: Final = msgpack.unpackb
 
 Frame = list[Any]
 
@@ -53,8 +52,8 @@ def encode_frame(frame: Frame, compression_level: int = 0) -> bytes:
     if compression_level and len(body) >= COMPRESS_FROM:
         small = zlib.compress(body, compression_level)
         if len(small) < len(body):
-            return _HEADER.pack(len(small) | _COMPRESSED) + small
-    return _HEADER.pack(len(body)) + body
+            return (len(small) | _COMPRESSED).to_bytes(4, "big") + small
+    return len(body).to_bytes(4, "big") + body
 
 
 class FrameReader:
@@ -82,7 +81,7 @@ class FrameReader:
         frames: list[Frame] = []
         start, end, self._needed = 0, len(data), 4
         while end - start >= 4:
-            (word,) = _HEADER.unpack_from(data, start)
+            word = data[start] << 24 | data[start + 1] << 16 | data[start + 2] << 8 | data[start + 3]
             length = word & ~_COMPRESSED
             if length > self.limit:
                 if word >> 8 in _TLS:
@@ -109,7 +108,7 @@ class FrameReader:
         if compressed:
             body = _inflate(body, self.limit)
         try:
-            frame = msgpack.unpackb(body, raw=False, strict_map_key=False, ext_hook=_refuse_extension)
+            frame = _unpack(body, strict_map_key=False, ext_hook=_refuse_extension)
         except (ValueError, TypeError, RecursionError, msgpack.UnpackException) as error:
             raise ProtocolError(f"a frame is not msgpack: {error}") from None
         if type(frame) is not list or not frame or type(frame[0]) is not int:

@@ -41,7 +41,7 @@ from exdbsql.engine.single_row import apply_from_log, commit_transaction
 from exdbsql.engine.snapshots import SnapshotRegistry
 from exdbsql.engine.table import TableStore
 from exdbsql.engine.transaction import READ_COMMITTED, REPEATABLE_READ, Transaction
-from exdbsql.engine.write_set import WriteSet, write_set_of
+from exdbsql.engine.write_set import TableWrites, WriteSet, write_set_of
 from exdbsql.schema.ddl_statements import DdlStatement
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error, InterfaceError, InternalError, NotSupportedError, ProgrammingError
@@ -258,19 +258,28 @@ class Database:
         self, transaction: SingleChange, announce: Callable[[PreparedCommit], None] | None
     ) -> PreparedCommit:
         """The same for a change of one row of a replicated table: it sets nothing aside."""
-        _, _, store, key, _, after = transaction.single
-        writes = {key: after}
-        changes: Changes = [(store, writes)]
-        prepared = PreparedCommit(write_set_of(changes, transaction.position))
+        change: tuple[Any, ...] = transaction.single
+        store: TableStore
+        _, _, store, key, _, after = change
+        writes, snapshot = {key: after}, transaction.snapshot
+        prepared = PreparedCommit(
+            WriteSet(transaction.position, (TableWrites(store.definition.id, store.shape, writes),))
+        )
         if announce is not None:
             announce(prepared)
         try:
-            with self.commit_lock:
-                if transaction.snapshot < self.state_replaced_at:
-                    raise constraints.replaced_state_conflict()
-                commits.check_commit(changes, transaction.snapshot, prepared, self.links)
+            # Where nothing was committed since the statement looked, nothing is to be found; what comes later, certification finds.
+            has_moved = self.head[0] != snapshot or snapshot < self.state_replaced_at or store.dropped
+            if has_moved or store.deferrable_keys or self.links:
+                with self.commit_lock:
+                    if snapshot < self.state_replaced_at:
+                        raise constraints.replaced_state_conflict()
+                    commits.check_commit([(store, writes)], snapshot, prepared, self.links)
         finally:
-            transaction.end_single()
+            transaction.is_open = False
+            self.snapshots.holders.pop(transaction, None)
+            if self.unpruned:
+                self.prune()
         return prepared
 
     def abort_prepared(self, prepared: PreparedCommit) -> None:

@@ -72,11 +72,3 @@ class SingleChange(Transaction):
         self.is_open = False
         if database.unpruned or database.prune_wanted:
             database.prune()
-
-    def end_single(self) -> None:
-        """Give the snapshot back, the commit being prepared or refused."""
-        self.is_open = False
-        database = self._database
-        database.snapshots.holders.pop(self, None)
-        if database.unpruned:
-            database.prune()

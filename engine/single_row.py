@@ -123,7 +123,8 @@ def apply_from_log(
     rows = writes.rows
     if len(rows) != 1 or database.links or database.memory_limit is not None:
         return False
-    ((key, after),) = rows.items()
+    key = next(iter(rows))
+    after = rows[key]
     mark = store.touched.get(key)
     if mark is not None and mark[0] > snapshot_position:
         return False

@@ -347,16 +347,18 @@ class TableStore:
         snapshots = open_snapshots()
         if snapshots is None:
             return
-        known: dict[int, tuple[Chain, Chain | None]] = {}  # many keys may share a chain
+        # Many keys may share a chain. Any: of a tuple whose type it knows, compiled code makes another object for each use.
+        chains: dict[Key, Any] = self.chains
+        known: dict[int, Any] = {}
         for key in keys:
-            chain = self.chains.get(key)
-            if chain is None:
+            if key not in chains:
                 continue
-            found = known.get(id(chain))
-            if found is None:
-                found = known[id(chain)] = chain, thinned(chain, snapshots)
-            if found[1] is not None:
-                self.chains[key] = found[1]
+            chain = chains[key]
+            if id(chain) not in known:
+                known[id(chain)] = chain, thinned(chain, snapshots)
+            shorter = known[id(chain)][1]
+            if shorter is not None:
+                chains[key] = shorter
 
     def winner_of(self, key: Key) -> int | None:
         """The node that changed `key` last, where that came through the log within certification memory."""

@@ -32,6 +32,14 @@ class TableWrites:
         self.shape = shape
         self.rows = rows
 
+    def to_wire(self) -> list[Any]:
+        """Table, shape, the keys, and the row of each."""
+        rows = self.rows
+        if isinstance(rows, dict) and len(rows) == 1:  # most often; compiled, this makes no iterators
+            for key, row in rows.items():
+                return [self.table_id, self.shape, (key,), (row,)]
+        return [self.table_id, self.shape, list(rows), list(rows.values())]
+
 
 class WriteSet:
     """All changes of one transaction, the log position of the snapshot that it read, and the guards of what it read."""
@@ -47,7 +55,7 @@ class WriteSet:
 
     def to_bytes(self) -> bytes:
         """The write set as bytes for the log."""
-        tables = [[t.table_id, t.shape, list(t.rows), list(t.rows.values())] for t in self.tables]
+        tables = [table.to_wire() for table in self.tables]
         if self.guards:
             return pack([self.snapshot_position, tables, [guard.to_wire() for guard in self.guards]])
         return pack([self.snapshot_position, tables])
@@ -56,12 +64,12 @@ class WriteSet:
     def from_bytes(data: bytes | bytearray | memoryview) -> "WriteSet":
         """The write set that `to_bytes` gave; ProtocolError where `data` is none."""
         try:
-            unpacked = unpack_tuples(data)
-            tables = [_table_writes(table_id, shape, keys, rows) for table_id, shape, keys, rows in unpacked[1]]
+            unpacked = _array(unpack_tuples(data))
+            tables = tuple([_table_writes(_array(table)) for table in _array(unpacked[1])])
             if len(unpacked) == 2:
-                return WriteSet(int(unpacked[0]), tuple(tables))
+                return WriteSet(_number(unpacked[0]), tables)
             position, _, guards = unpacked
-            return WriteSet(int(position), tuple(tables), tuple(map(guard_from_wire, guards)))
+            return WriteSet(_number(position), tables, tuple(map(guard_from_wire, guards)))
         except (TypeError, ValueError, IndexError, KeyError, OverflowError) as problem:
             raise ProtocolError(f"these bytes are no write set: {problem}") from problem
 
@@ -76,18 +84,30 @@ def key_from_wire(key: Any) -> Key:
 
 def rows_by_key(keys: Any, rows: Any) -> dict[Key, Row | None]:
     """Keys, and the row of each or None, as `unpack_tuples` gives them back. Raises what garbage raises, or ProtocolError."""
-    if len(rows) == 1 == len(keys) and type(rows[0]) is tuple:  # most often
+    is_one = isinstance(keys, tuple) and isinstance(rows, tuple) and len(rows) == 1 == len(keys)
+    if is_one and type(rows[0]) is tuple:  # most often
         return {keys[0]: rows[0]}
     if not _ROWS.issuperset(map(type, rows)):
         raise ProtocolError("these bytes are no write set: a row is no array")
     return dict(zip(keys, rows, strict=True))
 
 
-def _table_writes(table_id: Any, shape: Any, keys: Any, rows: Any) -> TableWrites:
+def _array(value: object) -> tuple[Any, ...]:
+    if not isinstance(value, tuple):
+        raise TypeError(f"expected an array, not {value!r:.40}")
+    return value
+
+
+def _number(value: Any) -> int:
+    return value if type(value) is int else int(value)
+
+
+def _table_writes(table: tuple[Any, ...]) -> TableWrites:
+    table_id, shape, keys, rows = table
     writes = rows_by_key(keys, rows)
     if len(writes) >= BULK:
         untrack_rows(rows)
-    return TableWrites(int(table_id), str(shape), writes)
+    return TableWrites(_number(table_id), str(shape), writes)
 
 
 def write_set_of(

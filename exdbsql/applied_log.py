@@ -91,14 +91,14 @@ class AppliedLog:
         if self._kept:
             self._kept.bring_back(index)
         try:
-            if command[:1] == _TRANSACTION:  # nearly always
+            if command.startswith(_TRANSACTION):  # nearly always
                 token = command[1:_HEAD_BYTES]
                 if (
                     token[0] >= commit_names.BOUND
                     and (late := self.named.refusal(token, origin.incarnation)) is not None
                 ):
                     return late
-                prepared = self._prepared.pop(token, None)
+                prepared = self._prepared.pop(token, None) if token in self._prepared else None
                 if prepared is not None and prepared.is_in(command, _HEAD_BYTES):
                     write_set = prepared.write_set
                 else:

@@ -175,11 +175,6 @@ class Database:
         return self.replication is not None and not self.replication.is_ready
 
     @property
-    def holds_up_writes(self) -> bool:
-        """Whether `require_quorum` has to wait until the node is a member of its cluster."""
-        return self.replication is not None and self.replication.holds_up_writes
-
-    @property
     def is_at_hand(self) -> bool:
         """Whether no statement has to wait: not for the node to become a member of its cluster, nor for a large commit that is being applied."""
         replication = self.replication

@@ -38,8 +38,8 @@ from pathlib import Path
 from time import monotonic, sleep
 from typing import Any, Final, Protocol
 
-from exdbsql.cluster.core.message_codec import configuration_from_wire, configuration_to_wire
-from exdbsql.cluster.core.messages import Entry
+from exdbsql.cluster.core.entries import Entry
+from exdbsql.cluster.core.message_codec import configuration_from_wire, configuration_to_wire, entries_to_wire
 from exdbsql.cluster.core.ready import Checkpoint, Save, Saved, SnapshotData
 from exdbsql.cluster.disk import replay
 from exdbsql.engine.checkpoints import Checkpoints, Content
@@ -562,7 +562,7 @@ def _tell_of_others(folder: Path) -> None:
 
 def _save_record(save: Save) -> bytes:
     hard = (save.term, save.voted_for, save.voted_incarnation)
-    return pack(["save", *hard, save.first_index, save.entries, save.committed, save.cluster])
+    return pack(["save", *hard, save.first_index, entries_to_wire(save.entries), save.committed, save.cluster])
 
 
 def _read_save(record: Sequence[Any]) -> Save:

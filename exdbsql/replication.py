@@ -32,6 +32,7 @@ from exdbsql.engine.commits import PreparedCommit
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.serializable import SerializableTransaction
 from exdbsql.engine.single_change import SingleChange
+from exdbsql.engine.table import TableStore
 from exdbsql.engine.transaction import Transaction
 from exdbsql.forking import let_go
 from exdbsql.former_lives import FormerLives
@@ -290,7 +291,10 @@ class Replication:
         token = name or self._process + next(self._tokens).to_bytes(8, "big")
         try:
             self.require_quorum()
-            prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
+            if type(transaction) is SingleChange:  # it sets nothing aside that an interrupt could lose
+                prepared = self._prepared[token] = self._engine.prepare_commit(transaction)
+            else:
+                prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
             if ahead is not None and prepared.definitions is None and ahead.arrived():
                 command = codec.pack(ahead.command(token, prepared.write_set))
             else:
@@ -307,9 +311,10 @@ class Replication:
                 self.log.early.drop(ahead)
             raise
         outcome = self._submit(command, token)
-        self._settle(token, committed=not isinstance(outcome, Error))
-        if isinstance(outcome, Error):
+        if outcome is not None and isinstance(outcome, Error):
+            self._settle(token, committed=False)
             raise outcome
+        self._settle(token, committed=True)
 
     def _wait_for_former_life(self, transaction: Transaction) -> None:
         """Before a SERIALIZABLE transaction changes own tables: a commit that this node had under way when it ended may be about to come, and
@@ -337,7 +342,7 @@ class Replication:
         in `_end_unheard`.
         """
         try:
-            return self.node.submit(command, unheard=partial(self._end_unheard, token))
+            return self.node.submit(command, unheard=lambda outcome: self._end_unheard(token, outcome))
         except CommitOutcomeUnknownError as error:
             self._unknown[error.transaction_id] = token
             raise
@@ -354,7 +359,7 @@ class Replication:
 
     def _settle(self, token: bytes, *, committed: bool) -> None:
         """The verdict is known. `apply` has met it already, unless it never came, or came in another node's snapshot."""
-        prepared = self._prepared.pop(token, None)
+        prepared = self._prepared.pop(token, None) if token in self._prepared else None
         if prepared is not None:
             if committed:
                 self._engine.commit_prepared_locally(prepared)
@@ -362,7 +367,7 @@ class Replication:
                 self._engine.abort_prepared(prepared)
                 if self.storage is not None and prepared.kept_changes:
                     self.storage.drop_prepared(token)
-        place = self._places.pop(token, None)
+        place = self._places.pop(token, None) if self._places else None
         if place is not None:
             self._free_places.append(place)
 
@@ -480,5 +485,6 @@ class Replication:
 def _goes_through_log(transaction: Transaction) -> bool:
     """Whether committing it takes the log: it has changed replicated tables, or definitions."""
     if type(transaction) is SingleChange:  # to ask it for more would make another of it
-        return transaction.single[2].kind is REPLICATED
+        store: TableStore = transaction.single[2]
+        return store.kind is REPLICATED
     return transaction.catalog is not None or REPLICATED in transaction.written_kinds

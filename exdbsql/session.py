@@ -34,6 +34,7 @@ from exdbsql.interface import DISCONNECTED, FAILED, IDLE, OPEN
 from exdbsql.own_statements import run_own
 from exdbsql.prepared import Prepare
 from exdbsql.read_committed import ATTEMPTS, STALE, kept_rows, pause
+from exdbsql.replication import Replication
 from exdbsql.result import Answer, Parameters, Result, result_of
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import (
@@ -286,7 +287,7 @@ class Session(SessionDefinitions):
         if first is None or block.failed or block.has_savepoints or not block.modes.usual:
             return None
         try:
-            if self._database.replication is not None and not self._may_go_into_the_log(planned):
+            if self._replication is not None and not self._may_go_into_the_log(planned, self._replication):
                 return None
             return first(planned.literals, parameters, self.engine)
         except Error:  # as above
@@ -294,18 +295,18 @@ class Session(SessionDefinitions):
         except Exception as problem:
             raise as_error(problem) from problem
 
-    def _may_go_into_the_log(self, planned: PlannedStatement) -> bool:
+    def _may_go_into_the_log(self, planned: PlannedStatement, replication: Replication) -> bool:
         """Whether there is nothing to be done before this change, on a node of a cluster.
 
         Raises:
             NoQuorumError: it may not be made now.
         """
-        if self.block.early is not None or self.guarantees.linearizable or self._database.is_joining:
+        if self.block.early is not None or self.guarantees.linearizable or not replication.is_ready:
             return False
         if planned.writes_replicated:
-            if self._database.holds_up_writes:
+            if replication.holds_up_writes:
                 return False  # to wait once, and not here, from where the statement begins again
-            self._database.require_quorum()
+            replication.require_quorum()
         return True
 
     def _commit_one_row(self, planned: PlannedStatement, parameters: Parameters) -> int | None:

@@ -28,6 +28,7 @@ class SessionCommits(Turns):
     def __init__(self, database: "Database") -> None:
         super().__init__(in_cluster=database.replication is not None)
         self._database = database
+        self._replication = database.replication
         self.guarantees = Guarantees(database)
         self.settings = Settings()
         self.block = TransactionBlock(database.engine, self.settings)

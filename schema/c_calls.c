@@ -1,5 +1,5 @@
 /* What each commit asks of the operating system and of the collector, called without a detour: for the compiled build
- * (docs/compiled.md). Where this is not built, cluster/socket_calls.py and schema/untracking.py do the same through ctypes, at
+ * (docs/compiled.md). Where this is not built, those who call it do the same through ctypes, at
  * several times the cost of the call.
  *
  * None of these gives up the interpreter's lock: the sockets do not block. So one buffer serves all threads. */
@@ -9,6 +9,9 @@
 
 #include <errno.h>
 #include <sys/socket.h>
+#ifdef __linux__
+#include <sys/timerfd.h>
+#endif
 
 #ifndef MSG_NOSIGNAL /* macOS; Python ignores the signal by itself */
 #define MSG_NOSIGNAL 0
@@ -66,6 +69,23 @@ send_bytes(PyObject *module, PyObject *const *arguments, Py_ssize_t count)
     Py_RETURN_NONE;
 }
 
+#ifdef __linux__
+static PyObject *
+set_timer(PyObject *module, PyObject *const *arguments, Py_ssize_t count)
+{
+    if (!check_count("set_timer", count, 2))
+        return NULL;
+    int descriptor = (int)PyLong_AsLong(arguments[0]);
+    long long nanoseconds = PyLong_AsLongLong(arguments[1]);
+    if (PyErr_Occurred())
+        return NULL;
+    struct itimerspec setting = {{0, 0}, {nanoseconds / 1000000000, nanoseconds % 1000000000}};
+    if (timerfd_settime(descriptor, 0, &setting, NULL) < 0)
+        return PyErr_SetFromErrno(PyExc_OSError);
+    Py_RETURN_NONE;
+}
+#endif
+
 static PyObject *
 untrack(PyObject *module, PyObject *container)
 {
@@ -111,6 +131,9 @@ static PyMethodDef functions[] = {
      "What has come on a socket, at most so many bytes; b\"\" at its end or for an error, None where nothing is there."},
     {"send", (PyCFunction)(void (*)(void))send_bytes, METH_FASTCALL,
      "How many bytes a socket took; None where the connection is broken."},
+#ifdef __linux__
+    {"set_timer", (PyCFunction)(void (*)(void))set_timer, METH_FASTCALL, "Have a timerfd ring after so many ns; 0: never."},
+#endif
     {"is_deeper_than", is_deeper_than, METH_O, "Whether this thread is in more calls within each other than that."},
     {"untrack", untrack, METH_O, "Take one container away from the collector's sight."},
     {"untrack_each", untrack_each, METH_O, "The same for each of several."},

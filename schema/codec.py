@@ -58,6 +58,7 @@ _MICROSECOND: Final = timedelta(microseconds=1)
 _BIG_INTEGER_MAX_BYTES: Final = 65_536
 _NAN_BYTES: Final = b"\xcb\x7f\xf8\0\0\0\0\0\0"
 """NaN as msgpack writes it."""
+_unpackb: Final = msgpack.unpackb
 _uint32: Final = struct.Struct(">I")
 _uint64: Final = struct.Struct(">Q")
 _int64: Final = struct.Struct(">q")
@@ -105,14 +106,15 @@ def _unpack(data: bytes | bytearray | memoryview, max_bytes: int | None, *, use_
     if max_bytes is not None and len(data) > max_bytes:
         raise ProtocolError(f"a message of {len(data)} bytes is longer than the {max_bytes} allowed")
     try:
-        found = msgpack.unpackb(
+        found = _unpackb(
             data,
             ext_hook=_restore,
             use_list=use_list,
             strict_map_key=False,
             unicode_errors="surrogatepass",
         )
-        return _with_ordered_floats(found) if _NAN_BYTES in bytes(data) else found
+        plain = data if isinstance(data, bytes) else bytes(data)
+        return _with_ordered_floats(found) if _NAN_BYTES in plain else found
     except ProtocolError:
         raise
     except (ValueError, TypeError, OverflowError, RecursionError, struct.error, InvalidOperation, DataError) as problem:

@@ -1,5 +1,6 @@
 """Packers of msgpack that are used again: to make one takes longer than to pack a small message, for the room that it begins with."""
 
+from collections.abc import Callable
 from typing import Any, Final
 
 import msgpack
@@ -19,15 +20,15 @@ class Packers:
 
     def __init__(self, **options: Any) -> None:
         self._options = options
-        self._idle: list[Any] = []
+        self._idle: list[Callable[[object], bytes]] = []
 
     def pack(self, value: object) -> bytes:
         """`value` as bytes. Raises what msgpack raises."""
         try:
-            packer = self._idle.pop()
+            pack = self._idle.pop()
         except IndexError:  # others have them all
-            packer = msgpack.Packer(**self._options)
-        packed: bytes = packer.pack(value)  # where this raises, the packer may hold half a value, and is not used again
+            pack = msgpack.Packer(**self._options).pack
+        packed = pack(value)  # where this raises, the packer may hold half a value, and is not used again
         if len(packed) <= KEPT_BYTES:
-            self._idle.append(packer)
+            self._idle.append(pack)
         return packed

@@ -10,12 +10,9 @@ import ctypes
 import gc
 from collections import deque
 from collections.abc import Callable, Iterable
-from typing import Any, Final
+from typing import Any, Final, cast
 
-try:
-    from exdbsql.schema import c_calls
-except ImportError:
-    c_calls = None  # type: ignore[assignment]  # of a build without it
+from exdbsql.schema.c_module import c_calls
 
 IS_QUICK: Final = c_calls is not None
 """Whether it takes some ns for each container, as in the compiled build, and not the tenth part of a µs."""
@@ -26,7 +23,7 @@ _is_tracked: Final = getattr(gc, "is_tracked", None)
 
 def _find() -> Callable[[Any], None]:
     if c_calls is not None:
-        return c_calls.untrack
+        return cast(Callable[[Any], None], c_calls.untrack)
     try:
         found = ctypes.pythonapi["PyObject_GC_UnTrack"]
     except AttributeError:  # another implementation of Python, with another collector

@@ -4,6 +4,10 @@ import ast
 from importlib.util import find_spec
 from pathlib import Path
 
+from exdbsql import load_dictionary
+from exdbsql.engine.table import TableStore
+from exdbsql.engine.versions import THIN_AT_DEPTH, links
+
 SETUP = Path(__file__).parent.parent / "setup.py"
 
 
@@ -23,3 +27,14 @@ def test_all_modules_are_there_and_compiled_together() -> None:
         assert spec is not None and spec.origin is not None, f"setup.py names {module}, which is not there"
         kinds.add(Path(spec.origin).suffix == ".py")
     assert len(kinds) == 1
+
+
+def test_keys_that_share_a_chain_share_it_when_it_is_thinned() -> None:
+    """Compiled code is apt to make a tuple for each."""
+    store = TableStore(load_dictionary("CREATE TABLE t (k int PRIMARY KEY, v int)").tables["t"], 0)
+    for version in range(1, THIN_AT_DEPTH + 1):
+        store.changed_at = version
+        store.apply(version, {key: (key, version) for key in range(20)})
+    store.thin(lambda: [2])
+    assert len(set(map(id, store.chains.values()))) == 1 and len(links(store.chains[0])) == 2
+    assert store.rows_at(2) == {key: (key, 2) for key in range(20)}

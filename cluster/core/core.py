@@ -32,6 +32,7 @@ import msgpack
 from exdbsql.cluster.core import messages as msg
 from exdbsql.cluster.core.configuration import EMPTY, Configuration, Member
 from exdbsql.cluster.core.elections import Elections
+from exdbsql.cluster.core.entries import CONFIG, RECOVERY, Append, AppendReply, Entry
 from exdbsql.cluster.core.following import Following
 from exdbsql.cluster.core.founding import Founding
 from exdbsql.cluster.core.leading import Leading
@@ -39,7 +40,7 @@ from exdbsql.cluster.core.lineage import Lineage
 from exdbsql.cluster.core.log import Log
 from exdbsql.cluster.core.membership import Membership
 from exdbsql.cluster.core.message_codec import configuration_from_wire, configuration_to_wire
-from exdbsql.cluster.core.messages import CONFIG, RECOVERY, Entry, Message
+from exdbsql.cluster.core.messages import Message
 from exdbsql.cluster.core.phases import (
     ASKING,
     ENDED,
@@ -77,7 +78,7 @@ from exdbsql.schema.errors import ClusterStoppedError
 LATEST: Final = 8
 """Entries that are never compacted away, however large: a follower that is just behind them would need a snapshot."""
 
-_FRESH: Final = frozenset({msg.PreVote, msg.VoteRequest, msg.ConfirmRequest, msg.Append, msg.Heartbeat})
+_FRESH: Final = frozenset({msg.PreVote, msg.VoteRequest, msg.ConfirmRequest, Append, msg.Heartbeat})
 """What a node that has agreed to found takes part in."""
 
 
@@ -180,10 +181,10 @@ class Core:
             msg.ConfirmRequest: self.elections.on_confirm_request,
             msg.Confirmation: self.elections.on_confirmation,
             msg.TimeoutNow: self.elections.on_timeout_now,
-            msg.Append: self.following.on_append,
+            Append: self.following.on_append,
             msg.Heartbeat: self.following.on_heartbeat,
             msg.SnapshotChunk: self.following.on_snapshot_chunk,
-            msg.AppendReply: self.leading.on_append_reply,
+            AppendReply: self.leading.on_append_reply,
             msg.HeartbeatReply: self.leading.on_heartbeat_reply,
             msg.SnapshotReply: self.leading.on_snapshot_reply,
             msg.Join: self.membership.on_join,
@@ -229,6 +230,10 @@ class Core:
     def step(self, sender: int, message: Message) -> None:
         """A message of a verified sender."""
         if self.phase in ENDED or sender == self.id:
+            return
+        if self.phase == NORMAL and isinstance(message, (Append, AppendReply)):  # nearly all: the same, in short
+            if message.cluster == self.cluster != 0 and message.term <= msg.MAX_NUMBER:
+                self._handlers[type(message)](sender, message)
             return
         kind = type(message)
         handler = self._handlers.get(kind)
@@ -480,12 +485,17 @@ class Core:
         if was_member:
             self._end_if_off(configuration)
 
+    @property
+    def is_log_within_bounds(self) -> bool:
+        """Whether it has no more entries and bytes than the settings say."""
+        return len(self.log) <= self.config.compact_entries and self.log.size <= self.config.compact_bytes
+
     def compact(self) -> None:
         """Keep the log within its bounds. What connected followers still need is kept, up to four times as much, or up to the size of a
         snapshot that one of them is sent: without what is written meanwhile it would need another one, as long as somebody writes.
         """
         log, config = self.log, self.config
-        if len(log) <= config.compact_entries and log.size <= config.compact_bytes:
+        if self.is_log_within_bounds:
             return
         if self.membership.leaving:
             return  # the state machine stands still: the log is all that this node could give a successor
@@ -572,7 +582,11 @@ class Core:
     def has_quorum(self) -> bool:
         """In a cluster, and connected (itself included) to nodes that are a quorum, and could elect a leader if there is none
         for some time."""
-        if self.phase not in IN_CLUSTER or not self.rule.is_quorum(self.configuration, self.counting()):
+        if self.phase not in IN_CLUSTER:
+            return False
+        if self.leader is not None and any(self.is_quorum_with(i) for i in self.present):
+            return True  # asked for each commit; by ranks, more than a quorum is one too
+        if not self.rule.is_quorum(self.configuration, self.counting()):
             return False
         return not self._is_leaderless() or self.rule.is_half(self.configuration, self.remembering())
 
@@ -581,10 +595,11 @@ class Core:
         if self._pairs[0] is not self.configuration:
             self._pairs = (self.configuration, {})
         known = self._pairs[1]
-        if node_id not in known:
+        answer = known.get(node_id)
+        if answer is None:
             by_rank = self.rule.callback is None
-            known[node_id] = by_rank and self.rule.is_quorum(self.configuration, {self.id, node_id})
-        return known[node_id]
+            answer = known[node_id] = by_rank and self.rule.is_quorum(self.configuration, {self.id, node_id})
+        return answer
 
     def counting(self) -> set[int]:
         """Nodes that are there and count, this one among them. Those that came back without memory do not where nobody has

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import asdict
 from typing import TYPE_CHECKING
 
 from exdbsql.cluster.core import messages as msg
 from exdbsql.cluster.core.configuration import Configuration, Member
-from exdbsql.cluster.core.messages import ENTRY_KINDS, Entry, Message
+from exdbsql.cluster.core.entries import ENTRY_KINDS, FENCE, RECOVERY, Append, AppendReply, Entry, Propose
+from exdbsql.cluster.core.messages import Message
 
 if TYPE_CHECKING:
     from exdbsql.cluster.core.core import Core
@@ -22,7 +24,7 @@ def entry(e: Entry) -> str:
     name = f"{e.term}:{ENTRY_KINDS[e.kind]}"
     if e.number:
         return f"{name} {e.node_id}.{e.number}"
-    return f"{name} {e.node_id}/{short(e.incarnation)}" if e.kind in (msg.RECOVERY, msg.FENCE) else name
+    return f"{name} {e.node_id}/{short(e.incarnation)}" if e.kind in (RECOVERY, FENCE) else name
 
 
 def members(some: tuple[Member, ...] | None) -> str:
@@ -45,17 +47,17 @@ def message(m: Message) -> str:
     if isinstance(m, msg.Found):
         kind = "anew " if m.anew else ""
         return f"Found {kind}{short(m.cluster)} with i{short(m.receiver_incarnation)} [{members(m.members)}]"
-    if isinstance(m, msg.Append):
+    if isinstance(m, Append):
         entries = ", ".join(entry(e) for e in m.entries[:4]) + (f", … {len(m.entries)}" if len(m.entries) > 4 else "")
         return f"Append t{m.term} after {m.prev_index}:{m.prev_term} [{entries}] commit {m.commit}"
     if isinstance(m, msg.Answer):
         return f"Answer i{short(m.asker_incarnation)} t{m.term} {configuration(m.configuration)}"
-    if isinstance(m, msg.Propose):
+    if isinstance(m, Propose):
         return f"Propose {', '.join(str(p.number) for p in m.proposals[:6])} i{short(m.incarnation)}"
     if isinstance(m, msg.SnapshotChunk):
         return f"SnapshotChunk t{m.term} at {m.log_index}:{m.index_term} #{m.number}{' last' if m.last else ''}"
     fields = []
-    for field, value in m._asdict().items():
+    for field, value in (asdict(m) if isinstance(m, AppendReply) else m._asdict()).items():
         if field == "cluster":
             continue
         if field.endswith("incarnation"):

@@ -14,14 +14,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from exdbsql.cluster.core.ballot import Ballot, Vote
-from exdbsql.cluster.core.messages import (
-    Confirmation,
-    ConfirmRequest,
-    PreVote,
-    PreVoteReply,
-    TimeoutNow,
-    VoteRequest,
-)
+from exdbsql.cluster.core.messages import Confirmation, ConfirmRequest, PreVote, PreVoteReply, TimeoutNow, VoteRequest
 from exdbsql.cluster.core.messages import Vote as VoteMessage
 from exdbsql.cluster.core.phases import (
     CANDIDATE,

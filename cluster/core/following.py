@@ -8,22 +8,13 @@ its acknowledgement. So a commit takes a follower's client one round trip, as it
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 import msgpack
 
+from exdbsql.cluster.core.entries import COMMAND, READ_MARK, Append, AppendReply
 from exdbsql.cluster.core.message_codec import configuration_from_wire
-from exdbsql.cluster.core.messages import (
-    COMMAND,
-    MAX_NUMBER,
-    READ_MARK,
-    Append,
-    AppendReply,
-    Heartbeat,
-    HeartbeatReply,
-    SnapshotChunk,
-    SnapshotReply,
-)
+from exdbsql.cluster.core.messages import MAX_NUMBER, Heartbeat, HeartbeatReply, SnapshotChunk, SnapshotReply
 from exdbsql.cluster.core.phases import FOLLOWER, NORMAL, RECOVERING
 from exdbsql.cluster.core.ready import Refused
 from exdbsql.schema.errors import Error
@@ -32,8 +23,6 @@ if TYPE_CHECKING:
     from exdbsql.cluster.core.core import Core
 
 TAKEN, REFUSED = -1, -2
-_CLIENTS_OWN: Final = frozenset({COMMAND, READ_MARK})
-"""Kinds of entry that change nothing of the cluster."""
 
 
 class Following:
@@ -97,7 +86,7 @@ class Following:
             and m.prev_index <= c.commit
             and m.prev_index + len(m.entries) == c.log.last_index  # so it is counted by the list in force at that place
             and c.is_quorum_with(leader)
-            and {entry.kind for entry in m.entries} <= _CLIENTS_OWN
+            and all(entry.kind in (COMMAND, READ_MARK) for entry in m.entries)
         )
 
     def _disagreement(self, m: Append) -> int | None:
@@ -124,8 +113,9 @@ class Following:
     def _take(self, m: Append) -> bool:
         """Add what is new; drop what contradicts it. False when this node had to halt."""
         c = self.core
-        before = m.prev_term
-        for index, entry in enumerate(m.entries, m.prev_index + 1):
+        before, index = m.prev_term, m.prev_index
+        for entry in m.entries:
+            index += 1
             begins, before = entry.term != before, entry.term
             if index <= c.log.base_index:
                 continue

@@ -13,6 +13,9 @@ quick ones do not answer, the host's next `tell` or tick sends everything to eve
 That something is committed is news to a follower. It travels with the next entries; by itself, at once, if it is about
 the cluster's own entries or about what the follower itself proposed, for there somebody waits. For the rest a host may
 be `lazy` (settings): then it goes by itself when the host says so, or with the next tick.
+
+A snapshot is made by the thread that carries the commits. So while there are any it is *paced*: a little with each tick. That ends when the log,
+which has to be kept behind the snapshot, outgrows its bounds: the node would never catch up otherwise.
 """
 
 from __future__ import annotations
@@ -23,23 +26,10 @@ from typing import TYPE_CHECKING, Final
 import msgpack
 
 from exdbsql.cluster.core.configuration import Configuration
+from exdbsql.cluster.core.entries import COMMAND, CONFIG, NOOP, READ_MARK, RECOVERY, Append, AppendReply, Entry
 from exdbsql.cluster.core.following import REFUSED, TAKEN
 from exdbsql.cluster.core.message_codec import configuration_to_wire
-from exdbsql.cluster.core.messages import (
-    COMMAND,
-    CONFIG,
-    NOOP,
-    READ_MARK,
-    RECOVERY,
-    Append,
-    AppendReply,
-    Entry,
-    Heartbeat,
-    HeartbeatReply,
-    SnapshotChunk,
-    SnapshotReply,
-    TimeoutNow,
-)
+from exdbsql.cluster.core.messages import Heartbeat, HeartbeatReply, SnapshotChunk, SnapshotReply, TimeoutNow
 from exdbsql.cluster.core.phases import LEADER
 from exdbsql.cluster.core.progress import LARGE_IN_FLIGHT, PROBE, REPLICATE, SNAPSHOT, Progress, Transfer
 from exdbsql.cluster.core.quorum import committed_index
@@ -56,6 +46,9 @@ LAG_BYTES: Final = 64 * 1024
 
 PIECES_AT_ONCE: Final = 16
 """Of a snapshot, in one turn: each takes time to make, and others wait for their commits."""
+
+PIECE_OVERHEAD: Final = 16 * 1024
+"""To make and send a piece takes about as long as so many more bytes in it would."""
 
 
 class Leading:
@@ -79,6 +72,9 @@ class Leading:
         """Followers that have proposed entries since the last turn, and wait for them."""
         self._urgent = 0
         """Index of the last entry that everybody is sent at once."""
+        self._commit_at_tick = 0
+        self._is_paced = False
+        """Whether snapshots are, until the next tick."""
 
     # ---- beginning and end ----
 
@@ -183,6 +179,7 @@ class Leading:
         c = self.core
         self.telling = True
         self.sync_members()
+        self._pace_snapshots()
         if c.now >= self.heartbeat_at:
             self._beat()
         if not c.rule.is_quorum(c.configuration, self.answering()):
@@ -287,7 +284,7 @@ class Leading:
         if self._asking:
             self._prefer_asking()
         patient = self._may_wait_for_quick()
-        for node_id, p in list(self.progress.items()):
+        for node_id, p in self.progress.items():
             if node_id in c.present and not (patient and self._is_spared(node_id, p)):
                 self._feed(node_id, p)
         self.telling = False
@@ -305,7 +302,7 @@ class Leading:
         c, progress, quick = self.core, self.progress, self._quick
         if self.telling or not quick or not c.config.lazy or self.handing_to is not None:
             return False
-        if c.configuration.is_joint:
+        if c.configuration.outgoing is not None:
             return False
         log = c.log
         if self._urgent > c.commit or (log.last_index > c.commit and len(log.entry(log.last_index).data) > LAG_BYTES):
@@ -338,9 +335,10 @@ class Leading:
         if quick == self._quick and self._is_trim:
             return
         self._is_trim = True
-        for node_id in sorted(quick - self._quick) + sorted(quick & self._quick):
-            if c.rule.is_quorum(c.configuration, (quick - {node_id}) | {c.id}):
-                quick.discard(node_id)
+        if len(quick) > 1 or not self._needs_others():
+            for node_id in sorted(quick - self._quick) + sorted(quick & self._quick):
+                if c.rule.is_quorum(c.configuration, (quick - {node_id}) | {c.id}):
+                    quick.discard(node_id)
         self._quick = frozenset(quick)
 
     def _commit(self) -> None:
@@ -348,18 +346,27 @@ class Leading:
         if c.role != LEADER or c.log.last_index == c.commit:
             return
         own = c.stable if c.config.durable else c.log.last_index
-        index = self.committed([(i, p.match) for i, p in self.progress.items()] + [(c.id, own)])
+        if self._quick and not any(p.match > c.commit for p in self.progress.values()) and self._needs_others():
+            return
+        matches = [(i, p.match) for i, p in self.progress.items()]
+        matches.append((c.id, own))
+        index = self.committed(matches)
         if index > c.commit and c.log.term_at(index) == c.term:
             if c.config.lazy:
                 self._note_news(c.commit + 1, index)
                 self._note_quick(index)
             c.commit_to(index)
 
+    def _needs_others(self) -> bool:
+        """Whether what this node alone holds is surely not committed."""
+        c = self.core
+        return c.rule.callback is None and not c.is_quorum_with(c.id)
+
     def _note_news(self, first: int, last: int) -> None:
         """Who waits for these, which are committed now."""
-        entry_at, news = self.core.log.entry, self._news
+        log, news = self.core.log, self._news
         for index in range(first, last + 1):
-            entry = entry_at(index)
+            entry = log.entry(index)
             if entry.kind == COMMAND or entry.kind == READ_MARK:
                 news[entry.node_id] = index
             else:
@@ -431,14 +438,25 @@ class Leading:
                 p.next = p.match + 1
                 self._begin_snapshot(p)
 
+    def _pace_snapshots(self) -> None:
+        c = self.core
+        self._is_paced = c.commit > self._commit_at_tick and c.is_log_within_bounds
+        self._commit_at_tick = c.commit
+        for p in self.progress.values():
+            if p.transfer is not None:
+                p.transfer.spent_bytes = 0
+
     def _feed_snapshot(self, to: int, p: Progress) -> None:
         c, transfer = self.core, p.transfer
         assert transfer is not None
         for _ in range(PIECES_AT_ONCE):
+            if self._is_paced and transfer.spent_bytes >= c.config.snapshot_pace_bytes:
+                return
             piece = transfer.next_piece()
             if piece is None:
                 return
             number, data, last = piece
+            transfer.spent_bytes += len(data) + PIECE_OVERHEAD
             c.send(to, SnapshotChunk(c.cluster, c.term, transfer.log_index, transfer.term, number, last, data))
 
     def needed_from(self) -> int:

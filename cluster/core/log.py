@@ -7,7 +7,7 @@ term of the last of them, which is what the next entry is checked against.
 from collections.abc import Iterable
 from typing import Final
 
-from exdbsql.cluster.core.messages import Entry
+from exdbsql.cluster.core.entries import Entry
 from exdbsql.schema.untracking import untrack
 
 ENTRY_OVERHEAD: Final = 120

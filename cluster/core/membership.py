@@ -16,8 +16,9 @@ import msgpack
 
 from exdbsql.cluster.core import messages
 from exdbsql.cluster.core.configuration import Configuration, Member
+from exdbsql.cluster.core.entries import CONFIG
 from exdbsql.cluster.core.message_codec import configuration_to_wire
-from exdbsql.cluster.core.messages import CONFIG, Join, JoinRefused, Leave
+from exdbsql.cluster.core.messages import Join, JoinRefused, Leave
 from exdbsql.cluster.core.phases import IN_CLUSTER, LEADER, LEFT, NORMAL, RECOVERING
 from exdbsql.cluster.core.progress import REPLICATE
 from exdbsql.cluster.core.ready import Refused
@@ -207,6 +208,8 @@ class Membership:
         """Finish the change under way, or begin the next one."""
         c = self.core
         now = c.configuration
+        if now.outgoing is None and not self.joiners and not self.goers:
+            return
         if c.role != LEADER or now.log_index > c.commit or c.log.term_at(c.commit) != c.term:
             return
         if now.is_joint:
@@ -216,8 +219,6 @@ class Membership:
             for m in now.outgoing or ():
                 if m.node_id not in staying:
                     self.joiners.pop(m.node_id, None)
-            return
-        if not self.joiners and not self.goers:
             return
         members = {m.node_id: m for m in now.members}
         for node_id, (member, _) in list(self.joiners.items()):

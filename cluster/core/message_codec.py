@@ -3,23 +3,42 @@
 ``to_wire`` makes a list (a number for the kind, then the fields); ``from_wire`` checks kind, number of fields, and the type and
 range of each, and raises :class:`~exdbsql.schema.errors.ProtocolError` for anything else: what comes from the network is never
 trusted. The types are those that the classes of :mod:`exdbsql.cluster.core.messages` are declared with.
+
+What every commit takes (:mod:`.entries`) has a short way, which passes what is plainly right. All else goes the long one, which finds
+the field that is wrong.
 """
 
 from collections.abc import Callable, Sequence
 from typing import Any, Final, get_type_hints
 
 from exdbsql.cluster.core.configuration import Configuration, Member
+from exdbsql.cluster.core.entries import Append, AppendReply, Entry, Proposal, Propose
 from exdbsql.cluster.core.lineage import LONGEST, Lineage
-from exdbsql.cluster.core.messages import MAX_MEMBERS, MESSAGE_KINDS, Append, Entry, Message, Proposal, of_fields
+from exdbsql.cluster.core.messages import MAX_MEMBERS, MESSAGE_KINDS, Message
 from exdbsql.schema.errors import ProtocolError
 
 MAX_TEXT: Final = 4096
 _NUMBER_OF: Final = {cls: number for number, cls in enumerate(MESSAGE_KINDS)}
+_APPEND: Final = _NUMBER_OF[Append]
+_APPEND_REPLY: Final = _NUMBER_OF[AppendReply]
+_PROPOSE: Final = _NUMBER_OF[Propose]
 
 
-def to_wire(message: Message) -> list[Any]:
+def to_wire(m: Message) -> list[Any]:
     """The message as nested lists and tuples of int, bool, str and bytes."""
-    return [_NUMBER_OF[type(message)], *message]
+    if isinstance(m, Append):
+        entries = entries_to_wire(m.entries)
+        return [_APPEND, m.cluster, m.term, m.prev_index, m.prev_term, entries, m.commit, m.prev_leader]
+    if isinstance(m, AppendReply):
+        return [_APPEND_REPLY, m.cluster, m.term, m.incarnation, m.recovering, m.success, m.match, m.commit]
+    if isinstance(m, Propose):
+        return [_PROPOSE, m.cluster, m.incarnation, [[p.kind, p.number, p.low, p.data] for p in m.proposals]]
+    return [_NUMBER_OF[type(m)], *m]
+
+
+def entries_to_wire(entries: tuple[Entry, ...]) -> list[list[Any]]:
+    """The fields of each entry, in their order."""
+    return [[e.term, e.kind, e.node_id, e.incarnation, e.number, e.low, e.data] for e in entries]
 
 
 def from_wire(wire: object) -> Message:
@@ -28,14 +47,16 @@ def from_wire(wire: object) -> Message:
     Raises:
         ProtocolError: it is not one of our messages; names the kind and the field.
     """
-    if not isinstance(wire, list | tuple) or not wire:
+    if isinstance(wire, list) and (usual := _of_a_commit(wire)) is not None:
+        return usual
+    if not isinstance(wire, (list, tuple)) or not wire:
         raise ProtocolError("a message is a list that starts with its kind")
     kind = wire[0]
     if type(kind) is not int or not 0 <= kind < len(MESSAGE_KINDS):
         raise ProtocolError(f"unknown kind of message: {kind!r:.40}")
     cls, fields = MESSAGE_KINDS[kind], wire[1:]
     read = _fields_of if cls in _PLAIN else _record
-    message: Message = _append(fields) if cls is Append else read(cls, fields)
+    message: Message = read(cls, fields)
     return message
 
 
@@ -52,6 +73,69 @@ def configuration_from_wire(wire: object) -> Configuration:
 def members_from_wire(wire: object) -> tuple[Member, ...]:
     """A member list that came from a file or the network. Raises ProtocolError."""
     return _members(wire)
+
+
+# ---- the short way: msgpack has no integer from 2^64 on, and numbers that are or-ed are negative where one of them is ----
+
+
+def _of_a_commit(wire: list[Any]) -> Append | AppendReply | Propose | None:
+    if not wire or type(wire[0]) is not int:
+        return None
+    kind: int = wire[0]
+    if kind == _APPEND and len(wire) == 8:
+        return _append(wire)
+    if kind == _APPEND_REPLY and len(wire) == 8:
+        return _append_reply(wire)
+    return _propose(wire) if kind == _PROPOSE and len(wire) == 4 else None
+
+
+def _append(wire: list[Any]) -> Append | None:
+    _, cluster, term, index, prev_term, entries, commit, leader = wire
+    are_numbers = type(cluster) is type(term) is type(index) is type(prev_term) is type(commit) is type(leader) is int
+    if not are_numbers or not isinstance(entries, list):
+        return None
+    m = Append(cluster, term, index, prev_term, tuple([_entry(item) for item in entries]), commit, leader)
+    return m if m.cluster >= 0 and m.term | m.prev_index | m.prev_term | m.commit | m.prev_leader >= 0 else None
+
+
+def _append_reply(wire: list[Any]) -> AppendReply | None:
+    _, cluster, term, incarnation, recovering, success, match, commit = wire
+    are_numbers = type(cluster) is type(term) is type(incarnation) is type(match) is type(commit) is int
+    if not (are_numbers and type(recovering) is type(success) is bool):
+        return None
+    m = AppendReply(cluster, term, incarnation, recovering, success, match, commit)
+    return m if m.cluster >= 0 and m.term | m.incarnation | m.match | m.commit >= 0 else None
+
+
+def _propose(wire: list[Any]) -> Propose | None:
+    _, cluster, incarnation, proposals = wire
+    if not (type(cluster) is type(incarnation) is int and isinstance(proposals, list)):
+        return None
+    m = Propose(cluster, incarnation, tuple([_proposal(item) for item in proposals]))
+    return m if m.cluster >= 0 and m.incarnation >= 0 else None
+
+
+def _entry(wire: object) -> Entry:
+    if isinstance(wire, list) and len(wire) == 7:
+        term, kind, node_id, life, number, low, data = wire
+        are_numbers = type(term) is type(kind) is type(node_id) is type(life) is type(number) is type(low) is int
+        if are_numbers and type(data) is bytes:
+            e = Entry(term, kind, node_id, life, number, low, data)
+            if e.term | e.kind | e.node_id | e.incarnation | e.number | e.low >= 0:
+                return e
+    entry: Entry = _record(Entry, wire)
+    return entry
+
+
+def _proposal(wire: object) -> Proposal:
+    if isinstance(wire, list) and len(wire) == 4:
+        kind, number, low, data = wire
+        if type(kind) is type(number) is type(low) is int and type(data) is bytes:
+            p = Proposal(kind, number, low, data)
+            if p.kind | p.number | p.low >= 0:
+                return p
+    proposal: Proposal = _record(Proposal, wire)
+    return proposal
 
 
 # ---- checking of fields: one function per type of field ----
@@ -82,7 +166,7 @@ def _bytes(value: object) -> bytes:
 
 
 def _sequence(value: object) -> Sequence[object]:
-    if not isinstance(value, list | tuple):
+    if not isinstance(value, (list, tuple)):
         raise ProtocolError(f"expected a list, not {value!r:.40}")
     return value
 
@@ -108,34 +192,12 @@ def _optional_members(value: object) -> tuple[Member, ...] | None:
     return None if value is None else _members(value)
 
 
-def _append(fields: Sequence[Any]) -> Any:
-    """As `_record`, quickly where nothing is wrong."""
-    if len(fields) == 7 and type(fields[4]) is list and _are_numbers(fields[:4]) and _are_numbers(fields[5:]):
-        return of_fields(Append, (*fields[:4], _entries(fields[4]), *fields[5:]))
-    return _record(Append, fields)
-
-
 def _entries(value: object) -> tuple[Entry, ...]:
-    return tuple([_with_data(Entry, item, 6) for item in _sequence(value)])
+    return tuple([_record(Entry, item) for item in _sequence(value)])
 
 
 def _proposals(value: object) -> tuple[Proposal, ...]:
-    return tuple([_with_data(Proposal, item, 3) for item in _sequence(value)])
-
-
-def _with_data(cls: Any, value: Any, numbers: int) -> Any:
-    """As `_record` for so many numbers and the data behind them, quickly where nothing is wrong: there is at least one for each commit.
-    Whatever does not pass goes the long way, which finds the field that is wrong."""
-    is_complete = type(value) is list and len(value) == numbers + 1 and type(value[numbers]) is bytes
-    return of_fields(cls, value) if is_complete and _are_numbers(value[:numbers]) else _record(cls, value)
-
-
-def _are_numbers(values: Sequence[Any]) -> bool:
-    """Whether `_int` would take them all; msgpack has no integer from 2^64 on."""
-    for value in values:  # noqa: SIM110  a generator takes several times as long
-        if type(value) is not int or value < -2:
-            return False
-    return True
+    return tuple([_record(Proposal, item) for item in _sequence(value)])
 
 
 def _lineage(value: object) -> Lineage:
@@ -147,6 +209,12 @@ def _lineage(value: object) -> Lineage:
 
 def _configuration(value: object) -> Configuration:
     return _record(Configuration, value)  # type: ignore[no-any-return]  # of the class asked for
+
+
+def field_types(cls: Any) -> dict[str, Any]:
+    """The fields of a message, or of a part of one, with their types."""
+    items = {"entries": tuple[Entry, ...], "proposals": tuple[Proposal, ...]}  # a compiled class says just `tuple`
+    return {name: items.get(name, hint) for name, hint in get_type_hints(cls).items()}
 
 
 _CHECKS: dict[object, Callable[[object], Any]] = {
@@ -163,7 +231,7 @@ _CHECKS: dict[object, Callable[[object], Any]] = {
     Lineage: _lineage,
 }
 _FIELDS: dict[Any, tuple[tuple[str, Callable[[object], Any]], ...]] = {
-    cls: tuple((name, _CHECKS[hint]) for name, hint in get_type_hints(cls).items())
+    cls: tuple((name, _CHECKS[hint]) for name, hint in field_types(cls).items())
     for cls in (*MESSAGE_KINDS, Entry, Proposal, Member, Configuration)
 }
 
@@ -171,7 +239,7 @@ _FIELDS: dict[Any, tuple[tuple[str, Callable[[object], Any]], ...]] = {
 _PLAIN: dict[Any, tuple[list[type], int]] = {
     cls: (hints, len(hints) - hints.count(bytes))
     for cls in _FIELDS
-    if set(hints := list(get_type_hints(cls).values())) <= {int, bool, bytes} and bytes not in hints[:-1]
+    if set(hints := list(field_types(cls).values())) <= {int, bool, bytes} and bytes not in hints[:-1]
 }
 """Classes of plain fields that can be checked in one go: the types, and how many of them have a range to be in."""
 
@@ -180,7 +248,7 @@ def _fields_of(cls: Any, value: Any) -> Any:
     """The same as `_record` for a message of plain fields, quickly where nothing is wrong."""
     hints, numbers = _PLAIN[cls]
     if type(value) is list and list(map(type, value)) == hints and min(value[:numbers]) >= -2:
-        return of_fields(cls, value)  # msgpack has no integer from 2^64 on
+        return cls(*value)  # msgpack has no integer from 2^64 on
     return _record(cls, value)
 
 

@@ -6,53 +6,19 @@ Rules of this module:
 2. What R6 (diskless restart) needs is in the messages, tag by tag as the model check asks: an answer echoes the
    asker's incarnation; a vote carries the voter's incarnation, its "recovering" flag, and the candidate's incarnation;
    a confirmation carries term and number of the question and both incarnations.
-3. Ids of clusters and incarnations are random 64-bit numbers, 0 means none. Terms and log indexes count from 1.
+3. Ids of clusters and incarnations are random numbers of up to 64 bits, 0 means none. Terms and log indexes count from 1.
 
-``is_bulk`` tells which messages belong on a connection of their own, so that heartbeats never wait behind them.
+Those that carry entries of the log are in :mod:`.entries`.
 """
 
 from typing import Final, NamedTuple
 
 from exdbsql.cluster.core.configuration import Configuration, Member
+from exdbsql.cluster.core.entries import Append, AppendReply, Propose
 from exdbsql.cluster.core.lineage import Lineage
 
-# Kinds of log entry. COMMAND goes to the state machine; the others are the cluster's own.
-NOOP, COMMAND, CONFIG, RECOVERY, MEETING, VERDICT, READ_MARK, FENCE = range(8)
-ENTRY_KINDS = ("noop", "command", "config", "recovery", "meeting", "verdict", "read mark", "fence")
-
-
-MAX_NUMBER = 2**60
+MAX_NUMBER: Final = 2**60
 """Terms and log indexes above this are nobody's: one more of them would still have to fit into a message."""
-
-
-class Entry(NamedTuple):
-    """One entry of the replicated log."""
-
-    term: int
-    kind: int
-    """One of NOOP, COMMAND, CONFIG, RECOVERY, MEETING, VERDICT, READ_MARK, FENCE."""
-    node_id: int
-    """Who proposed it (R4); the leader for entries of its own."""
-    incarnation: int
-    """The start of that node; for RECOVERY the incarnation that the mark is for."""
-    number: int
-    """The proposer's number for it, from 1; 0 for entries that are not recognised again."""
-    low: int
-    """The proposer will never again propose a number up to this one; bounds the memory that R4 needs."""
-    data: bytes
-
-
-class Proposal(NamedTuple):
-    """An entry on its way to the leader; the leader adds the term, the message says who asks."""
-
-    kind: int
-    number: int
-    low: int
-    data: bytes
-
-
-of_fields: Final = tuple.__new__
-"""``of_fields(Entry, fields)`` is an entry of these fields, without a look at them: the quickest way, for what is made with each commit."""
 
 
 class Hello(NamedTuple):
@@ -147,30 +113,6 @@ class Confirmation(NamedTuple):
     voter_incarnation: int
 
 
-class Append(NamedTuple):
-    """Entries that follow (prev_index, prev_term) in the leader's log."""
-
-    cluster: int
-    term: int
-    prev_index: int
-    prev_term: int
-    entries: tuple[Entry, ...]
-    commit: int
-    prev_leader: int
-    """Incarnation of the leader that began prev_term in the sender's log, 0 where that is not known (R5)."""
-
-
-class AppendReply(NamedTuple):
-    cluster: int
-    term: int
-    incarnation: int
-    recovering: bool
-    success: bool
-    match: int
-    """On success: the log equals the leader's up to here. Else: the index to try next is at most one above."""
-    commit: int
-
-
 class Heartbeat(NamedTuple):
     """Says only that the leader is alive; what is committed travels in Append, which checks the log first."""
 
@@ -212,14 +154,6 @@ class SnapshotReply(NamedTuple):
     log_index: int
     wanted: int
     """Number of the piece wanted next; -1 when the state was taken, -2 when it was refused."""
-
-
-class Propose(NamedTuple):
-    """Proposals of one node for the leader, in the order of their numbers."""
-
-    cluster: int
-    incarnation: int
-    proposals: tuple[Proposal, ...]
 
 
 class Join(NamedTuple):
@@ -316,8 +250,3 @@ MESSAGE_KINDS: tuple[type[Message], ...] = (
 
 MAX_MEMBERS = 1024
 """As many names a member list may have."""
-
-
-def is_bulk(message: Message) -> bool:
-    """Whether the message belongs on the connection for bulk data."""
-    return type(message) is SnapshotChunk

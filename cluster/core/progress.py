@@ -40,6 +40,8 @@ class Transfer:
     kept_bytes: int = 0
     made_bytes: int = 0
     total: int | None = None
+    spent_bytes: int = 0
+    """What the pieces count for that were sent since the last tick."""
     asked: int = -1
     """The highest number that the receiver has asked for since pieces were last sent again; -1: it has said nothing."""
 

@@ -8,14 +8,10 @@ serves for both.
 Left out: weights that are not integers; quorums that differ between reading and writing.
 """
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass
-from operator import itemgetter
-from typing import Final
 
 from exdbsql.cluster.core.configuration import Configuration, Member
-
-_second: Final = itemgetter(1)
 
 QuorumCallback = Callable[[frozenset[int]], bool]
 """An application's rule: may this node go on with exactly these other nodes (their ids)?"""
@@ -66,7 +62,7 @@ class QuorumRule:
         return 2 * present > total
 
 
-def committed_index(rule: QuorumRule, configuration: Configuration, matches: Iterable[tuple[int, int]]) -> int:
+def committed_index(rule: QuorumRule, configuration: Configuration, matches: list[tuple[int, int]]) -> int:
     """The highest log index that a quorum holds.
 
     Args:
@@ -74,17 +70,22 @@ def committed_index(rule: QuorumRule, configuration: Configuration, matches: Ite
         configuration: the lists in force.
         matches: (node id, highest index that it is known to hold).
     """
-    by_index = sorted(matches, key=_second, reverse=True)
+    by_index = [(match, node_id) for node_id, match in matches]
+    by_index.sort()
+    by_index.reverse()
     if rule.callback is None and configuration.outgoing is None:  # nearly always: the same sum, step by step
-        ranks = {m.node_id: m.rank for m in configuration.members}
-        needed = sum(ranks.values())
-        for node_id, match in by_index:
-            needed -= 2 * ranks.get(node_id, 0)
+        needed = 0
+        for m in configuration.members:
+            needed += m.rank
+        for match, node_id in by_index:
+            for m in configuration.members:
+                if m.node_id == node_id:
+                    needed -= 2 * m.rank
             if needed < 0:
                 return match
         return 0
     holders: set[int] = set()
-    for node_id, match in by_index:
+    for match, node_id in by_index:
         holders.add(node_id)
         if rule.is_quorum(configuration, holders):
             return match

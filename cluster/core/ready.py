@@ -9,8 +9,9 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from exdbsql.cluster.core.configuration import Configuration, Member
+from exdbsql.cluster.core.entries import Entry
 from exdbsql.cluster.core.lineage import Lineage
-from exdbsql.cluster.core.messages import Entry, Message
+from exdbsql.cluster.core.messages import Message
 
 
 class Marker(NamedTuple):
@@ -182,7 +183,7 @@ class Ready:
         marker: write it (synced) before anything else.
         save: for durable nodes; afterwards call `Replica.saved(save)`.
         remove_marker: a cluster without disks ended in good order, or this node left: erase what was saved, then remove the marker.
-        messages: (receiver, message). A receiver that is not connected: drop it. `messages.is_bulk` ones go over the
+        messages: (receiver, message). A receiver that is not connected: drop it. Pieces of a snapshot go over the
             connection for bulk data. Messages to one receiver should keep their order, but need not.
         outcomes: (number that `submit` gave, result): what `StateMachine.apply` returned on this node for a command, or
             the error by which it surely was not and never will be carried out.
@@ -199,7 +200,7 @@ class Ready:
         remove_marker: bool,
         messages: list[tuple[int, Message]],
         outcomes: list[tuple[int, object]],
-        events: Sequence[Event],
+        events: list[Event],
     ) -> None:
         self.marker = marker
         self.save = save

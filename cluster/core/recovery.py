@@ -14,7 +14,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from exdbsql.cluster.core.configuration import Configuration
-from exdbsql.cluster.core.messages import Answer, Ask, Entry
+from exdbsql.cluster.core.entries import Entry
+from exdbsql.cluster.core.messages import Answer, Ask
 from exdbsql.cluster.core.phases import ASKING, LEADER, NORMAL, RECOVERING, UNKNOWN
 
 if TYPE_CHECKING:

@@ -15,7 +15,7 @@ class ReplicaConfig:
         node_id: this node's id, from 0.
         addr: its own address, told to the others.
         rank: its own rank, told to the others when it joins.
-        incarnation: random 64-bit number, never 0, new at each start (R6).
+        incarnation: random number of up to 64 bits, never 0, new at each start (R6).
         seed: for the spread of election time-outs; any number, e.g. random.
         members: the list as this node knows it, itself included; a node whose address is "" is not known to it.
         marker: what the state folder holds, or None (R8).
@@ -27,6 +27,7 @@ class ReplicaConfig:
         max_append_entries, max_append_bytes: bounds of one Append message.
         max_inflight: Append messages on the way to one node before it has answered.
         compact_entries, compact_bytes: the log keeps at most about so much of what is applied.
+        snapshot_pace_bytes: of a snapshot for one node between two ticks, while others commit (``leading.py``).
         max_outstanding: submitted and not yet settled; `submit` beyond it raises.
         lazy: a leader tells followers which nobody waits at of what is committed with the next entries, when the host calls
             `tell`, or at the next tick; else at once.
@@ -53,6 +54,7 @@ class ReplicaConfig:
     max_inflight: int = 64
     compact_entries: int = 200_000
     compact_bytes: int = 64 << 20
+    snapshot_pace_bytes: int = 384 << 10
     max_outstanding: int = 100_000
     lazy: bool = False
     debug: bool = False

@@ -6,17 +6,10 @@ from random import Random
 from unittest.mock import patch
 
 from exdbsql.cluster.core.core import LATEST
-from exdbsql.cluster.core.leading import PIECES_AT_ONCE
+from exdbsql.cluster.core.entries import Append, AppendReply
+from exdbsql.cluster.core.leading import PIECE_OVERHEAD, PIECES_AT_ONCE
 from exdbsql.cluster.core.log import Log
-from exdbsql.cluster.core.messages import (
-    Append,
-    AppendReply,
-    Heartbeat,
-    HeartbeatReply,
-    Message,
-    SnapshotChunk,
-    SnapshotReply,
-)
+from exdbsql.cluster.core.messages import Heartbeat, HeartbeatReply, Message, SnapshotChunk, SnapshotReply
 from exdbsql.cluster.core.phases import LEFT, STOPPED
 from exdbsql.cluster.core.progress import LARGE_IN_FLIGHT, SMALL_BYTES, SMALL_IN_FLIGHT, Transfer
 from exdbsql.cluster.replica import Replica
@@ -218,6 +211,29 @@ def test_a_leader_commits_while_it_sends_a_snapshot() -> None:
     _rejoining(cluster, step_and_look, compact_entries=10)
     assert pieces > 400
     assert 0 < taken_at <= 5 * PIECES_AT_ONCE
+
+
+def _ticks_of_a_snapshot(commits_per_tick: int) -> int:
+    """For how many ticks one of 400 pieces and more is under way, where ten may go with each."""
+    cluster = cluster_of(1, 1, 1, compact_entries=200, snapshot_pace_bytes=10 * PIECE_OVERHEAD)
+    _commit(cluster, 410)
+    leader, victim = cluster.nodes[cluster.leader()], (cluster.leader() + 1) % 3
+    cluster.crash(victim)
+    cluster.start(victim, members(1, 1, 1))
+    ticks = 0
+    for _ in range(100):
+        for _ in range(commits_per_tick):
+            leader.submit(b"x")
+        cluster.run(for_ms=20)
+        ticks += leader.core.leading.progress[victim].transfer is not None
+    assert len(cluster.ledgers[victim].lines) == 410 + 100 * commits_per_tick
+    return ticks
+
+
+def test_a_snapshot_is_paced_while_others_commit_and_the_log_has_room() -> None:
+    assert _ticks_of_a_snapshot(0) <= 2
+    assert 40 <= _ticks_of_a_snapshot(1) <= 45
+    assert _ticks_of_a_snapshot(30) <= 10
 
 
 def test_pieces_of_a_snapshot_may_be_lost_doubled_and_late() -> None:

@@ -1,5 +1,6 @@
 """Messages, quorums, the log and the memory of duplicates: the values that the core is made of."""
 
+from dataclasses import fields, replace
 from typing import Any
 
 import msgpack
@@ -10,9 +11,9 @@ from hypothesis import strategies as st
 from exdbsql.cluster import duplicates
 from exdbsql.cluster.core import messages as msg
 from exdbsql.cluster.core.configuration import Configuration, Member
+from exdbsql.cluster.core.entries import COMMAND, Append, AppendReply, Entry, Proposal, Propose
 from exdbsql.cluster.core.log import Log
 from exdbsql.cluster.core.message_codec import from_wire, to_wire
-from exdbsql.cluster.core.messages import Entry
 from exdbsql.cluster.core.quorum import QuorumRule, committed_index
 from exdbsql.cluster.duplicates import Duplicates
 from exdbsql.cluster.state_machine import Origin
@@ -34,8 +35,9 @@ MEMBER = Member(3, "host:1", 2)
 EXAMPLES: list[msg.Message] = [
     msg.Hello(5, 6, "waiting", MEMBER, (MEMBER,), Configuration(3, (MEMBER,), (), 2), (8, 9), 1, False),
     msg.Answer(6, 5, 2, Configuration(4, (MEMBER,), (MEMBER, Member(4, "", 0)))),
-    msg.Append(6, 2, 9, 1, (Entry(2, msg.COMMAND, 3, 5, 7, 6, b"data"),), 8, 5),
-    msg.Propose(6, 5, (msg.Proposal(msg.COMMAND, 1, 0, b"data"),)),
+    Append(6, 2, 9, 1, (Entry(2, COMMAND, 3, 5, 7, 6, b"data"),), 8, 5),
+    Propose(6, 5, (Proposal(COMMAND, 1, 0, b"data"),)),
+    AppendReply(6, 2, 5, False, True, 10, 8),
     msg.SnapshotReply(6, 2, 5, 9, -1),
 ]
 
@@ -56,6 +58,28 @@ def test_each_wrong_field_is_refused(message: msg.Message) -> None:
                 from_wire(broken)
     with pytest.raises(ProtocolError, match="fields"):
         from_wire(wire[:-1])
+
+
+@pytest.mark.parametrize("message", [m for m in EXAMPLES if isinstance(m, Append | Propose)])
+def test_each_wrong_field_of_an_entry_or_a_proposal_is_refused(message: msg.Message) -> None:
+    wire = to_wire(message)
+    (item,) = next(field for field in wire if isinstance(field, list))
+    for place, right in enumerate(item):
+        for wrong in (None, -3, 1.5, True, "1", []):
+            item[place] = wrong
+            with pytest.raises(ProtocolError, match=r"(Entry|Proposal)\.\w+: expected"):
+                from_wire(wire)
+        item[place] = right
+    item.append(0)
+    with pytest.raises(ProtocolError, match="fields"):
+        from_wire(wire)
+
+
+def test_an_append_that_differs_in_any_field_is_not_sent_as_the_bytes_of_another() -> None:
+    one = next(m for m in EXAMPLES if isinstance(m, Append))
+    assert one.repeats(replace(one))
+    for field in fields(one):
+        assert not one.repeats(replace(one, **{field.name: 2 * getattr(one, field.name)}))
 
 
 @given(st.recursive(st.none() | st.booleans() | st.integers() | st.binary() | st.text(), st.lists, max_leaves=12))
@@ -116,14 +140,14 @@ def test_a_callback_that_raises_means_no() -> None:
     ],
 )
 def test_what_a_quorum_holds_is_committed(configuration: Configuration, matches: list[int], index: int) -> None:
-    assert committed_index(RULE, configuration, enumerate(matches)) == index
+    assert committed_index(RULE, configuration, list(enumerate(matches))) == index
 
 
 # ---- the log ----
 
 
 def entry(term: int, number: int = 0, low: int = 0, incarnation: int = 9, data: bytes = b"") -> Entry:
-    return Entry(term, msg.COMMAND, 1, incarnation, number, low, data)
+    return Entry(term, COMMAND, 1, incarnation, number, low, data)
 
 
 def test_a_compacted_log_knows_the_term_before_it() -> None:

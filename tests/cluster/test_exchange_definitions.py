@@ -7,7 +7,8 @@ import msgpack
 import pytest
 
 from exdbsql.cluster import exchange_calls
-from exdbsql.cluster.core.messages import Append, Message
+from exdbsql.cluster.core.entries import Append
+from exdbsql.cluster.core.messages import Message
 from exdbsql.cluster.frames import ASK_APPLIED
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.schema.errors import ProgrammingError

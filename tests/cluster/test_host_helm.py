@@ -9,16 +9,19 @@ from collections.abc import Callable
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import msgpack
 import pytest
 
+from exdbsql.cluster.frames import STOP
 from exdbsql.cluster.handoff import Mailbox, Submission
 from exdbsql.cluster.helm import Helm
 from exdbsql.cluster.helm_loop import HelmSelector
 from exdbsql.cluster.lines import Events, Lines
 from exdbsql.cluster.link import Link, Traffic, Turn
 from exdbsql.cluster.parameters import ClusterWindow
+from exdbsql.cluster.wire import encode_frame
 from exdbsql.schema.errors import ClusterError, ClusterStoppedError, CommitOutcomeUnknownError, Error, InternalError
 from waiting import DEADLINE_S, eventually
 
@@ -196,7 +199,8 @@ def test_the_main_thread_does_not_touch_the_helm(tmp_path: Path) -> None:
         helm.lock = Noted(helm.lock)  # type: ignore[assignment]  # as much of a lock as the node uses
         for n in range(20):
             made.nodes[0].node.submit(msgpack.packb(["k", n]))
-        assert takers and threading.get_ident() not in takers
+        eventually(lambda: takers, "the listener has waited once")
+        assert threading.get_ident() not in takers
 
 
 def test_a_thread_deep_in_calls_does_not_steer(tmp_path: Path) -> None:
@@ -280,6 +284,9 @@ class _Taken:
     def get_extra_info(self, name: str) -> socket.socket:
         return self.sock
 
+    def pause_reading(self) -> None:
+        pass
+
     def is_closing(self) -> bool:
         return False
 
@@ -351,6 +358,72 @@ def test_a_line_that_closes_with_unsent_bytes_is_not_heard_over_and_over() -> No
         lines.close()
 
     asyncio.run(close())
+
+
+def test_the_last_words_on_a_line_are_heard_though_nothing_can_be_sent_on_it() -> None:
+    async def hear() -> None:
+        loop = asyncio.get_running_loop()
+        near, far = socket.socketpair()
+        helm, lines, owner = Helm(), Lines(), Mock()
+        helm.board(loop)
+        link = Link(owner, Traffic(), Turn(), False)
+        await loop.connect_accepted_socket(lambda: link, near)
+        link.become_line(helm, lines)
+        far.sendall(encode_frame([STOP]))
+        far.close()
+        link.ping()
+        link.flush()
+        while events := lines.wait(0):
+            lines.hear(events)
+        await asyncio.wait_for(link.closed, DEADLINE_S)
+        owner.frame_received.assert_called_once_with(link, [STOP])
+        assert not link.is_open
+        lines.close()
+
+    asyncio.run(hear())
+
+
+def test_a_line_that_closes_delivers_all_though_the_other_end_has_sent_meanwhile() -> None:
+    async def close() -> None:
+        loop = asyncio.get_running_loop()
+        with socket.create_server(("127.0.0.1", 0)) as server, socket.create_connection(server.getsockname()) as far:
+            helm, lines = Helm(), Lines()
+            helm.board(loop)
+            link = Link(Mock(), Traffic(), Turn(), False)
+            await loop.connect_accepted_socket(lambda: link, server.accept()[0])
+            link.become_line(helm, lines)
+            far.sendall(encode_frame([STOP]))
+            link.send_encoded(bytes(1_000_000))
+            link.close()
+            await asyncio.sleep(0.01)
+            far.setblocking(False)
+            received = 0
+            while some := await loop.sock_recv(far, 1 << 20):
+                received += len(some)
+            assert received == 1_000_000
+            await asyncio.wait_for(link.closed, DEADLINE_S)  # though the other end never closes
+            lines.close()
+
+    asyncio.run(close())
+
+
+def test_two_nodes_send_on_one_connection(tmp_path: Path) -> None:
+    with cluster(tmp_path, (1, 1)) as made:
+        transports: list[Any] = [hosted.node._runtime._transport for hosted in made.nodes.values()]
+        one, other = (t._control_link(t._peers[1 - t.node_id]).transport for t in transports)
+        assert one.get_extra_info("sockname") == other.get_extra_info("peername")
+
+
+def test_the_listener_sleeps_through_a_voyage_and_is_woken_once_after_it() -> None:
+    helm, lines = Helm(), Lines()
+    with HelmSelector(helm, lines, Mailbox()):
+        for _ in range(3):
+            helm.lock.acquire()
+            helm.begin_voyage()
+            assert not lines.wait_ashore(0.01)
+            helm.end_voyage()
+            assert lines.wait_ashore(DEADLINE_S)
+    lines.close()
 
 
 def test_what_a_steering_thread_could_not_send_leaves_before_what_is_sent_later() -> None:

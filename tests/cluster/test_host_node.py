@@ -13,7 +13,7 @@ from typing import Any
 import msgpack
 import pytest
 
-from exdbsql.cluster.core.messages import Propose
+from exdbsql.cluster.core.entries import Propose
 from exdbsql.cluster.core.ready import QuorumChanged
 from exdbsql.cluster.discover import discover
 from exdbsql.cluster.handoff import Request
@@ -67,6 +67,7 @@ def test_the_first_committer_wins_everywhere(tmp_path: Path) -> None:
             return info.rtrans_rback + info.rtrans_commit
 
         eventually(lambda: of_others() == 2, "a void one may come last, and changes no state")
+        assert made.nodes[0].node.info().rtrans_rback == sum(isinstance(one, ConflictError) for one in results[1:])
 
 
 def test_many_writers_share_one_node(tmp_path: Path) -> None:
@@ -358,6 +359,22 @@ def test_the_quorum_callback_replaces_the_ranks(tmp_path: Path) -> None:
         with pytest.raises(NoQuorumError):
             made.nodes[0].node.require_quorum()
         assert asked
+
+
+def test_a_quorum_callback_that_hangs_holds_up_its_own_node_alone(tmp_path: Path) -> None:
+    goes_on = threading.Event()
+    goes_on.set()
+    with cluster(tmp_path, start=False) as made:
+        made.start(0, quorumCallback=lambda neighbours: goes_on.wait(2 * DEADLINE_S) and bool(neighbours))
+        for node_id in (1, 2):
+            made.start(node_id, quorumCallback=bool)
+        made.ready()
+        goes_on.clear()
+        eventually(lambda: made.nodes[0].node.cluster_state().state == "held up")
+        made.nodes[1].put("meanwhile", 1)
+        goes_on.set()
+        made.same_state()
+        made.nodes[0].put("afterwards", 2)
 
 
 def test_a_quorum_callback_that_wants_to_exit_leaves_nobody_waiting(tmp_path: Path) -> None:

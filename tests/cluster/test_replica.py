@@ -7,8 +7,7 @@ import pytest
 from replicas import Cluster, cluster_of, members
 
 from exdbsql.cluster.core.configuration import Configuration, Member
-from exdbsql.cluster.core.invariants import check
-from exdbsql.cluster.core.messages import (
+from exdbsql.cluster.core.entries import (
     COMMAND,
     CONFIG,
     ENTRY_KINDS,
@@ -18,10 +17,11 @@ from exdbsql.cluster.core.messages import (
     Append,
     AppendReply,
     Entry,
-    Hello,
     Proposal,
     Propose,
 )
+from exdbsql.cluster.core.invariants import check
+from exdbsql.cluster.core.messages import Hello
 from exdbsql.cluster.core.phases import LEFT, NORMAL
 from exdbsql.cluster.core.ready import Left, QuorumChanged, Refused, Stopped, VerdictReached
 from exdbsql.cluster.state_machine import Origin
@@ -307,7 +307,7 @@ def test_an_exit_from_a_barrier_may_overtake_its_entry() -> None:
     entered = replica.submit_barrier()
     kind, data = replica._outbox.unsettled.pop(entered)
     assert settled(cluster, 0, replica.submit_barrier_exit(entered)) is False
-    replica._append(0, replica.config.incarnation, [Proposal(kind, entered, 0, data)])
+    replica._append(0, replica.config.incarnation, (Proposal(kind, entered, 0, data),))
     cluster.run(for_ms=100)
     assert not replica._agreements.inside
 

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from exdbsql.applied_log import transaction_command
-from exdbsql.cluster.core.messages import COMMAND, Entry
+from exdbsql.cluster.core.entries import COMMAND, Entry
 from exdbsql.cluster.core.ready import Save
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.engine.dots import Dot

@@ -12,19 +12,13 @@ from exdbsim.disk import Disk
 from exdbsim.machine import command
 from exdbsim.world import Breaker
 from exdbsql.cluster.core.configuration import Configuration, Member
+from exdbsql.cluster.core.entries import COMMAND, CONFIG, NOOP, RECOVERY, Append, AppendReply, Entry
 from exdbsql.cluster.core.message_codec import configuration_to_wire
 from exdbsql.cluster.core.messages import (
-    COMMAND,
-    CONFIG,
-    NOOP,
-    RECOVERY,
     Answer,
-    Append,
-    AppendReply,
     Ask,
     Confirmation,
     ConfirmRequest,
-    Entry,
     Found,
     FoundReply,
     Heartbeat,

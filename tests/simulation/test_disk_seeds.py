@@ -5,8 +5,7 @@ marker, some stop in good order. Whoever comes back first, nothing is lost.
 import pytest
 
 from exdbsim import broken_disks
-from exdbsim.engine_machine import EngineMachine
-from exdbsim.runs import first_failure, run_kind, run_seed
+from exdbsim.runs import first_failure, run_kind
 from exdbsim.world import Breaker, World
 
 
@@ -24,7 +23,7 @@ def test_durable_nodes_lose_nothing(block: int) -> None:
 @pytest.mark.timeout(300)
 def test_the_database_comes_back_from_its_disks() -> None:
     for seed in range(12):
-        run_seed(seed, machine=EngineMachine, disks=True)
+        run_kind(seed, "engine-disks")
 
 
 @pytest.mark.parametrize(

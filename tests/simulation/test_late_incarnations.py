@@ -8,7 +8,8 @@ from exdbsim import broken
 from exdbsim.checks import Violation
 from exdbsim.node import SimNode
 from exdbsim.world import Breaker, World
-from exdbsql.cluster.core.messages import COMMAND, FENCE, Message, Propose
+from exdbsql.cluster.core.entries import COMMAND, FENCE, Propose
+from exdbsql.cluster.core.messages import Message
 from exdbsql.cluster.core.phases import LEADER
 
 

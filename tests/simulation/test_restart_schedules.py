@@ -10,16 +10,8 @@ import pytest
 
 from exdbsim import broken
 from exdbsim.directed import Stage
-from exdbsql.cluster.core.messages import (
-    Answer,
-    Append,
-    AppendReply,
-    Ask,
-    Confirmation,
-    ConfirmRequest,
-    Vote,
-    VoteRequest,
-)
+from exdbsql.cluster.core.entries import Append, AppendReply
+from exdbsql.cluster.core.messages import Answer, Ask, Confirmation, ConfirmRequest, Vote, VoteRequest
 from exdbsql.cluster.replica import Replica
 
 A, B, C, D, E = range(5)

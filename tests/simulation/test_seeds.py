@@ -3,17 +3,17 @@
 A seed's life changes whenever the simulator does, so what a seed has found is kept as a schedule in test_core_schedules.py.
 """
 
-from typing import ClassVar
-
 import pytest
 
 from exdbsim import broken
 from exdbsim.definition_machine import DefinitionMachine
 from exdbsim.engine_machine import EngineMachine
+from exdbsim.long_snapshots import Cramped, Paced
 from exdbsim.reads import Reads
 from exdbsim.regrets import Regrets
-from exdbsim.runs import first_failure, run_seed
-from exdbsim.world import TIMING, World
+from exdbsim.runs import SeedFailure, first_failure, run_kind, run_seed
+from exdbsim.world import World
+from exdbsql.cluster.core.leading import Leading
 from exdbsql.cluster.core.progress import Transfer
 
 BLOCKS, SEEDS_PER_BLOCK = 16, 100
@@ -61,24 +61,37 @@ def test_changes_of_members_that_are_taken_back_hold() -> None:
     assert first_failure(range(25, 100), broken.counts_only_the_new_list, kind=Regrets, says=says) is not None
 
 
-class Cramped(World):
-    """Logs are cut after a few entries, by their bytes, and who comes back gets a snapshot of many pieces."""
-
-    timing: ClassVar = {**TIMING, "compact_bytes": 600}
-
-
 @pytest.mark.timeout(300)
-def test_short_logs_and_long_snapshots_hold(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("exdbsim.machine.PIECE", 5)
+def test_short_logs_and_long_snapshots_hold() -> None:
     for seed in range(60):
         run_seed(seed, kind=Cramped)
 
 
 def test_pieces_that_are_not_sent_again_are_found(monkeypatch: pytest.MonkeyPatch) -> None:
     """A node that lacks one waits for ever."""
-    monkeypatch.setattr("exdbsim.machine.PIECE", 5)
     monkeypatch.setattr(Transfer, "rewind", lambda transfer: True)
     assert first_failure(range(60), lambda replica: None, says="not at rest", kind=Cramped) is not None
+
+
+@pytest.mark.timeout(300)
+def test_paced_snapshots_hold() -> None:
+    for seed in range(40):
+        run_seed(seed, kind=Paced)
+
+
+def test_a_pause_of_a_snapshot_that_never_ends_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Leading, "_pace_snapshots", lambda leading: setattr(leading, "_is_paced", True))
+    assert first_failure(range(40), lambda replica: None, says="not at rest", kind=Paced) is not None
+
+
+@pytest.mark.parametrize("kind", [World, Reads, Regrets, Cramped, Paced])
+def test_the_command_that_a_failure_names_replays_it(kind: type[World], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Leading, "committed", lambda leading, matches: 0)
+    with pytest.raises(SeedFailure) as first:
+        run_seed(4, kind=kind)
+    with pytest.raises(SeedFailure) as again:
+        run_kind(4, str(first.value).rpartition("tests.simulation 4")[2].strip())
+    assert str(again.value) == str(first.value)
 
 
 def test_a_seed_replays_exactly() -> None:

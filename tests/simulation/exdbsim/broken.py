@@ -2,23 +2,15 @@
 
 import copy
 from collections.abc import Callable, Collection, Sequence
+from dataclasses import replace
 from typing import Any
 
 import msgpack
 
 from exdbsql.cluster.core.ballot import Ballot, Vote
 from exdbsql.cluster.core.configuration import Configuration, Member
-from exdbsql.cluster.core.messages import (
-    FENCE,
-    Answer,
-    Append,
-    Confirmation,
-    ConfirmRequest,
-    Entry,
-    Found,
-    Message,
-    SnapshotChunk,
-)
+from exdbsql.cluster.core.entries import FENCE, Append, Entry
+from exdbsql.cluster.core.messages import Answer, Confirmation, ConfirmRequest, Found, Message, SnapshotChunk
 from exdbsql.cluster.core.messages import Vote as VoteMessage
 from exdbsql.cluster.core.phases import ASKING, LEADER, NORMAL, RECOVERING
 from exdbsql.cluster.core.progress import Progress
@@ -146,7 +138,7 @@ def commits_entries_of_earlier_terms(replica: Replica) -> None:
     is_committed_by = following._is_committed_by
 
     def patched(leader: int, m: Append) -> bool:
-        return is_committed_by(leader, m._replace(term=m.entries[-1].term))
+        return is_committed_by(leader, replace(m, term=m.entries[-1].term))
 
     following._is_committed_by = patched  # type: ignore[method-assign]
 
@@ -572,7 +564,7 @@ def begins_however_late(replica: Replica) -> None:
     def patched(index: int, entry: Entry) -> None:
         memory = replica._duplicates
         if entry.incarnation != memory.newest(entry.node_id):
-            entry = entry._replace(data=msgpack.packb(memory.newest(entry.node_id)))
+            entry = replace(entry, data=msgpack.packb(memory.newest(entry.node_id)))
         fence(index, entry)
 
     replica._fence = patched  # type: ignore[method-assign]

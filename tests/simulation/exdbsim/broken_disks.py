@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from exdbsql.cluster.core.messages import Entry
+from exdbsql.cluster.core.entries import Entry
 from exdbsql.cluster.core.phases import LEFT
 from exdbsql.cluster.core.ready import Checkpoint, Save
 from exdbsql.cluster.replica import Replica

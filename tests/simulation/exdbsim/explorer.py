@@ -32,18 +32,8 @@ from exdbsim.checks import Violation
 from exdbsim.machine import Model
 from exdbsql.cluster.core.configuration import Configuration, Member
 from exdbsql.cluster.core.core import Core
-from exdbsql.cluster.core.messages import (
-    Answer,
-    Append,
-    AppendReply,
-    Ask,
-    Confirmation,
-    ConfirmRequest,
-    Entry,
-    Message,
-    Vote,
-    VoteRequest,
-)
+from exdbsql.cluster.core.entries import Append, AppendReply, Entry
+from exdbsql.cluster.core.messages import Answer, Ask, Confirmation, ConfirmRequest, Message, Vote, VoteRequest
 from exdbsql.cluster.core.phases import ASKING, CANDIDATE, CONFIRMING, HALTED, LEADER, NORMAL
 from exdbsql.cluster.core.ready import Marker
 from exdbsql.cluster.replica import Replica, ReplicaConfig

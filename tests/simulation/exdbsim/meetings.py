@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from exdbsim.checks import Violation
 from exdbsim.node import SimNode
-from exdbsql.cluster.core.messages import RECOVERY
+from exdbsql.cluster.core.entries import RECOVERY
 from exdbsql.cluster.core.phases import NORMAL
 
 if TYPE_CHECKING:

@@ -15,7 +15,10 @@ from exdbsim.durable_exchanges import DurableExchanges
 from exdbsim.engine_machine import EngineMachine
 from exdbsim.exchange_world import ExchangeWorld
 from exdbsim.explorer import Wanderings
+from exdbsim.long_snapshots import Cramped, Paced
 from exdbsim.machine import Machine, Model
+from exdbsim.reads import Reads
+from exdbsim.regrets import Regrets
 from exdbsim.world import Breaker, World
 
 TAIL = 60
@@ -45,6 +48,11 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "exchange": lambda seed, trace: ExchangeWorld(seed, trace=trace),
     "durable": lambda seed, trace: DurableExchanges(seed, trace=trace),
     "disks": lambda seed, trace: World(seed, trace=trace, disks=True),
+    "engine-disks": lambda seed, trace: World(seed, trace=trace, machine=EngineMachine, disks=True),
+    "reads": lambda seed, trace: Reads(seed, trace=trace),
+    "regrets": lambda seed, trace: Regrets(seed, trace=trace),
+    "cramped": lambda seed, trace: Cramped(seed, trace=trace),
+    "paced": lambda seed, trace: Paced(seed, trace=trace),
     "scopes": Wanderings,
     "blackouts": lambda seed, trace: Blackouts(seed, trace=trace),
 }
@@ -118,8 +126,11 @@ def first_broken(seeds: Iterable[int], broken: str, says: str, kind: str = "exch
 
 def _live(world: Life) -> None:
     """Its whole life, or as much of it as can be judged."""
-    with contextlib.suppress(Excused):
+    try:
         world.run()
+    except Excused as excuse:
+        if world.trace is not None:
+            world.trace.append(f"not judged from {world.now} ms on (docs/consensus.md names this limit): {excuse}")
 
 
 def _failure(world: Life, told: Sequence[str], error: Exception, kind: str) -> SeedFailure:
@@ -138,13 +149,14 @@ def run_seed(
     kind: type[World] = World,
 ) -> World:
     """One world's whole life, with a rule broken or as it is. Raises SeedFailure as `run_kind` does."""
-    world = kind(seed, breaker, trace, machine=machine, ranks=ranks, lazy=lazy, disks=disks)
+    make = partial(kind, seed, breaker, machine=machine, ranks=ranks, lazy=lazy, disks=disks)
+    world = make(trace)
     try:
         _live(world)
     except Exception as error:
-        told = world.trace or ([] if breaker else _tail(World(seed, None, True, machine=machine)))
+        told = world.trace or ([] if breaker else _tail(make(True)))
         word = "" if machine is Model else machine.__name__.removesuffix("Machine").lower()
-        raise _failure(world, told, error, word) from error
+        raise _failure(world, told, error, word if kind is World else kind.__name__.lower()) from error
     return world
 
 

@@ -27,20 +27,8 @@ from typing import Any
 from exdbsim import broken
 from exdbsim.directed import CLUSTER, Stage
 from exdbsql.cluster.core.configuration import Configuration
-from exdbsql.cluster.core.messages import (
-    NOOP,
-    RECOVERY,
-    Answer,
-    Append,
-    AppendReply,
-    Ask,
-    Confirmation,
-    ConfirmRequest,
-    Entry,
-    Message,
-    Vote,
-    VoteRequest,
-)
+from exdbsql.cluster.core.entries import NOOP, RECOVERY, Append, AppendReply, Entry
+from exdbsql.cluster.core.messages import Answer, Ask, Confirmation, ConfirmRequest, Message, Vote, VoteRequest
 from exdbsql.cluster.core.phases import ASKING, HALTED, LEADER, NORMAL, RECOVERING
 from exdbsql.cluster.replica import Replica
 

@@ -1,0 +1,147 @@
+"""Entries of the replicated log, and the messages that every commit takes: to the leader, to a follower, and back.
+
+The rules of :mod:`.messages` hold for them too. They are values, and nobody changes one. They are neither named tuples nor frozen, and their
+``__init__`` is written out, because only so does the compiled build make them, and read their fields, without the interpreter.
+"""
+
+from dataclasses import dataclass
+from typing import Final
+
+# Kinds of log entry. COMMAND goes to the state machine; the others are the cluster's own.
+NOOP: Final = 0
+COMMAND: Final = 1
+CONFIG: Final = 2
+RECOVERY: Final = 3
+MEETING: Final = 4
+VERDICT: Final = 5
+READ_MARK: Final = 6
+FENCE: Final = 7
+ENTRY_KINDS: Final = ("noop", "command", "config", "recovery", "meeting", "verdict", "read mark", "fence")
+
+
+@dataclass(slots=True, init=False, unsafe_hash=True)
+class Entry:
+    """One entry of the replicated log."""
+
+    term: int
+    kind: int
+    """One of NOOP, COMMAND, CONFIG, RECOVERY, MEETING, VERDICT, READ_MARK, FENCE."""
+    node_id: int
+    """Who proposed it (R4); the leader for entries of its own."""
+    incarnation: int
+    """The start of that node; for RECOVERY the incarnation that the mark is for."""
+    number: int
+    """The proposer's number for it, from 1; 0 for entries that are not recognised again."""
+    low: int
+    """The proposer will never again propose a number up to this one; bounds the memory that R4 needs."""
+    data: bytes
+
+    def __init__(
+        self, term: int, kind: int, node_id: int, incarnation: int, number: int, low: int, data: bytes
+    ) -> None:
+        self.term = term
+        self.kind = kind
+        self.node_id = node_id
+        self.incarnation = incarnation
+        self.number = number
+        self.low = low
+        self.data = data
+
+
+@dataclass(slots=True, init=False, unsafe_hash=True)
+class Proposal:
+    """An entry on its way to the leader; the leader adds the term, the message says who asks."""
+
+    kind: int
+    number: int
+    low: int
+    data: bytes
+
+    def __init__(self, kind: int, number: int, low: int, data: bytes) -> None:
+        self.kind = kind
+        self.number = number
+        self.low = low
+        self.data = data
+
+
+@dataclass(slots=True, init=False, unsafe_hash=True)
+class Propose:
+    """Proposals of one node for the leader, in the order of their numbers."""
+
+    cluster: int
+    incarnation: int
+    proposals: tuple[Proposal, ...]
+
+    def __init__(self, cluster: int, incarnation: int, proposals: tuple[Proposal, ...]) -> None:
+        self.cluster = cluster
+        self.incarnation = incarnation
+        self.proposals = proposals
+
+
+@dataclass(slots=True, init=False, unsafe_hash=True)
+class Append:
+    """Entries that follow (prev_index, prev_term) in the leader's log."""
+
+    cluster: int
+    term: int
+    prev_index: int
+    prev_term: int
+    entries: tuple[Entry, ...]
+    commit: int
+    prev_leader: int
+    """Incarnation of the leader that began prev_term in the sender's log, 0 where that is not known (R5)."""
+
+    def __init__(
+        self,
+        cluster: int,
+        term: int,
+        prev_index: int,
+        prev_term: int,
+        entries: tuple[Entry, ...],
+        commit: int,
+        prev_leader: int,
+    ) -> None:
+        self.cluster = cluster
+        self.term = term
+        self.prev_index = prev_index
+        self.prev_term = prev_term
+        self.entries = entries
+        self.commit = commit
+        self.prev_leader = prev_leader
+
+    def repeats(self, other: "Append") -> bool:
+        """Whether it surely says the same as another one, as far as that shows without a look into the entries."""
+        return (
+            self.entries is other.entries
+            and self.prev_index == other.prev_index
+            and self.commit == other.commit
+            and self.term == other.term
+            and self.prev_term == other.prev_term
+            and self.prev_leader == other.prev_leader
+            and self.cluster == other.cluster
+        )
+
+
+@dataclass(slots=True, init=False, unsafe_hash=True)
+class AppendReply:
+    """A follower's answer to an Append."""
+
+    cluster: int
+    term: int
+    incarnation: int
+    recovering: bool
+    success: bool
+    match: int
+    """On success: the log equals the leader's up to here. Else: the index to try next is at most one above."""
+    commit: int
+
+    def __init__(
+        self, cluster: int, term: int, incarnation: int, recovering: bool, success: bool, match: int, commit: int
+    ) -> None:
+        self.cluster = cluster
+        self.term = term
+        self.incarnation = incarnation
+        self.recovering = recovering
+        self.success = success
+        self.match = match
+        self.commit = commit

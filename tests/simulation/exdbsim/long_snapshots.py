@@ -1,0 +1,24 @@
+"""Worlds in which nodes come back by snapshots of many pieces."""
+
+from typing import ClassVar
+from unittest.mock import patch
+
+from exdbsim.world import TIMING, World
+
+
+class Cramped(World):
+    """Logs are cut after a few entries, by their bytes."""
+
+    timing: ClassVar = {**TIMING, "compact_bytes": 600}
+    piece_bytes = 5
+
+    def run(self) -> None:
+        with patch("exdbsim.machine.PIECE", self.piece_bytes):
+            super().run()
+
+
+class Paced(Cramped):
+    """One piece goes with each tick, while anything commits."""
+
+    timing: ClassVar = {**TIMING, "compact_bytes": 1500, "snapshot_pace_bytes": 1}
+    piece_bytes = 20
