@@ -1,11 +1,13 @@
 """Commits per second of a three-node cluster on loopback, in memory, beside what a user would take instead, in one run.
 
     make bench-cluster                 the compiled build (docs/compiled.md); writes benchmarks/RESULTS-CLUSTER.md
-    python benchmarks/cluster.py --seconds 1 --no-write        pure Python
+    python benchmarks/cluster.py --rounds 1 --no-write         pure Python
 
 Peers, where installed: PySyncObj (`pip install -e '.[bench]'`), Mnesia (erlang-mnesia), etcd (etcd-server), and Galera
 (mariadb-server, galera-4, and sysbench for its load: see `cluster_galera.py`).
-Three processes each. One system runs at a time, and all of them several times in turn, so that what else the machine does hits all alike. Writers are threads of a node, in the
+Three processes each. At each step the systems take turns of a second, several times, and the median counts: a shared machine changes its speed
+severalfold within minutes. exdbsql's nodes are paused during the turns of others. PySyncObj, which is busy while nobody writes, runs afterwards, alone.
+Writers are threads of a node, in the
 case of exdbsql also tasks of an event loop in it, or Erlang processes; those of etcd and Galera are clients of it on the same machine, of the one through its JSON gateway, of the
 other in C over a Unix socket.
 
@@ -22,6 +24,7 @@ import json
 import os
 import platform
 import shutil
+import signal
 import socket
 import subprocess
 import sys
@@ -31,6 +34,7 @@ from contextlib import ExitStack
 from datetime import date
 from functools import partial
 from pathlib import Path
+from statistics import median_low
 from typing import Any, Protocol
 
 import cluster_galera
@@ -62,6 +66,7 @@ class Cluster(Protocol):
     name: str
 
     def run(self, writers: Sequence[int], seconds: float, rows: int, ranged: bool = False) -> list[dict[str, Any]]: ...
+    def pause(self, whether: bool) -> None: ...
     def close(self) -> None: ...
 
 
@@ -131,6 +136,12 @@ class Processes:
             self.begin(node, writers=count, seconds=seconds, rows=rows, **how)
         return [self.finish(node) for node, _ in busy]
 
+    def pause(self, whether: bool) -> None:
+        """Have exdbsql's nodes take no time from other systems, or go on. Those of peers would lose each other."""
+        if self.name in ("exdbsql", PURE):
+            for node in self.nodes:
+                node.send_signal(signal.SIGSTOP if whether else signal.SIGCONT)
+
     def close(self) -> None:
         for node in self.nodes:
             node.kill()
@@ -147,6 +158,9 @@ class AsTasks:
 
     def run(self, writers: Sequence[int], seconds: float, rows: int, ranged: bool = False) -> list[dict[str, Any]]:
         return self._nodes.run(writers, seconds, rows, ranged, tasks=True)
+
+    def pause(self, whether: bool) -> None:
+        self._nodes.pause(whether)
 
     def close(self) -> None:
         """They are closed as the other."""
@@ -183,8 +197,8 @@ Start = Callable[[], Sequence[Cluster]]
 """Starts the nodes of one system; gives several clusters where their writers can be of several kinds."""
 
 
-def available(folder: str, modules: Path | None) -> list[Start]:
-    """exdbsql, and the peers that are installed; says which are not."""
+def available(folder: str, modules: Path | None) -> list[list[Start]]:
+    """exdbsql, and the peers that are installed, in groups that run side by side; says which are not."""
 
     def own() -> Sequence[Cluster]:
         nodes = python_cluster("exdbsql", tempfile.mkdtemp(dir=folder), modules=modules)
@@ -199,10 +213,11 @@ def available(folder: str, modules: Path | None) -> list[Start]:
         return lambda: (python_cluster(name, tempfile.mkdtemp(dir=folder)),)
 
     systems = [own] if modules is None else [own, pure]
+    groups = [systems]
     try:
         import pysyncobj  # noqa: F401  only whether it is there
 
-        systems += [peer("pysyncobj"), peer(UNSAFE)]
+        groups += [[peer("pysyncobj")], [peer(UNSAFE)]]
     except ImportError:
         print("PySyncObj is not installed: pip install -e '.[bench]'")
     if shutil.which("escript"):
@@ -219,19 +234,23 @@ def available(folder: str, modules: Path | None) -> list[Start]:
         print(reason.replace("\n", " "))
     else:
         systems.append(peer("galera"))
-    return systems
+    return groups
 
 
-def cells_of(best: dict[str, Any], peers: Sequence[str]) -> list[str]:
+Medians = dict[str, tuple[float, float, float]]
+"""By system, the turn in the middle by its commits: see `summary`."""
+
+
+def cells_of(medians: Medians, peers: Sequence[str]) -> list[str]:
     """Of one line of the table."""
-    own = [best["exdbsql"], best[TASKS]]
-    safe = [best[peer][0] for peer in peers if peer != UNSAFE]
-    every = [best[peer][0] for peer in peers]
+    own = [medians["exdbsql"], medians[TASKS]]
+    safe = [medians[peer][0] for peer in peers if peer != UNSAFE]
+    every = [medians[peer][0] for peer in peers]
     ratios = [
         " / ".join(f"{rate / max(others):.1f}" for rate, _, _ in own) if others else "-" for others in (safe, every)
     ]
     mine = [cell for rate, p50, p99 in own for cell in (f"{rate:,.0f}", f"{p50:,.0f} µs, {p99:,.0f} µs")]
-    pure = [f"{best[PURE][0]:,.0f}"] if PURE in best else []
+    pure = [f"{medians[PURE][0]:,.0f}"] if PURE in medians else []
     return [*mine, *pure, *(f"{other:,.0f}" for other in every), *ratios]
 
 
@@ -259,36 +278,46 @@ STEPS = [
 ]
 
 
-Best = dict[str, tuple[float, float, float]]
-"""By system, its best round: see `summary`."""
+TURN_S = 1.0
+"""The shortest that sysbench can be told."""
 
 
-def measure_all(systems: Sequence[Start], seconds: float, rounds: int) -> list[Best]:
-    """For each step the best round of each system. Each has the machine to itself: some are busy also while nobody writes."""
-    best: list[Best] = [{} for _ in STEPS]
-    for number in range(rounds):
-        for start in systems:
-            with ExitStack() as stack:
-                try:
-                    clusters = start()
-                except RuntimeError as error:
-                    print(f"left out, for it does not start: {error}".replace("\n", " "), flush=True)
-                    continue
-                for cluster in clusters:
-                    stack.callback(cluster.close)
-                for (name, writers, rows), so_far in zip(STEPS, best, strict=True):
-                    for cluster in clusters:
-                        found = summary(cluster.run(writers, seconds, rows, RANGED in name))
-                        so_far[cluster.name] = max(found, so_far.get(cluster.name, (0.0, 0.0, 0.0)))
-                print(f"round {number + 1}: {clusters[0].name} is measured", flush=True)
-    return best
+def started(systems: Sequence[Start], stack: ExitStack) -> list[Cluster]:
+    """Those that start, paused; they end with `stack`."""
+    clusters: list[Cluster] = []
+    for start in systems:
+        try:
+            for cluster in start():
+                stack.callback(cluster.close)
+                cluster.pause(True)
+                clusters.append(cluster)
+        except RuntimeError as error:
+            print(f"left out, for it does not start: {error}".replace("\n", " "), flush=True)
+    return clusters
+
+
+def measure_all(groups: Sequence[Sequence[Start]], rounds: int) -> list[Medians]:
+    """For each step the median turn of each system."""
+    medians: list[Medians] = [{} for _ in STEPS]
+    for systems in groups:
+        with ExitStack() as stack:
+            clusters = started(systems, stack)
+            for (name, writers, rows), of_step in zip(STEPS, medians, strict=True):
+                turns: dict[str, list[tuple[float, float, float]]] = {cluster.name: [] for cluster in clusters}
+                for cluster in clusters * rounds:
+                    cluster.pause(False)
+                    turns[cluster.name].append(summary(cluster.run(writers, TURN_S, rows, RANGED in name)))
+                    cluster.pause(True)
+                of_step.update({system: median_low(found) for system, found in turns.items()})
+                print(f"{name}:", ", ".join(f"{system} {of_step[system][0]:,.0f}" for system in turns), flush=True)
+    return medians
 
 
 def main() -> None:
     """Measure, print, and write the table."""
     parser = argparse.ArgumentParser(description="exdbsql's cluster beside others")
-    parser.add_argument("--seconds", type=float, default=3.0, help="of each round")
-    parser.add_argument("--rounds", type=int, default=2)
+    parser.add_argument("--seconds", type=float, default=3.0, help="of each measurement of exdbsql alone")
+    parser.add_argument("--rounds", type=int, default=5, help="turns of each system at each step")
     parser.add_argument("--no-write", action="store_true")
     parser.add_argument("--events-only", action="store_true", help="leave out the comparison")
     parser.add_argument(
@@ -299,23 +328,23 @@ def main() -> None:
     modules = COMPILED if arguments.compiled else None
     memory = Path("/dev/shm")
     with tempfile.TemporaryDirectory(dir=memory if memory.is_dir() else None) as folder:
-        lines = [] if arguments.events_only else comparison(folder, arguments.seconds, arguments.rounds, modules)
+        lines = [] if arguments.events_only else comparison(folder, arguments.rounds, modules)
         lines += events(folder, arguments.seconds, arguments.rows, modules)
     if not arguments.no_write:
         RESULTS.write_text("\n".join(lines) + "\n", encoding="utf-8")
 
 
-def comparison(folder: str, seconds: float, rounds: int, modules: Path | None) -> list[str]:
+def comparison(folder: str, rounds: int, modules: Path | None) -> list[str]:
     """The table of all systems."""
-    best = measure_all(available(folder, modules), seconds, rounds)
-    peers = [name for name in best[0] if not name.startswith("exdbsql")]
+    medians = measure_all(available(folder, modules), rounds)
+    peers = [name for name in medians[0] if not name.startswith("exdbsql")]
     build = "exdbsql is compiled ([docs/compiled.md](../docs/compiled.md)); in pure Python its threads did what `exdbsql-pure` tells. "
     lines = [
         "# exdbsql's cluster beside others: commits per second, three nodes on loopback, in memory",
         "",
         f"Written by `make bench-cluster` on {date.today().isoformat()}: Python {platform.python_version()}, "
         + f"{platform.system()} {platform.machine()}, {os.cpu_count()} processors. {build if modules else 'exdbsql is pure Python. '}The first ratio is to the best peer "
-        + "that keeps its data, the second to the best of all; each of writers that are threads / tasks of one event loop.",
+        + f"that keeps its data, the second to the best of all; each of writers that are threads / tasks of one event loop. Each figure is the median of {rounds} turns of a second.",
         "",
         "| work | exdbsql, threads | p50, p99 | exdbsql, asyncio | p50, p99 | "
         + " | ".join([PURE, *peers] if modules else peers)
@@ -324,7 +353,7 @@ def comparison(folder: str, seconds: float, rounds: int, modules: Path | None) -
     ]
     lines += [
         f"| {name} | " + " | ".join(cells_of(of_step, peers)) + " |"
-        for (name, _, _), of_step in zip(STEPS, best, strict=True)
+        for (name, _, _), of_step in zip(STEPS, medians, strict=True)
     ]
     print("\n".join(lines[4:]), flush=True)
     return lines
