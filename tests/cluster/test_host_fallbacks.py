@@ -39,7 +39,7 @@ def test_a_group_leaves_when_asyncio_has_heard_the_answers_to_the_last_one(
             ) -> None:
                 for command in commands:
                     pump.mailbox.leave(command)
-                    pump.work(())
+                    pump.work([])
                 request.settle(pump.mailbox.expecting)
 
             request = Request(propose)

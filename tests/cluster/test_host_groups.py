@@ -44,7 +44,7 @@ def test_commands_wait_for_threads_that_are_being_woken(tmp_path: Path) -> None:
         first, second = Submission(msgpack.packb(["a", 1])), Submission(msgpack.packb(["b", 1]))
         pump.alarm.waking = True
         pump.mailbox.leave(first)
-        pump.work(())
+        pump.work([])
         assert not first.done and pump.mailbox.expecting
         pump.mailbox.leave(second)
         pump.alarm.ring()  # the last one is awake
@@ -88,7 +88,7 @@ def test_another_group_follows_one_that_is_slow_and_no_more(
             patch.setattr(Proposals, "rounds", rounds)
             pump._cut_at = time.monotonic() - age_s
             pump.mailbox.leave(command)
-            pump.work(())
+            pump.work([])
             assert command.done is not waits
         assert command.wait(DEADLINE_S) and not isinstance(command.result, Error)
 

@@ -360,11 +360,17 @@ def test_a_line_that_closes_with_unsent_bytes_is_not_heard_over_and_over() -> No
     asyncio.run(close())
 
 
+def _link_owner() -> Any:
+    return SimpleNamespace(
+        **{name: Mock(return_value=None) for name in ("link_opened", "frame_received", "link_closed")}
+    )
+
+
 def test_the_last_words_on_a_line_are_heard_though_nothing_can_be_sent_on_it() -> None:
     async def hear() -> None:
         loop = asyncio.get_running_loop()
         near, far = socket.socketpair()
-        helm, lines, owner = Helm(), Lines(), Mock()
+        helm, lines, owner = Helm(), Lines(), _link_owner()
         helm.board(loop)
         link = Link(owner, Traffic(), Turn(), False)
         await loop.connect_accepted_socket(lambda: link, near)
@@ -389,7 +395,7 @@ def test_a_line_that_closes_delivers_all_though_the_other_end_has_sent_meanwhile
         with socket.create_server(("127.0.0.1", 0)) as server, socket.create_connection(server.getsockname()) as far:
             helm, lines = Helm(), Lines()
             helm.board(loop)
-            link = Link(Mock(), Traffic(), Turn(), False)
+            link = Link(_link_owner(), Traffic(), Turn(), False)
             await loop.connect_accepted_socket(lambda: link, server.accept()[0])
             link.become_line(helm, lines)
             far.sendall(encode_frame([STOP]))
