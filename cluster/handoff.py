@@ -145,7 +145,7 @@ class Submission(Call):
         self.command = command
         self.number = 0
         self.awake = False
-        self.of_fiber = type(getcurrent()) is Fiber
+        self.of_fiber = type(getcurrent()) is Fiber  # `fibers.current`, which cannot be compiled
         self._alarm = alarm
 
     def settle(self, result: object) -> None:

@@ -88,11 +88,13 @@ class Lines:
 
     def wait(self, seconds: float) -> Events:
         """What the lines bring; for a committing thread."""
-        return self._alone.poll(seconds, _AT_ONCE)  # type: ignore[no-any-return]  # no type of it is known where there is no epoll
+        events: Events = self._alone.poll(seconds, _AT_ONCE)
+        return events
 
     def wait_for_all(self, seconds: float | None) -> Events:
         """What the lines, or asyncio, bring; for the listener's thread."""
-        return self._together.poll(seconds, _AT_ONCE)  # type: ignore[no-any-return]  # likewise
+        events: Events = self._together.poll(seconds, _AT_ONCE)
+        return events
 
     def wait_ashore(self, seconds: float | None) -> bool:
         """Whether the timer rings before asyncio has something to do, or this time is over; for the listener's thread, while

@@ -347,7 +347,7 @@ class Leading:
             return
         own = c.stable if c.config.durable else c.log.last_index
         if self._quick and not any(p.match > c.commit for p in self.progress.values()) and self._needs_others():
-            return
+            return  # nobody has acknowledged anything new
         matches = [(i, p.match) for i, p in self.progress.items()]
         matches.append((c.id, own))
         index = self.committed(matches)
