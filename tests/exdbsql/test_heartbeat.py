@@ -298,14 +298,17 @@ def test_ctrl_c_reaches_a_statement_that_was_asked_after(
     service: SqlService, monkeypatch: pytest.MonkeyPatch, begins_after_s: float
 ) -> None:
     send, reply = WireSocket.send, ServerSession.reply
+    taken_up = threading.Event()
 
     def late(*arguments: Any) -> bytes:
+        taken_up.set()
         time.sleep(begins_after_s)
         return reply(*arguments)
 
     def interrupted(wire: WireSocket, message: list[Any]) -> None:
         send(wire, message)
-        if message == protocol.PING:
+        # A request that still waits for a thread is never begun, and leaves no transaction that could have failed.
+        if message == protocol.PING and taken_up.is_set():
             monkeypatch.undo()
             raise KeyboardInterrupt
 
