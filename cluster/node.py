@@ -12,13 +12,11 @@ would wait for itself, so it is refused with an error.
 alone, and the others see it go.
 """
 
-import logging
-import sys
 import time
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, Final, cast
+from typing import Final, cast
 
 from exdbsql.cluster.attachment import Attachment, refuse_another_cluster
 from exdbsql.cluster.barrier import BarrierCall
@@ -38,6 +36,7 @@ from exdbsql.cluster.replica_status import ReplicaStatus
 from exdbsql.cluster.runtime import Runtime
 from exdbsql.cluster.state_machine import ExchangeStore, StateMachine
 from exdbsql.cluster.stays import Stays, usable
+from exdbsql.cluster.tracing import TRACING
 from exdbsql.cluster.views import members_of, no_quorum_error, read_transaction_id, report_of, state_of
 from exdbsql.cluster.waits import Wait, cancelled
 from exdbsql.cluster.wire import FRAME_LIMIT
@@ -50,8 +49,6 @@ from exdbsql.schema.errors import (
     NoQuorumError,
     OperationalError,
 )
-
-log = logging.getLogger("exdbsql.cluster")
 
 COMMAND_LIMIT: Final = FRAME_LIMIT // 4
 """Bytes of the largest command: it must fit into a frame, with what goes around it."""
@@ -116,8 +113,8 @@ class ClusterNode:
         self._trace_if_told()
 
     def _trace_if_told(self) -> None:
-        if self._stays.params.mode_mask & ModeMask.DEBUG_OUTPUT:
-            _trace_on_stderr()
+        is_told = bool(self._stays.params.mode_mask & ModeMask.DEBUG_OUTPUT)
+        TRACING.ask(self, wanted=is_told and not self._listener.is_over)
 
     @property
     def _runtime(self) -> Runtime:
@@ -138,7 +135,10 @@ class ClusterNode:
             DuplicateNodeIdError: another process has this node's id.
             SyncError: this node's dictionary differs from the cluster's; says what differs.
         """
-        self._listener.listen()
+        try:
+            self._listener.listen()
+        finally:
+            self._trace_if_told()
 
     @property
     def is_listening(self) -> bool:
@@ -453,6 +453,7 @@ class ClusterNode:
         except Error:
             if self.is_detached:  # it was refused with these, so they are not those "as before" of the next call
                 self._stays.params = former
+                self._trace_if_told()
             raise
 
     def close(self, timeout: float | None = 5.0) -> None:
@@ -461,6 +462,7 @@ class ClusterNode:
         if not self._listener.close_unheard():
             self._listener.put(Request(self._close, detached_too=True))
             self._listener.wait_until(lambda: False, timeout)
+        self._trace_if_told()
 
     def _close(self, request: Request) -> None:
         if self.is_detached:
@@ -552,12 +554,3 @@ class ClusterNode:
         self._runtime.window.bounds = bounds
         if self._listener.is_listening:  # those whose commits were gathered would wait for the former bounds
             self._listener.put(Request(lambda request: self._runtime.window.flush()))
-
-
-def _trace_on_stderr() -> None:
-    if not any(getattr(handler, "exdbsql_trace", False) for handler in log.handlers):
-        handler: Any = logging.StreamHandler(sys.stderr)
-        handler.exdbsql_trace = True
-        handler.setFormatter(logging.Formatter("%(asctime)s %(name)s %(levelname)s %(message)s"))
-        log.addHandler(handler)
-        log.setLevel(logging.DEBUG)

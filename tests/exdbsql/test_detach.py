@@ -486,6 +486,9 @@ def test_an_attach_may_bring_other_parameters(tmp_path: Path, capfd: pytest.Capt
         b.executemany("INSERT INTO t VALUES (?, ?)", [(i, "x" * 20) for i in range(2000, 3000)])
         assert made.connect(0).info().bytes_recv - before < 20_000, "all of it leaves with the commit again"
         b.execute("ROLLBACK")
+        capfd.readouterr()
+        b.detach()
+        assert "exdbsql.cluster" not in capfd.readouterr().err, "and it is traced no more"
 
 
 def test_calls_that_need_the_cluster_say_that_the_node_is_detached(tmp_path: Path) -> None:
