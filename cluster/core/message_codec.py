@@ -54,9 +54,7 @@ def from_wire(wire: object) -> Message:
     kind = wire[0]
     if type(kind) is not int or not 0 <= kind < len(MESSAGE_KINDS):
         raise ProtocolError(f"unknown kind of message: {kind!r:.40}")
-    cls, fields = MESSAGE_KINDS[kind], wire[1:]
-    read = _fields_of if cls in _PLAIN else _record
-    message: Message = read(cls, fields)
+    message: Message = _record(MESSAGE_KINDS[kind], wire[1:])
     return message
 
 
@@ -234,22 +232,6 @@ _FIELDS: dict[Any, tuple[tuple[str, Callable[[object], Any]], ...]] = {
     cls: tuple((name, _CHECKS[hint]) for name, hint in field_types(cls).items())
     for cls in (*MESSAGE_KINDS, Entry, Proposal, Member, Configuration)
 }
-
-
-_PLAIN: dict[Any, tuple[list[type], int]] = {
-    cls: (hints, len(hints) - hints.count(bytes))
-    for cls in _FIELDS
-    if set(hints := list(field_types(cls).values())) <= {int, bool, bytes} and bytes not in hints[:-1]
-}
-"""Classes of plain fields that can be checked in one go: the types, and how many of them have a range to be in."""
-
-
-def _fields_of(cls: Any, value: Any) -> Any:
-    """The same as `_record` for a message of plain fields, quickly where nothing is wrong."""
-    hints, numbers = _PLAIN[cls]
-    if type(value) is list and list(map(type, value)) == hints and min(value[:numbers]) >= -2:
-        return cls(*value)  # msgpack has no integer from 2^64 on
-    return _record(cls, value)
 
 
 def _record(cls: Any, value: object) -> Any:
