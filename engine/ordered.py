@@ -5,7 +5,8 @@ The shape is that of ``sortedcontainers.SortedList`` (a list of sorted blocks), 
 1. Blocks and fences are reached through one attribute, `top`; a split replaces it, and never changes the old blocks.
 2. A fence is at no moment below an entry of its block, nor above one of the next block. So it is raised before an
    insert, and not lowered by a removal.
-3. Within a block, insert and removal are single list operations, and a copy of a block is atomic.
+3. Within a block, insert and removal are single list operations, and a copy is atomic (:mod:`exdbsql.engine.atomic` says which).
+   A search is not: what it finds in the block itself, or its IndexError, means nothing where a commit has come meanwhile.
 
 So a reader that captured `top` finds every entry that was there when it did and was not removed since. Entries that were
 removed meanwhile are the caller's matter (:mod:`exdbsql.engine.index` keeps them where an older snapshot needs them).
@@ -15,6 +16,8 @@ from array import array
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Iterable, Sequence
 from typing import Any, Final, TypeAlias
+
+from exdbsql.engine.atomic import slice_of
 
 BLOCK_ENTRIES: Final = 512
 """Size of a new block; a block splits at twice this."""
@@ -32,7 +35,7 @@ def cut(entries: list[Any], start: Bound, stop: Bound) -> list[Any]:
     """The sorted entries between two bounds."""
     low = 0 if start is None else place(entries, start)
     high = len(entries) if stop is None else place(entries, stop)
-    return entries[low:high]
+    return slice_of(entries, low, high)
 
 
 def _side_by_side(fences: list[Any]) -> list[Any]:

@@ -126,9 +126,13 @@ class Reads:
     def items(self, store: TableStore) -> Sequence[tuple[Key, Row]]:
         """All (key, row), in no particular order."""
         if store not in self.by_table:
-            items = list(store.rows.items())
-            if store.changed_at <= self.snapshot:
-                return items
+            try:
+                items = list(store.rows.items())
+            except RuntimeError:  # a commit came: this call is not atomic
+                pass
+            else:
+                if store.changed_at <= self.snapshot:
+                    return items
         return list(self._merged(store).items())
 
     def count(self, store: TableStore) -> int:
@@ -301,7 +305,12 @@ class Reads:
         done, size = 0, _FIRST_PIECE
         if store not in self.by_table:
             for block in blocks:
-                entries = cut(block, start, stop)
+                try:
+                    entries = cut(block, start, stop)
+                except IndexError:  # a commit made it shorter under the search
+                    break
+                if store.changed_at > self.snapshot:  # also where nothing was found: that may be the commit's doing
+                    break
                 if reverse:
                     entries.reverse()
                 at = 0
@@ -337,7 +346,7 @@ class Reads:
         own = [] if overlay is None else overlay.own_entries(index, start, stop)
         at, size, is_last = 0, 1, False
         while not is_last:
-            committed = [cut(block[:], start, stop) for block in blocks[at : at + size]]
+            committed = [cut(list(block), start, stop) for block in blocks[at : at + size]]
             at += size
             is_last = at >= len(blocks)
             edge = next((piece[0 if reverse else -1] for piece in reversed(committed) if piece), None)

@@ -24,6 +24,7 @@ from math import isnan
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Final
 
+from exdbsql.engine.atomic import copy_of
 from exdbsql.engine.collector import untrack
 from exdbsql.engine.fixed_point import BYTES
 from exdbsql.engine.scan_replay import Step, applied, replayed
@@ -211,10 +212,12 @@ def _replayed(store: "TableStore", scans: Scans | None, changed_at: int) -> Scan
     keys, steps = found
     if len(scans.steps) + len(steps) > MOST_CHANGES:  # what nobody has asked for since long goes
         made = Scans(changed_at, keys, steps)
-        made.lists = {at: (0, values) for at, (done, values) in list(scans.lists.items()) if done == len(scans.steps)}
+        made.lists = {
+            at: (0, values) for at, (done, values) in copy_of(scans.lists).items() if done == len(scans.steps)
+        }
     else:
         made = Scans(changed_at, keys, scans.steps + steps)
-        made.lists = scans.lists.copy()
+        made.lists = copy_of(scans.lists)
     return made
 
 

@@ -8,6 +8,7 @@ does not matter here that a block may be changed between the search and the cut.
 from bisect import bisect_left, bisect_right
 from typing import Any, Final
 
+from exdbsql.engine.atomic import slice_of
 from exdbsql.engine.index import Index
 from exdbsql.engine.versions import Row
 
@@ -36,16 +37,13 @@ def rows_between(index: Index, low: Any, high: Any, low_inclusive: bool, high_in
             # Keys that follow one another without gaps are where they say they are.
             start, stop = low - block[0], high - block[0]
             if 0 <= start <= stop < len(block) and block[start] == low and block[stop] == high:
-                return _rows(index, block[start : stop + 1])
+                return _rows(index, slice_of(block, start, stop + 1))
         start = bisect_left(block, low) if low_inclusive else bisect_right(block, low)
         if high < fences[first]:
             near = start + 32  # most ranges are narrow, so a few entries are tried before all
             stop = near if near < len(block) and block[near] > high else len(block)
-            entries: list[Any] | None = block[
-                start : bisect_right(block, high, start, stop)
-                if high_inclusive
-                else bisect_left(block, high, start, stop)
-            ]
+            stop = bisect_right(block, high, start, stop) if high_inclusive else bisect_left(block, high, start, stop)
+            entries: list[Any] | None = slice_of(block, start, stop)
         else:
             entries = _over_blocks(blocks, fences, first, start, high, high_inclusive)
     except IndexError:  # a block became shorter between two looks at it
@@ -73,7 +71,7 @@ def few_between(index: Index, low: Any, high: Any, low_inclusive: bool, high_inc
         elif not block[stop] > high:
             return None
         cut = bisect_right if high_inclusive else bisect_left
-        return _rows(index, block[start : cut(block, high, start, stop)])
+        return _rows(index, slice_of(block, start, cut(block, high, start, stop)))
     except IndexError:  # as above
         return None
 
@@ -92,11 +90,11 @@ def _over_blocks(
         return None
     if last == first:
         block = blocks[first]
-        return block[start : bisect_right(block, high) if inclusive else bisect_left(block, high)]
-    entries = blocks[first][start:]
+        return slice_of(block, start, bisect_right(block, high) if inclusive else bisect_left(block, high))
+    entries = slice_of(blocks[first], start, None)
     for middle in blocks[first + 1 : last]:
         entries += middle
     if last < len(blocks):
         block = blocks[last]
-        entries += block[: bisect_right(block, high) if inclusive else bisect_left(block, high)]
+        entries += slice_of(block, 0, bisect_right(block, high) if inclusive else bisect_left(block, high))
     return entries

@@ -8,7 +8,7 @@ The protocol between one committing thread (it holds the commit lock) and any nu
 4. It publishes the version; snapshots opened from here on see it.
 
 A reader does the steps the other way round: it reads `rows` (or an index) first, with one call that is atomic in the interpreter
-(``dict.get``, ``list(d.values())``), and `changed_at` afterwards. Where that is not above its snapshot, nothing that it read
+(``dict.get``, ``list(d.values())``; see :mod:`exdbsql.engine.atomic`), and `changed_at` afterwards. Where that is not above its snapshot, nothing that it read
 can have been newer. Otherwise it looks its keys up in `chains`, where it finds every preimage that it needs. So the check for
 visibility costs one comparison per call, and no reader waits.
 
@@ -21,6 +21,7 @@ from collections.abc import Callable, Mapping
 from itertools import pairwise
 from typing import Any, Final
 
+from exdbsql.engine.atomic import copy_of
 from exdbsql.engine.collector import MANY, untrack, untrack_each
 from exdbsql.engine.computed_index import make_index, make_unique_index
 from exdbsql.engine.dots import Dots
@@ -161,10 +162,10 @@ class TableStore:
 
     def rows_at(self, snapshot: int) -> dict[Key, Row]:
         """All rows as `snapshot` sees them, in a dictionary of the caller's own."""
-        rows = self.rows.copy()
+        rows = copy_of(self.rows)
         if self.changed_at <= snapshot:
             return rows
-        for key, chain in list(self.chains.items()):
+        for key, chain in copy_of(self.chains).items():
             if chain[0] > snapshot:
                 row = row_at(key, chain, None, snapshot)
                 if row is None:

@@ -155,7 +155,7 @@ class Transaction(Reads):
     def _all_free(self, store: TableStore, overlay: Overlay, fresh: dict[Key, Row]) -> bool:
         free = not store.rows or store.rows.keys().isdisjoint(fresh)
         free = free and (not overlay.writes or overlay.writes.keys().isdisjoint(fresh))
-        return free and (store.changed_at <= self.snapshot or store.chains.copy().keys().isdisjoint(fresh))
+        return free and (store.changed_at <= self.snapshot or store.chains.keys().isdisjoint(fresh))
 
     def update(self, store: TableStore, key: Key, new_row: Row) -> None:
         """Replace the visible row of `key`, which may change its key: that takes effect at the end of the statement."""

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 from exdbsql.cluster.attachment import refuse_another_cluster
+from exdbsql.engine.atomic import copy_of
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.table import TableStore
 from exdbsql.engine.wal import sync_folder
@@ -84,7 +85,7 @@ def save_replicated(engine: Engine, folder: Path) -> Path | None:
 
 def save_rows(folder: Path, stores: Iterable[TableStore], tables: str = "replicated tables") -> Path:
     """Write all rows of these to a file; otherwise as `write_script`."""
-    rows = (LocalChange(store, key, None, row) for store in stores for key, row in list(store.rows.items()))
+    rows = (LocalChange(store, key, None, row) for store in stores for key, row in copy_of(store.rows).items())
     return write_script(folder, "rows", script_of(rows), tables)
 
 
