@@ -16,7 +16,7 @@ export PYTHONPYCACHEPREFIX := $(CURDIR)/$(VENV)/pycache
 help:
 	@echo "make demo   a three-node cluster from a schema file: SQL, replication, scatter and gather, shown"
 	@echo "make test   lint, types, layers, unit tests, golden scripts, simulator, end-to-end tests"
-	@echo "make soak   simulator, property tests, random SQL with new seeds until stopped (Ctrl-C)"
+	@echo "make soak   all interleavings; then simulator, property tests, random SQL with new seeds until stopped (Ctrl-C)"
 	@echo "make bench  the embedded engine beside sqlite3, as ratios of one run; DuckDB and PostgreSQL where installed"
 	@echo "make bench-cluster   commits per second of three nodes, beside other replicated stores; needs a C compiler"
 	@echo "make compiled   what a commit passes through, compiled, into build/compiled (docs/compiled.md)"
@@ -68,6 +68,7 @@ test-compiled: $(COMPILED)/.built
 	$(WITH_COMPILED) $(BIN)/pytest -q -n 2 --dist worksteal -m "not patches" tests/test_compiled.py tests/engine/test_certification.py tests/cluster tests/e2e tests/histories
 
 soak: $(INSTALLED)
+	$(BIN)/python -m pytest -q -n 2 -m soak tests/exdbsql/test_commit_during_a_read.py tests/exdbsql/test_interleaved_transactions.py
 	$(BIN)/python -m tests.soak
 
 bench: $(INSTALLED)

@@ -160,9 +160,10 @@ def check_index(overlay: Overlay, index: Index, keys: list[Key], snapshot: int) 
     values = [index.verify(row) for _, row in written]
     if not index.unique:
         return
-    is_all = store.changed_at <= snapshot and len(keys) == len(overlay.writes)  # no other own rows, no newer ones
-    if is_all and (_are_new(index, values) or (len(written) == len(keys) and _are_kept(store, index, keys, values))):
-        return
+    if len(keys) == len(overlay.writes):  # no other own rows
+        holds = _are_new(index, values) or (len(written) == len(keys) and _are_kept(store, index, keys, values))
+        if holds and store.changed_at <= snapshot:  # and no newer ones: asked after the look, as every reader does
+            return
     for (key, _), value in zip(written, values, strict=True):
         if not index.is_null(value) and _seen_elsewhere(overlay, index, value, key, snapshot):
             raise unique_violation(store, index, value)

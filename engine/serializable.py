@@ -74,10 +74,16 @@ class RecentChanges:
 
     def since(self, snapshot: int) -> Iterable[tuple[TableStore, Mapping[Key, Row | None]]]:
         """What commits after `snapshot` changed, newest first; call it under the commit lock."""
-        for version, changes in reversed(self.entries or ()):
-            if version <= snapshot:
-                return
-            yield from changes
+        while True:
+            changed: list[tuple[TableStore, Mapping[Key, Row | None]]] = []
+            try:
+                for version, changes in reversed(self.entries or ()):
+                    if version <= snapshot:
+                        break
+                    changed += changes
+                return changed
+            except RuntimeError:  # an older transaction has left, which takes no commit lock
+                continue
 
 
 class SerializableTransaction(Transaction):
