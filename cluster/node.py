@@ -528,13 +528,13 @@ class ClusterNode:
     def cluster_state(self) -> ClusterState:
         """What this node is doing in its cluster."""
         listener, runtime = self._listener, self._runtime
-        reasons = tuple(runtime.admission.reasons.values())
+        reasons = list(runtime.admission.reasons.values())  # in one step, as tuple() is not: the listener changes them
         departure = runtime.departure
         return state_of(
             listener.state,
             listener.state_since,
             runtime.status,
-            reasons + departure.wishes_of_others(),
+            (*reasons, *departure.wishes_of_others()),
             listener.held_up_by,
             departure.waits_for(),
             runtime.replica.missing_in_barrier(),

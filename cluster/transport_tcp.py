@@ -231,8 +231,8 @@ class TcpTransport:
         return peer is not None and peer.up
 
     def up_peers(self) -> list[int]:
-        """Ids of the nodes that are up, in order."""
-        return sorted(node_id for node_id, peer in self._peers.items() if peer.up)
+        """Ids of the nodes that are up, in order. From any thread."""
+        return sorted(peer.node_id for peer in list(self._peers.values()) if peer.up)
 
     def silences(self) -> dict[int, float]:
         """Nodes that are up, and have left a ping unanswered for longer than the next one was due; for how long nothing has come, in s."""

@@ -191,7 +191,7 @@ class NodeCalls:
 
     def cancel(self) -> None:
         """From another thread: end the barrier, scatter or gather that runs, if one does and it is not too late; or the wait of `stop`."""
-        for wait in tuple(self._waiting):
+        for wait in list(self._waiting):
             self._node.cancel(wait)
 
     def transaction_status(self, transaction_id: str) -> str:
