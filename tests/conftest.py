@@ -1,6 +1,7 @@
 """What all tests share: those that run long wait until asked for, property tests draw the same values in every run, and no two tests that
 run at the same time use the same ports."""
 
+import gc
 import os
 import signal
 import sys
@@ -29,6 +30,12 @@ loopback.PORTS = loopback.PORTS[WORKER * len(loopback.PORTS) // WORKERS :][: len
 settings.register_profile("reproducible", derandomize=True, deadline=None)
 settings.register_profile("soak", derandomize=False, deadline=None, max_examples=1000, database=None, print_blob=True)
 settings.load_profile("reproducible")  # --hypothesis-profile on the command line comes later
+
+
+def pytest_collection_finish() -> None:
+    """Modules and thousands of tests stay to the end. Each full collection would go through them all, while the nodes of this process stand still."""
+    gc.collect()
+    gc.freeze()
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

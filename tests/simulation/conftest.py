@@ -12,12 +12,8 @@ sys.path.insert(0, str(Path(__file__).parent))
 
 @pytest.fixture(autouse=True, scope="module")
 def _rare_collections() -> Iterator[None]:
-    """A simulated life makes many small objects, few of them in cycles: the collector, which looks at all that was ever imported, took a
-    quarter of its time."""
+    """A simulated life makes many small objects, few of them in cycles: the collector need not look after each 700."""
     threshold = gc.get_threshold()
-    gc.collect()
-    gc.freeze()
     gc.set_threshold(20_000, *threshold[1:])
     yield
     gc.set_threshold(*threshold)
-    gc.unfreeze()
