@@ -39,25 +39,26 @@ class RecentChanges:
     Attributes:
         entries: (version, changes by table), ascending; None while no such transaction is open, so that others pay one
             comparison.
+        lock: held while a transaction comes or leaves.
     """
 
-    __slots__ = ("_lock", "_open", "entries")
+    __slots__ = ("_open", "entries", "lock")
 
     def __init__(self) -> None:
         self.entries: deque[tuple[int, Changed]] | None = None
         self._open: dict[SerializableTransaction, None] = {}
-        self._lock = Lock()
+        self.lock = Lock()
 
     def watch(self, transaction: "SerializableTransaction") -> None:
         """List what is committed from now on; call it under the commit lock, before the snapshot is taken."""
-        with self._lock:
+        with self.lock:
             self._open[transaction] = None
             if self.entries is None:
                 self.entries = deque()
 
     def leave(self, transaction: "SerializableTransaction") -> None:
         """The transaction has ended: forget what nobody else needs."""
-        with self._lock:
+        with self.lock:
             self._open.pop(transaction, None)
             if not self._open:
                 self.entries = None

@@ -299,6 +299,10 @@ class RemoteSession:
             finally:
                 self._wire.close()
 
+    def abandon(self) -> None:
+        """As `close`, which takes no lock that others use."""
+        self.close()
+
     # --- requests ----------------------------------------------------------------------------------------------------
 
     def _ask(self, operation: str, *arguments: Any) -> Any:

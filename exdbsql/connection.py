@@ -176,7 +176,9 @@ class Connection:
         by itself, and a lock may have gone with the thread that held it."""
         if not sys.is_finalizing():
             with contextlib.suppress(Exception):
-                self._end()
+                if not self._closed:
+                    self._closed = True
+                    self._session.abandon()
 
     def cancel(self) -> None:
         """Stop the statement that runs now, from another thread: there it raises OperationalError (57014)."""

@@ -111,13 +111,13 @@ class Database:
         """The node may send the rows of large transactions early now, or no longer."""
         early = None if self.replication is None else self.replication.log.early
         with self._lock:
-            for session in self._sessions:
+            for session in list(self._sessions):
                 session.block.early = early
 
     def sessions_with_writes(self, *, other_than: Session) -> int:
         """How many other sessions have an open transaction that changed something."""
         with self._lock:
-            return sum(session.block.has_writes for session in self._sessions if session is not other_than)
+            return sum(session.block.has_writes for session in list(self._sessions) if session is not other_than)
 
     @property
     def n_sessions(self) -> int:
@@ -230,7 +230,7 @@ class Database:
         """In a forked process: close without a word."""
         self._lock = threading.RLock()
         self._closed = True
-        for session in self._sessions:
+        for session in list(self._sessions):
             session.after_fork()
         if self.replication is not None:
             self.replication.after_fork()

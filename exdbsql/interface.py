@@ -155,3 +155,7 @@ class SessionInterface(Protocol):
     def close(self) -> None:
         """Roll back and end. Closing twice is no error."""
         ...
+
+    def abandon(self) -> None:
+        """`close` for a destructor, which the collector may run in the middle of anything that this thread does."""
+        ...

@@ -13,6 +13,7 @@ What it stands on: whose turn it is (:mod:`.turns`), the ends of transactions (:
 against (:mod:`.session_definitions`).
 """
 
+from _thread import start_new_thread
 from collections.abc import Callable, Sequence
 from functools import partial
 from itertools import chain
@@ -151,6 +152,14 @@ class Session(SessionDefinitions):
         """Roll back and end. Closing twice is no error."""
         if not self._running.has_ended:
             self._close()
+
+    def abandon(self) -> None:
+        """`close` for a destructor. Where this very thread may have a lock that closing takes, another one does it."""
+        may_have_sent = self.block.early is not None and self.block.transaction is not None
+        if may_have_sent or self.engine.commit_lock.locked() or self.engine.recent.lock.locked():
+            start_new_thread(self.close, ())  # Thread.start takes locks itself
+        else:
+            self.close()
 
     def _close(self) -> None:
         self.block.rollback()

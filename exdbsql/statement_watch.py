@@ -23,6 +23,7 @@ from pathlib import Path
 from typing import Final
 
 from exdbsql.cancellation import Cancellation, StatementCancelled
+from exdbsql.engine.atomic import copy_of
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.sqlstate import OUT_OF_MEMORY
 
@@ -103,24 +104,25 @@ class StatementWatch:
         """
         if limits.memory_bytes is not None and not _STATM.exists():
             raise NotSupportedError("work_mem is not supported on this system, which has no /proc/self/statm")
-        with self._lock:
+        if limits == Limits():  # without a lock: the collector may end a session in a thread that has it
             self._limits.pop(running, None)
-            if limits != Limits():
-                self._limits[running] = limits
-                if self._thread is None:
-                    self._thread = threading.Thread(target=self._run, name="exdbsql statement watch", daemon=True)
-                    self._thread.start()
+            return
+        with self._lock:
+            self._limits[running] = limits
+            if self._thread is None:
+                self._thread = threading.Thread(target=self._run, name="exdbsql statement watch", daemon=True)
+                self._thread.start()
         self._changed.set()
 
     def _run(self) -> None:
         while True:
             self._changed.clear()
             with self._lock:
-                if not self._limits:
+                watched = list(copy_of(self._limits).items())
+                if not watched:
                     self._thread = None
                     self._seen.clear()
                     return
-                watched = list(self._limits.items())
             self._look(watched)
             self._changed.wait(min(limits.pause_s(running.thread > 0) for running, limits in watched))
 
