@@ -38,6 +38,11 @@ class SingleChange(Transaction):
         self.become_general()
         return getattr(self, name)
 
+    @property
+    def has_writes(self) -> bool:
+        """It has. Other threads ask this too, and they must not make it general under its owner's hands."""
+        return True
+
     def become_general(self) -> None:
         """Become the transaction that this stands for. Best done where no statement can be cancelled."""
         change: Change = self.single

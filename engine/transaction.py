@@ -470,11 +470,11 @@ class Transaction(Reads):
 
     @property
     def has_writes(self) -> bool:
-        """Whether a commit would change anything."""
+        """Whether a commit would change anything. From any thread."""
         return (
             self.catalog is not None
             or self.temporary is not self.temporary_before
-            or any(overlay.writes for overlay in self.by_table.values())
+            or any(overlay.writes for overlay in list(self.by_table.values()))
         )
 
     @property
