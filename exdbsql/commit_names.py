@@ -24,6 +24,7 @@ place is void, alike on every node. So the question decides, and it does so once
 
 import itertools
 import secrets
+from collections import OrderedDict
 from collections.abc import Collection, Iterator
 from contextvars import ContextVar
 from typing import Any, Final, NamedTuple
@@ -163,7 +164,7 @@ class NamedCommits:
     def __init__(self, kept: int = KEPT) -> None:
         self._kept = kept
         self._names: dict[bytes, None] = {}
-        self._latest: dict[bytes, tuple[int, int]] = {}
+        self._latest: OrderedDict[bytes, tuple[int, int]] = OrderedDict()
         """Session -> (request, position in the log) of its latest commit by a bound name; whose is the oldest comes first."""
         self._forgotten = 0
         """The position of the newest of those that were here and are not any more."""
@@ -182,10 +183,11 @@ class NamedCommits:
 
     def _keep(self, session: bytes, request_id: int, position: int) -> None:
         latest = self._latest
-        before = latest.pop(session, None)
+        before = latest.get(session)
         if before is not None and before[0] > request_id:  # given up by its session, and it came after all
             request_id = before[0]
         latest[session] = request_id, position
+        latest.move_to_end(session)  # never taken out: whoever asked meanwhile would be told that it committed nothing
         if len(latest) > self._kept:
             for oldest in list(latest)[: self._kept // 2]:
                 self._forgotten = latest[oldest][1]  # before it is gone: whoever asks meanwhile looks there first
