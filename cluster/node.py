@@ -311,7 +311,7 @@ class ClusterNode:
             raise listener.detached_error(runs_again=True)  # whoever waits knows of an attach that is about to begin
         status = self._runtime.status
         if not status.ready:
-            reasons = "\n".join(self._runtime.admission.reasons.values())
+            reasons = "\n".join(list(self._runtime.admission.reasons.values()))
             waits_for = status.waiting_for if listener.is_listening else "listen() to be called"
             raise NoQuorumError(f"node {self.node_id} is not ready: it waits for {waits_for}", detail=reasons or None)
 

@@ -442,7 +442,7 @@ class Database:
     @property
     def scan_bytes(self) -> int:
         """Rough bytes of the lists that scans keep."""
-        return sum(store.scans.size() for store in list(self.tables.values()) if store.scans is not None)
+        return sum(scans.size() for store in list(self.tables.values()) if (scans := store.scans) is not None)
 
     def room_for_scans(self) -> int:
         """How many more bytes of lists may be kept; there is a memory limit."""

@@ -204,7 +204,7 @@ class Index:
         return SortedBlocks(values if self.order.plain else map(self.order.entry, values))
 
     def keys_in_order(self, entries: list[Any]) -> list[Key]:
-        """Keys of the values that some entries of the ordered part stand for."""
+        """Keys of the values that some entries of the ordered part stand for. Within a commit there may be buckets among them."""
         values: Iterable[Any] = entries if self.order.plain else map(_second, entries)
         found = map(self.buckets.get, values)
         if self.one_key_each:

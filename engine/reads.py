@@ -317,6 +317,8 @@ class Reads:
                 while at < len(entries):
                     piece = entries[at : at + size]
                     keys = index.keys_in_order(piece)
+                    if store.changed_at > self.snapshot:  # they may be no keys then
+                        break
                     rows = list(map(store.rows.get, keys))
                     if store.changed_at > self.snapshot or store in self.by_table:
                         break
@@ -381,6 +383,8 @@ class Reads:
         """Committed rows of some entries, without those that the transaction has written; None where others have changed the table."""
         store = index.store
         keys = index.keys_in_order(entries)
+        if store.changed_at > self.snapshot:  # they may be no keys then
+            return None
         overlay = self.by_table.get(store)
         if overlay is not None:
             writes = overlay.writes

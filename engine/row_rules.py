@@ -16,9 +16,10 @@ if TYPE_CHECKING:
 
 def row_rules(store: TableStore, catalog: Catalog) -> RowFunctions:
     """The functions for rows of a table."""
-    found: RowFunctions | None = store.row_functions
-    if found is None:
+    definition, kept = store.definition, store.row_functions
+    if kept is None or kept[0] is not definition:  # ALTER TABLE may have come while they were compiled
         from exdbsql.engine.query.row_functions import row_functions
 
-        found = store.row_functions = row_functions(store.definition, catalog)
+        kept = store.row_functions = definition, row_functions(definition, catalog)
+    found: RowFunctions = kept[1]
     return found

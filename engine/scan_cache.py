@@ -204,7 +204,7 @@ def _caught_up(store: "TableStore", scans: Scans | None, changed_at: int, room: 
 
 def _replayed(store: "TableStore", scans: Scans | None, changed_at: int) -> Scans | None:
     changes = list(store.scan_changes)  # before `changes_from`, which says whether they are all
-    if scans is None or scans.keys is None or scans.version < store.changes_from:
+    if scans is None or scans.keys is None or not store.changes_from <= scans.version <= changed_at:
         return None
     found = replayed(scans.keys, [change for change in changes if scans.version < change[0] <= changed_at])
     if found is None:

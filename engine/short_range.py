@@ -76,9 +76,12 @@ def few_between(index: Index, low: Any, high: Any, low_inclusive: bool, high_inc
         return None
 
 
-def _rows(index: Index, entries: list[Any]) -> list[Row]:
+def _rows(index: Index, entries: list[Any]) -> list[Row] | None:
     keys = entries if index.is_primary else index.keys_in_order(entries)
-    return list(map(index.store.rows.get, keys))  # type: ignore[arg-type]  # None only where the table is changing
+    try:
+        return list(map(index.store.rows.get, keys))  # type: ignore[arg-type]  # None only where the table is changing
+    except TypeError:  # likewise: a bucket in the place of a key
+        return None
 
 
 def _over_blocks(

@@ -78,7 +78,7 @@ class TableStore:
         retired: dropped indexes that somebody may still hold.
         dropped: whether the table is gone.
         rebuilt_at: version at which it took the place of a table of other definitions; 0 for never. It has nothing for older snapshots.
-        row_functions: what the definition says of rows, compiled when first wanted (:mod:`exdbsql.engine.row_rules`).
+        row_functions: a definition and what it says of rows, compiled when first wanted (:mod:`exdbsql.engine.row_rules`).
         size_of: rough bytes of a row; None where nobody counts them.
         reserved: what prepared commits have set aside.
         touched: replicated tables: (log position, origin node) of each key's last change, within certification memory.

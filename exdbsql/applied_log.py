@@ -20,6 +20,7 @@ from typing import Any, Final
 from exdbsql import commit_names, early_data
 from exdbsql.cluster.state_machine import Origin, Part
 from exdbsql.detachment import KeptTables
+from exdbsql.engine.atomic import copy_of
 from exdbsql.engine.commits import PreparedCommit
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.query.nesting import with_room
@@ -208,7 +209,7 @@ class AppliedLog:
         if is_beginning:
             self._kept.put_by()
         took_place = own_parts.of_node(self._node_id)
-        committed = [prepared for token, prepared in list(self._prepared.items()) if token in took_place]
+        committed = [prepared for token, prepared in copy_of(self._prepared).items() if token in took_place]
         self._engine.import_replicated(itertools.chain((head,), chunks), committed)
         self._parts, self.named, self._own_parts = parts, named, own_parts
         self._kept.keep(own, definitions)

@@ -14,6 +14,7 @@ then is void. So all of this ends in the same step, before anybody is told that 
 from collections.abc import Iterator
 
 from exdbsql.detachment import KeptTables
+from exdbsql.engine.atomic import copy_of
 from exdbsql.engine.commits import PreparedCommit
 from exdbsql.engine.database import Database as Engine
 from exdbsql.node_storage import NodeStorage
@@ -72,6 +73,6 @@ class FormerLives:
 
     def with_own_part(self) -> Iterator[tuple[bytes, PreparedCommit]]:
         """Commits whose verdict is still to come, and of which only this node has a part, by token."""
-        for token, prepared in list(self._prepared.items()):
+        for token, prepared in copy_of(self._prepared).items():
             if prepared.is_open and prepared.kept_changes:
                 yield token, prepared

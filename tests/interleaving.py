@@ -4,6 +4,7 @@ import gc
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from itertools import count
 
 
 @contextmanager
@@ -54,7 +55,8 @@ class Intruder:
     """
 
     def __init__(self, after: int, deed: Callable[[], object], can: Callable[[], bool] = lambda: True) -> None:
-        self._left, self._deed, self._can = after, deed, can
+        self.after = self._left = after
+        self._deed, self._can = deed, can
         self.has_come = False
 
     def __call__(self) -> None:
@@ -63,3 +65,12 @@ class Intruder:
             if self._left < 0:
                 self.has_come = True
                 self._deed()
+
+
+def intruders(deed: Callable[[], object], can: Callable[[], bool] = lambda: True) -> Iterator[Intruder]:
+    """One for each point in turn; the last is the one for which no point was left."""
+    for after in count():
+        intruder = Intruder(after, deed, can)
+        yield intruder
+        if not intruder.has_come:
+            return

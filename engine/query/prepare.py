@@ -140,20 +140,20 @@ class Bound(NamedTuple):
 class _Shape:
     """The statements of one shape, by the values of its pinned literals."""
 
-    pinned: tuple[int, ...] = ()
-    variants: dict[tuple[Any, ...], PreparedStatement] = field(default_factory=dict)
+    known: tuple[tuple[int, ...], dict[tuple[Any, ...], PreparedStatement]] = field(default_factory=lambda: ((), {}))
+    """Which literals are pinned, and the statements: one value, so that no thread has the one of before and the other of after."""
 
     def find(self, literals: Sequence[Literal]) -> PreparedStatement | None:
-        if not self.pinned:
-            return self.variants.get(())
-        return self.variants.get(tuple(literals[i].value for i in self.pinned))
+        pinned, variants = self.known
+        return variants.get(tuple(literals[i].value for i in pinned) if pinned else ())
 
-    def add(self, statement: PreparedStatement, pinned: set[int], literals: Sequence[Literal]) -> None:
-        if not pinned <= set(self.pinned):
-            self.pinned = tuple(sorted(pinned | set(self.pinned)))
-            self.variants = {}
-        _bounded(self.variants, _CACHED_VARIANTS)
-        self.variants[tuple(literals[i].value for i in self.pinned)] = statement
+    def add(self, statement: PreparedStatement, its_pinned: set[int], literals: Sequence[Literal]) -> None:
+        pinned, variants = self.known
+        if not its_pinned <= set(pinned):
+            pinned, variants = tuple(sorted(its_pinned.union(pinned))), {}
+            self.known = pinned, variants
+        _bounded(variants, _CACHED_VARIANTS)
+        variants[tuple(literals[i].value for i in pinned)] = statement
 
 
 class Planner:

@@ -18,6 +18,7 @@ from dataclasses import dataclass, field, replace
 from itertools import islice
 from typing import Any, Final
 
+from exdbsql.engine.atomic import last_of
 from exdbsql.engine.catalog import Catalog
 from exdbsql.engine.computed_index import ComputedIndex
 from exdbsql.engine.query.codegen.filter_function import Unpredictable, compile_filters
@@ -219,7 +220,7 @@ class DatabaseStatistics:
             try:
                 values = store.rows.values()
                 first = list(islice(values, half))
-                return first if len(first) < half else first + list(islice(reversed(values), half))
+                return first if len(first) < half else first + last_of(values, half)
             except RuntimeError:  # the dictionary changed size under the iterator
                 continue
         return []

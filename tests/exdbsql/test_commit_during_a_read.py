@@ -2,11 +2,10 @@
 
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, closing
-from itertools import count
 from typing import Any
 
 import pytest
-from interleaving import Intruder, at_each_collection, at_each_line
+from interleaving import at_each_collection, at_each_line, intruders
 
 from exdbsql import load_dictionary
 from exdbsql.connection import Connection
@@ -88,15 +87,11 @@ def hold(database: Database, read: str, commit: str, state: str, points: Points)
     writer.execute(commit)
     if state == "alone":
         allowed.append(answer())
-    for after in count():
+    for intruder in intruders(lambda: writer.execute(commit), lambda: not database.engine.commit_lock.locked()):
         begin_anew()
-        intruder = Intruder(after, lambda: writer.execute(commit), lambda: not database.engine.commit_lock.locked())
         with points(intruder):
             found = answer()
-        assert found in allowed, f"{commit}, at point {after}"
-        if not intruder.has_come:
-            assert after or points is at_each_collection, "there was no point at all"
-            break
+        assert found in allowed, f"{commit}, at point {intruder.after}"
     reader.close()
     writer.close()
 
@@ -126,16 +121,13 @@ def test_a_read_sees_its_snapshot(database: Database, read: str, state: str, poi
 def test_rows_with_their_keys(database: Database) -> None:
     with closing(Connection(database.open_session())) as writer:
         writer.autocommit = True
-        for after in count():
+        for intruder in intruders(lambda: writer.execute("DELETE FROM t")):
             writer.executemany("INSERT INTO t VALUES (?, ?, ?, ?)", ROWS)
             transaction = database.engine.begin()
-            intruder = Intruder(after, lambda: writer.execute("DELETE FROM t"))
             with at_each_collection(intruder):
                 found = transaction.items(database.engine.tables["t"])
             transaction.rollback()
             assert sorted(found) == [(row[0], row) for row in ROWS]
-            if not intruder.has_come:
-                break
 
 
 @pytest.mark.soak

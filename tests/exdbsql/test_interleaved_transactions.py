@@ -18,7 +18,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.schema.errors import ConflictError, IntegrityError
 
 SCHEMA = """
-CREATE TABLE t (id integer PRIMARY KEY, name text UNIQUE, n integer);
+CREATE TABLE t (id integer PRIMARY KEY, name text NOT NULL UNIQUE, n integer);
 CREATE INDEX by_n ON t (n);
 CREATE TABLE parent (id integer PRIMARY KEY);
 CREATE TABLE child (id integer PRIMARY KEY, parent integer REFERENCES parent ON DELETE CASCADE);
@@ -91,7 +91,7 @@ class Two:
         if "BEGIN" not in script and commits:  # its commit may come too late, as any
             late = self.between(f"BEGIN; {script}; COMMIT", deed, earlier)
             allowed += [[own if "refused" in own else own[1:-1], *rest] for own, *rest in late]
-        locks = [self.engine.recent._lock, *([self.engine.commit_lock] if commits else [])]
+        locks = [self.engine.recent.lock, *([self.engine.commit_lock] if commits else [])]
         others: list[Any] = []
         for after in count():
             self._begin_anew(earlier)
@@ -120,7 +120,7 @@ def test_a_serializable_transaction_ends_while_another_is_validated(two: Two) ->
         play(two.other, ANEW)
         play(two.one, "BEGIN ISOLATION LEVEL SERIALIZABLE; UPDATE t SET n = 7 WHERE id = 2")
         play(two.other, "UPDATE t SET n = 8 WHERE id = 1")
-        intruder = Intruder(after, older.rollback, lambda: not two.engine.recent._lock.locked())
+        intruder = Intruder(after, older.rollback, lambda: not two.engine.recent.lock.locked())
         with at_each_line(intruder):
             two.one.commit()
         assert play(two.other, "SELECT n FROM t") == [[(1,), (7,), (8,)]]
@@ -131,6 +131,12 @@ def test_a_serializable_transaction_ends_while_another_is_validated(two: Two) ->
 
 def test_a_unique_value_of_the_snapshot_is_not_doubled_when_its_row_goes(two: Two) -> None:
     two.hold("BEGIN; INSERT INTO t VALUES (5, 'a', 0); SELECT name FROM t; COMMIT", "DELETE FROM t WHERE id = 1")
+
+
+def test_a_range_while_two_rows_swap_their_unique_values(two: Two) -> None:
+    """For a moment the index has two keys for a value."""
+    swap = "UPDATE t SET name = CASE name WHEN 'a' THEN 'b' ELSE 'a' END WHERE id < 3"
+    two.hold(swap, "SELECT * FROM t WHERE name BETWEEN 'a' AND 'b'", commits=False)
 
 
 @pytest.mark.soak
