@@ -73,4 +73,5 @@ def intruders(deed: Callable[[], object], can: Callable[[], bool] = lambda: True
         intruder = Intruder(after, deed, can)
         yield intruder
         if not intruder.has_come:
+            assert after, "there was no point at all"
             return

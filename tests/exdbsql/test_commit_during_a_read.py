@@ -5,13 +5,12 @@ from contextlib import AbstractContextManager, closing
 from typing import Any
 
 import pytest
-from interleaving import at_each_collection, at_each_line, intruders
 
 from exdbsql import load_dictionary
-from exdbsql.connection import Connection
 from exdbsql.database import Database
 from exdbsql.engine import ordered
 from exdbsql.engine.database import Database as Engine
+from interleaving import at_each_collection, at_each_line, intruders
 
 Points = Callable[[Callable[[], None]], AbstractContextManager[None]]
 
@@ -61,7 +60,7 @@ def database(monkeypatch: pytest.MonkeyPatch) -> Iterator[Database]:
 
 
 def hold(database: Database, read: str, commit: str, state: str, points: Points) -> None:
-    reader, writer = Connection(database.open_session()), Connection(database.open_session())
+    reader, writer = database.connect(), database.connect()
     reader.autocommit = writer.autocommit = True
 
     def answer() -> list[Any]:
@@ -119,7 +118,7 @@ def test_a_read_sees_its_snapshot(database: Database, read: str, state: str, poi
 
 
 def test_rows_with_their_keys(database: Database) -> None:
-    with closing(Connection(database.open_session())) as writer:
+    with closing(database.connect()) as writer:
         writer.autocommit = True
         for intruder in intruders(lambda: writer.execute("DELETE FROM t")):
             writer.executemany("INSERT INTO t VALUES (?, ?, ?, ?)", ROWS)

@@ -7,7 +7,6 @@ from typing import Any
 from unittest.mock import Mock
 
 import pytest
-from interleaving import at_each_collection, at_each_line, intruders
 
 from exdbsql import commit_names, load_dictionary
 from exdbsql.database import Database
@@ -16,6 +15,7 @@ from exdbsql.engine.commits import PreparedCommit
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.query import row_functions
 from exdbsql.former_lives import FormerLives
+from interleaving import at_each_collection, at_each_line, intruders
 from waiting import DEADLINE_S, eventually
 
 SCHEMA = """
@@ -113,7 +113,7 @@ def test_a_default_that_is_altered_while_it_is_compiled_does_not_stay(
     assert con.execute("SELECT parent FROM child WHERE id = 4").fetchall() == [(2,)]
 
 
-def test_the_planner_takes_its_sample_while_a_table_is_compacted() -> None:
+def test_the_last_rows_are_taken_while_their_table_is_compacted() -> None:
     """As that of a queue is: it has as many rows afterwards, in less room."""
     rows: dict[int, int] = {}
 

@@ -5,17 +5,18 @@ That the outcomes between statements are the right ones is the matter of tests/i
 
 from collections.abc import Iterator
 from contextlib import closing
-from itertools import count, product
+from itertools import product
 from typing import Any
 
 import pytest
-from interleaving import Intruder, at_each_line
 
 from exdbsql import load_dictionary
 from exdbsql.connection import Connection
 from exdbsql.database import Database
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.transaction import Transaction
 from exdbsql.schema.errors import ConflictError, IntegrityError
+from interleaving import at_each_line, intruders
 
 SCHEMA = """
 CREATE TABLE t (id integer PRIMARY KEY, name text NOT NULL UNIQUE, n integer);
@@ -62,7 +63,7 @@ class Two:
 
     def __init__(self, database: Database) -> None:
         self.engine = database.engine
-        self.one, self.other = Connection(database.open_session()), Connection(database.open_session())
+        self.one, self.other = database.connect(), database.connect()
         self.one.autocommit = self.other.autocommit = True
 
     def close(self) -> None:
@@ -93,18 +94,15 @@ class Two:
             allowed += [[own if "refused" in own else own[1:-1], *rest] for own, *rest in late]
         locks = [self.engine.recent.lock, *([self.engine.commit_lock] if commits else [])]
         others: list[Any] = []
-        for after in count():
+        for intruder in intruders(
+            lambda: others.extend(play(self.other, deed)), lambda: not any(lock.locked() for lock in locks)
+        ):
             self._begin_anew(earlier)
             others.clear()
-            intruder = Intruder(
-                after, lambda: others.extend(play(self.other, deed)), lambda: not any(lock.locked() for lock in locks)
-            )
             with at_each_line(intruder):
                 own = play(self.one, script)
-            if not intruder.has_come:
-                assert after, "there was no point at all"
-                return
-            assert [own, others, play(self.one, EVERYTHING)] in allowed, f"at point {after}"
+            if intruder.has_come:
+                assert [own, others, play(self.one, EVERYTHING)] in allowed, f"at point {intruder.after}"
 
 
 @pytest.fixture
@@ -115,18 +113,16 @@ def two() -> Iterator[Two]:
 
 def test_a_serializable_transaction_ends_while_another_is_validated(two: Two) -> None:
     """The older one takes with it the note of a commit, while the younger one goes through those of later ones."""
-    for after in count():
-        older = two.engine.begin(isolation="serializable")
+    older: list[Transaction] = []
+    for intruder in intruders(lambda: older.pop().rollback(), lambda: not two.engine.recent.lock.locked()):
+        older.append(two.engine.begin(isolation="serializable"))
         play(two.other, ANEW)
         play(two.one, "BEGIN ISOLATION LEVEL SERIALIZABLE; UPDATE t SET n = 7 WHERE id = 2")
         play(two.other, "UPDATE t SET n = 8 WHERE id = 1")
-        intruder = Intruder(after, older.rollback, lambda: not two.engine.recent.lock.locked())
         with at_each_line(intruder):
             two.one.commit()
         assert play(two.other, "SELECT n FROM t") == [[(1,), (7,), (8,)]]
-        if not intruder.has_come:
-            older.rollback()
-            break
+    older.pop().rollback()
 
 
 def test_a_unique_value_of_the_snapshot_is_not_doubled_when_its_row_goes(two: Two) -> None:
