@@ -1,0 +1,85 @@
+"""Runs programs and nodes with the released version of exdbsql, which is extracted from the git history."""
+
+import atexit
+import functools
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import pytest
+
+import forked
+from local_cluster import LocalCluster
+
+COMMIT = "e820670"
+ROOT = Path(__file__).parent.parent
+
+
+@functools.cache
+def source():
+    """The folder with the released source. Outside CI, the test is skipped if the history lacks the commit."""
+    command = ["git", "-C", str(ROOT), "archive", COMMIT, "exdbsql", "engine", "cluster", "schema", "shell"]
+    try:
+        archive = subprocess.run(command, capture_output=True, check=True).stdout
+    except (OSError, subprocess.CalledProcessError):
+        if os.environ.get("CI"):
+            raise
+        pytest.skip(f"this test needs git and the released commit {COMMIT}")
+    folder = tempfile.mkdtemp(prefix="exdbsql-released-")
+    atexit.register(shutil.rmtree, folder)
+    subprocess.run(["tar", "-xC", folder], input=archive, check=True)
+    return folder
+
+
+def python(code):
+    """The command that runs `code` with the released package."""
+    select = (
+        f"import sys; sys.path.insert(0, {source()!r}); import exdbsql; assert exdbsql.__file__.startswith(sys.path[0])"
+    )
+    return [sys.executable, "-c", f"{select}\n{code}"]
+
+
+def run(code, *arguments):
+    """Run `code` with the released package and return its output."""
+    done = subprocess.run([*python(code), *map(str, arguments)], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+class MixedCluster(LocalCluster):
+    """Three nodes that the release configured. The nodes in `upgraded` start with the current code."""
+
+    upgraded = frozenset()
+
+    def initialize(self, first_port, schema, is_disk):
+        run(CLI, "init", self.folder, "--sql-port", first_port, "--cluster-port", first_port + 3)
+        (self.folder / "schema.sql").write_text(schema, encoding="utf-8")
+        if is_disk:
+            for path in self.folder.glob("node*.toml"):
+                path.write_text(path.read_text().replace("is_disk = false", "is_disk = true"))
+
+    def command(self, node):
+        current = super().command(node)
+        return current if node in self.upgraded else [*python(CLI), *current[1:]]
+
+    def start(self, node):
+        self.popen = forked.Popen if node in self.upgraded else subprocess.Popen
+        return super().start(node)
+
+    def start_all(self):
+        for node in range(3):
+            self.start(node)
+        for node in range(3):
+            self.wait_ready(node)
+
+    def upgrade(self, node):
+        assert self.terminate(node) == 0, self.log(node)
+        self.upgraded |= {node}
+        self.start(node)
+        self.wait_ready(node)
+
+
+CLI = "from exdbsql.shell.cli import main; main()"
