@@ -1,0 +1,49 @@
+"""Every name, parameter, flag and configuration key of the release is still accepted."""
+
+import json
+import pkgutil
+from pathlib import Path
+
+import public_interface
+
+import exdbsql
+from exdbsql.config import load_config
+
+DATA = Path(__file__).with_name("data")
+NAMES = json.loads((DATA / "names.json").read_text())
+
+
+def positional(parameters):
+    return [name for name, kind, _ in parameters if kind.startswith("POSITIONAL")]
+
+
+def test_released_names_are_exported():
+    exported = {name.removeprefix("exdbsql:").split(".")[0] for name in NAMES if name.startswith("exdbsql:")}
+    assert "connect" in exported and exported <= set(exdbsql.__all__)
+
+
+def test_released_calls_keep_their_meaning():
+    for name, old in NAMES.items():
+        new = public_interface.parameters(pkgutil.resolve_name(name))
+        assert positional(new)[: len(positional(old))] == positional(old), name
+        defaults = {parameter: default for parameter, _, default in new}
+        for parameter, _, default in old:
+            assert parameter in defaults and default in (None, defaults[parameter]), (name, parameter)
+        required = {parameter for parameter, kind, default in new if default is None and not kind.startswith("VAR")}
+        assert required <= {parameter for parameter, _, _ in old}, name
+
+
+def test_errors_keep_their_codes_and_base_classes():
+    current = public_interface.errors()
+    for name, (code, bases) in json.loads((DATA / "errors.json").read_text()).items():
+        assert current[name][0] == code and set(bases) <= set(current[name][1]), name
+
+
+def test_released_flags_exist():
+    assert set((DATA / "flags.txt").read_text().splitlines()) <= set(public_interface.flags())
+
+
+def test_released_configuration_keys_are_read():
+    config = load_config(Path(__file__).with_name("all_keys.toml"))
+    assert (config.database.db_segment_size, config.sql.workers) == (1000000, 4)
+    assert config.cluster.parameters().window.length == 5

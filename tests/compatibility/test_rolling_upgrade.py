@@ -1,0 +1,68 @@
+"""Current nodes and clients work beside released ones."""
+
+import json
+from pathlib import Path
+
+import pytest
+import released
+import sample_database as sample
+
+import loopback
+
+HERE = Path(__file__).parent
+ROWS = json.loads((HERE / "data" / "rows.json").read_text())
+
+CLIENT = """
+import json
+sys.path.append(sys.argv[1])
+import sample_database as sample
+with exdbsql.connect(f"exdb://{sys.argv[2]}/") as connection:
+    sample.execute(connection, sample.FIRST + sample.SECOND)
+    rows = sample.contents(connection)
+    connection.cursor().executemany("INSERT INTO part VALUES (?, ?)", [(2, n) for n in range(5000)])
+    count = len(connection.execute("SELECT * FROM part WHERE item = ?", (2,)).fetchall())
+    try:
+        connection.execute("INSERT INTO part VALUES (1, 1)")
+    except exdbsql.IntegrityError as error:
+        connection.rollback()
+        print(json.dumps([rows, count, error.sqlstate, connection.info().node_id]))
+"""
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    nodes = released.MixedCluster(tmp_path)
+    yield nodes
+    nodes.stop()
+
+
+def test_released_client_with_a_current_server(cluster):
+    cluster.initialize(loopback.free_ports(6).start, sample.SCHEMA, is_disk=False)
+    cluster.upgraded = {0, 1, 2}
+    cluster.start_all()
+    assert json.loads(released.run(CLIENT, HERE, cluster.address(1))) == [ROWS, 5000, "23505", 1]
+
+
+@pytest.mark.parametrize("is_disk", [False, True], ids=["memory", "disk"])
+def test_rolling_upgrade(cluster, is_disk):
+    cluster.initialize(loopback.free_ports(6).start, sample.SCHEMA, is_disk)
+    cluster.start_all()
+    with cluster.connect(0) as connection:
+        sample.execute(connection, sample.FIRST + sample.SECOND)
+    for step in range(3):
+        cluster.upgrade(step)
+        with cluster.connect(step) as connection:
+            connection.execute("SET synchronous_commit = all")
+            connection.execute(f"CREATE TABLE step{step} (id serial PRIMARY KEY, node integer UNIQUE)")
+        for node in range(3):
+            cluster.wait_ready(node)
+            with cluster.connect(node) as connection:
+                connection.execute("SET read_consistency = linearizable")
+                connection.execute(f"INSERT INTO step{step} (node) VALUES (?)", (node,))
+    for node in range(3):
+        with cluster.connect(node) as connection:
+            connection.execute("SET read_consistency = linearizable")
+            node_local = {} if is_disk and node == 0 else {"own": [], "spread": []}
+            assert sample.contents(connection) == ROWS | node_local
+            for step in range(3):
+                assert connection.execute(f"SELECT node FROM step{step} ORDER BY 1").fetchall() == [(0,), (1,), (2,)]
