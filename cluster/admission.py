@@ -7,8 +7,9 @@ dictionaries is believed from then on.
 from collections.abc import Callable
 from typing import Final
 
+from exdbsql.cluster.features import SUPPORTED_LEVEL, MemberLevels
 from exdbsql.cluster.frames import CONTROL
-from exdbsql.cluster.handshake import MAX_DIGESTS, Hello, Refusal, digest_of, judge
+from exdbsql.cluster.handshake import MAX_DIGESTS, Hello, Refusal, digest_of, judge, refuse_level
 from exdbsql.cluster.machine import CountedMachine
 from exdbsql.cluster.replica import Replica
 from exdbsql.schema.errors import Error
@@ -32,6 +33,7 @@ class Admission:
         replica: Replica,
         machine: CountedMachine,
         schema_text: str,
+        levels: MemberLevels,
         finish: Callable[[Error], None],
         on_change: Callable[[], None],
     ) -> None:
@@ -39,6 +41,7 @@ class Admission:
         self.reasons: dict[int, str] = {}
         self._replica = replica
         self._machine = machine
+        self._levels = levels
         self._schema_text = schema_text
         self._digests = {digest_of(schema_text)}
         self._finish = finish
@@ -60,6 +63,8 @@ class Admission:
             digests=tuple(sorted(self._digests)),
             # Who was in no cluster yet belongs to the one that it was told of, and to none of its kin.
             lineage=core.lineage if core.has_marker else (),
+            level=SUPPORTED_LEVEL,
+            known_levels=tuple(self._levels.known.items()),
         )
 
     @property
@@ -69,7 +74,9 @@ class Admission:
 
     def judge(self, hello: Hello) -> Refusal | None:
         """Whether a peer is let in."""
-        refusal = judge(hello, self.own_hello(CONTROL), self._digests, self._machine.dictionary_difference)
+        own = self.own_hello(CONTROL)
+        refusal = judge(hello, own, self._digests, self._machine.dictionary_difference)
+        refusal = refusal or refuse_level(hello, own, self._replica.feature_level)
         if refusal is not None:
             self._note(hello.node_id, refusal)
         return refusal
@@ -77,6 +84,7 @@ class Admission:
     def admitted(self, hello: Hello) -> None:
         """A peer is let in: its dictionary is one that this cluster started from."""
         self.reasons.pop(hello.node_id, None)
+        self._levels.learn(hello.node_id, hello.level, hello.known_levels)
         begins_alike = digest_of(hello.dictionary) == digest_of(self._schema_text)
         elsewhere = self._replica.core.begin_elsewhere
         (elsewhere.discard if begins_alike else elsewhere.add)(hello.node_id)

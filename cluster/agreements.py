@@ -12,6 +12,8 @@ stop
     asked: others of the same nodes begin with the same log, and go on.
 verdict
     The first verdict for an operation counts (R11); later ones are answered with it.
+feature level
+    The highest level that an entry has activated counts (``features.py``).
 """
 
 from typing import Any, Final
@@ -20,12 +22,14 @@ import msgpack
 
 from exdbsql.cluster.core.entries import COMMAND, CONFIG, ENTRY_KINDS, FENCE, MEETING, VERDICT, Entry
 from exdbsql.cluster.core.message_codec import configuration_from_wire
+from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.schema.errors import ProtocolError
 
 KEPT_VERDICTS: Final = 10_000
 CHECKED: Final = frozenset({MEETING, VERDICT, FENCE})
 """Kinds of the cluster's own entries that any node proposes, and whose content must be readable."""
 BARRIER, BARRIER_EXIT, STOP, STOP_DONE = "barrier", "barrier exit", "stop", "stop done"
+FEATURE_LEVEL: Final = "feature level"
 
 Call = tuple[int, int, int]
 """(node, incarnation, number) of a proposal that somebody waits for."""
@@ -39,7 +43,7 @@ def exit_of(number: int) -> bytes:
 def left_by(data: bytes) -> int:
     """The number of the barrier that this MEETING gives up; 0 where it is no such thing."""
     value = msgpack.unpackb(data)
-    return value[1] if isinstance(value, list) else 0
+    return value[1] if isinstance(value, list) and value[0] == BARRIER_EXIT else 0
 
 
 def is_sound(kind: int, data: bytes) -> bool:
@@ -50,7 +54,9 @@ def is_sound(kind: int, data: bytes) -> bool:
     except Exception:  # noqa: BLE001  msgpack raises several kinds
         return False
     if kind == MEETING and isinstance(value, list):
-        return [type(v) for v in value] == [str, int] and value[0] == BARRIER_EXIT and value[1] > 0
+        if [type(v) for v in value] != [str, int] or value[1] <= 0:
+            return False
+        return bool(value[0] == BARRIER_EXIT or (value[0] == FEATURE_LEVEL and value[1] <= SUPPORTED_LEVEL))
     if kind == MEETING:
         return value in (BARRIER, STOP, STOP_DONE)
     if kind == FENCE:
@@ -83,10 +89,14 @@ class Agreements:
         self.stopped: dict[int, int] = {}
         """Node -> its last incarnation that a common stop has ended."""
         self.verdicts: dict[str, bool] = {}
+        self.feature_level = 0
 
     def enter(self, entry: Entry, members: frozenset[int]) -> list[Call]:
         """A MEETING entry that is no exit. Returns those that need wait no longer."""
         what = msgpack.unpackb(entry.data)
+        if isinstance(what, list):
+            self.feature_level = max(self.feature_level, what[1])
+            return [(entry.node_id, entry.incarnation, entry.number)]
         if what == BARRIER:
             self.inside.setdefault((entry.node_id, entry.incarnation), []).append(entry.number)
             return self.release(members)
@@ -148,6 +158,7 @@ class Agreements:
             [[i, *e] for i, e in sorted(self.asked_to_stop.items())],
             sorted(self.stopped.items()),
             [[operation, commit] for operation, commit in self.verdicts.items()],
+            *([self.feature_level] if self.feature_level else []),
         ]
 
     @classmethod
@@ -158,4 +169,5 @@ class Agreements:
         made.asked_to_stop = {i: (inc, number) for i, inc, number in wire[1]}
         made.stopped = dict(wire[2])
         made.verdicts = dict(wire[3])
+        made.feature_level = int(wire[4]) if len(wire) > 4 else 0
         return made

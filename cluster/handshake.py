@@ -13,6 +13,7 @@ duplicate  yes      the node id is taken by a process that is alive (the transpo
 address    no       it looks for another node, and has found this one already (the transport knows): a member that is gone was at this address
 mode       yes      the nodes' modes differ
 dictionary yes      the dictionaries differ; told line by line
+protocol   yes      the node does not support the feature level that the cluster has activated (features.py)
 stopping   no       this node is about to leave
 connection no       no frame says this one: the node that dialled finds that the other one refuses TLS, or speaks something else
 ========== ======== =========================================================================================
@@ -46,7 +47,7 @@ from exdbsql.schema.errors import (
 )
 
 PROTOCOL_VERSION: Final = 7
-"""Raised with whatever nodes would understand differently: frames, entries of the log, snapshots."""
+"""Nodes with different versions refuse each other. A compatible addition gets a feature level instead."""
 MAGIC: Final = "exdbsql"
 MAX_DIGESTS: Final = 256
 
@@ -72,6 +73,8 @@ class Hello:
         digests: digests of the texts that its cluster started from.
         lineage: where its cluster comes from.
         dials: the node that it means to reach; -1 where it answers.
+        level: the highest feature level that it supports (``features.py``).
+        known_levels: the feature levels that it knows of, as (node id, level).
     """
 
     node_id: int
@@ -86,6 +89,8 @@ class Hello:
     digests: tuple[str, ...]
     lineage: Lineage = ()
     dials: int = -1
+    level: int = 0
+    known_levels: tuple[tuple[int, int], ...] = ()
 
     def to_frame(self, kind: int = HELLO, version: int = PROTOCOL_VERSION) -> list[Any]:
         """The frame that says it; `kind` is HELLO or WELCOME."""
@@ -105,6 +110,8 @@ class Hello:
             list(self.digests),
             list(self.lineage),
             self.dials,
+            self.level,
+            [list(known) for known in self.known_levels],
         ]
 
 
@@ -203,6 +210,8 @@ def read_hello(frame: list[Any]) -> Hello:
             tuple(_str(digest) for digest in digests[:MAX_DIGESTS]),
             tuple(_int(number) for number in lineage[:LONGEST]),
             _int(frame[14]) if len(frame) > 14 else -1,  # nodes of before say nothing of it
+            _int(frame[15]) if len(frame) > 15 else 0,
+            tuple((_node_id(node), _int(level)) for node, level in frame[16]) if len(frame) > 16 else (),
         )
     except (ValueError, TypeError, IndexError) as error:
         raise ProtocolError(f"a hello is malformed: {error}") from None
@@ -232,6 +241,16 @@ def refuse_version(version: int, own: Hello) -> Refusal | None:
         return None
     message = f"node {own.node_id} speaks protocol version {PROTOCOL_VERSION}, and the other side version {version}"
     return Refusal("protocol", message, fatal=True, refused_by=own.node_id)
+
+
+def refuse_level(hello: Hello, own: Hello, active_level: int) -> Refusal | None:
+    """The refusal of a peer that does not support the feature level that the cluster uses, or None."""
+    if hello.level >= active_level:
+        return None
+    message = (
+        f"the cluster uses feature level {active_level}, but node {hello.node_id} supports only level {hello.level}"
+    )
+    return Refusal("protocol", message, fatal=own.running, refused_by=own.node_id)
 
 
 def judge(

@@ -15,6 +15,7 @@ alone, and the others see it go.
 import time
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Final, cast
 
@@ -291,6 +292,30 @@ class ClusterNode:
             self._runtime.wait_applied_everywhere(request.settle)
 
         self._listener.call("a commit on all nodes", wait, timeout)
+
+    def supports_level(self, level: int) -> bool:
+        """Whether every member is known to support a feature level. Does not wait."""
+        runtime = self._runtime
+        members = runtime.members()
+        return runtime.replica.feature_level >= level or (bool(members) and not runtime.levels.lacking(level, members))
+
+    def require_level(self, level: int, feature: str) -> None:
+        """Activate a feature level unless it is active. `feature` is the subject of the error message.
+
+        Raises:
+            NotSupportedError: a member is not known to support the level.
+            NoQuorumError: the activation cannot be committed.
+        """
+        runtime = self._runtime
+        if runtime.replica.feature_level >= level:
+            return
+        self.require_quorum()
+        runtime.levels.require(level, runtime.members(), feature)
+
+        def propose(request: Request) -> None:
+            self._runtime.ask(partial(self._runtime.replica.submit_feature_level, level), request.settle)
+
+        self._ask(feature, propose, None)
 
     # ---- waiting for each other ----
 

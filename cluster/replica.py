@@ -22,6 +22,7 @@ import msgpack
 from exdbsql.cluster.agreements import (
     BARRIER,
     CHECKED,
+    FEATURE_LEVEL,
     STOP,
     STOP_DONE,
     Agreements,
@@ -223,6 +224,10 @@ class Replica:
         """Outcome: the verdict (bool) that counts for this operation, which is the first in the log (R11)."""
         return self._submit(VERDICT, msgpack.packb([operation, commit]))
 
+    def submit_feature_level(self, level: int) -> int:
+        """Activate a feature level that all members support. Outcome None."""
+        return self._submit(MEETING, msgpack.packb([FEATURE_LEVEL, level]))
+
     def submit_read_mark(self) -> int:
         """Outcome None once this node has applied everything that was committed at this call: a linearizable read."""
         return self._submit(READ_MARK, b"")
@@ -332,6 +337,11 @@ class Replica:
     def status(self) -> ReplicaStatus:
         """This moment, as numbers and in words."""
         return status_of(self.core, self._applied_term == self.core.term, self._own.may_propose)
+
+    @property
+    def feature_level(self) -> int:
+        """The feature level that the applied log has activated. Any thread may read it."""
+        return self._agreements.feature_level
 
     def quorum_report(self) -> QuorumCount:
         """The arithmetic of this moment."""

@@ -24,6 +24,7 @@ from exdbsql.cluster.discover import ask_who_is_there
 from exdbsql.cluster.disk import DiskKeeper, LogDisk
 from exdbsql.cluster.everywhere import Everywhere
 from exdbsql.cluster.exchange import ExchangeDesk
+from exdbsql.cluster.features import MemberLevels
 from exdbsql.cluster.frames import (
     APPLIED,
     ASK_APPLIED,
@@ -99,6 +100,7 @@ class Runtime:
         left_cluster: the cluster that the node left in a former stay or life; 0 where it left none, or is in one again.
         pump: what carries commits.
         proposals: what this node has proposed, and who waits for it.
+        levels: the feature levels that the nodes support.
         admission: who is let in, and what others say against this node while it waits.
         departure: how it ends when somebody wants it to.
         patience: for how long proposals wait where nobody decides them.
@@ -156,7 +158,9 @@ class Runtime:
         self._keeper = None if disk is None else DiskKeeper(disk, self.replica)
         self.pump = Pump(self.node_id, self.replica, self.proposals, marker_file, self, bounds, plain, self._keeper)
         self.window = self.pump.window
-        self.admission = Admission(self.replica, machine, schema_text, self.finish, on_change)
+        levels_file = None if disk is None else marker_file.path.with_name(f"node-{self.node_id}.levels.json")
+        self.levels = MemberLevels(self.node_id, levels_file)
+        self.admission = Admission(self.replica, machine, schema_text, self.levels, self.finish, on_change)
         self.departure = Departure(self)
         self.patience = Patience(self.pump)
         self.succession = Succession(self)

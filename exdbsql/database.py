@@ -160,6 +160,21 @@ class Database:
         if self.replication is not None:
             self.replication.require_quorum()
 
+    def supports_level(self, level: int) -> bool:
+        """Whether all members are known to support a level of :mod:`exdbsql.cluster.features`; true without a cluster."""
+        return self.replication is None or bool(self.replication.node.supports_level(level))
+
+    def require_level(self, level: int, feature: str) -> None:
+        """Call this before proposing a log entry that needs a feature level. The first call activates the level.
+
+        Raises:
+            NotSupportedError: a member is not known to support the level; the message names `feature`.
+            NoQuorumError: the activation cannot be committed.
+        """
+        if self.replication is not None and not self.replication.is_detached:
+            self.replication.wait_member()
+            self.replication.node.require_level(level, feature)
+
     def wait_ready(self) -> None:
         """Before the first use of a replicated table: wait until this node has the cluster's rows.
 

@@ -1,0 +1,80 @@
+"""Feature levels: how nodes of different versions decide what the replicated log may contain.
+
+Each node announces the highest level that it supports in its handshake. A node that announces none has level 0.
+Before the first use of a level, a node checks that every member supports it and then activates it with a log entry.
+From that entry on, the cluster refuses nodes with a lower level. Until then, members can be downgraded.
+"""
+
+import json
+import logging
+from collections.abc import Iterable
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from exdbsql.schema.errors import NotSupportedError
+
+log = logging.getLogger("exdbsql.cluster")
+
+EXTENDED_DDL: Final = 1
+"""DDL forms and definitions that a node of level 0 cannot read."""
+
+SUPPORTED_LEVEL: Final = EXTENDED_DDL
+"""The highest level of this version. A level includes all lower ones."""
+
+
+class MemberLevels:
+    """The last known feature level of each node, including nodes that are down.
+
+    A durable node caches the levels in the file `path`. If the file is lost, the handshakes supply them again.
+
+    Attributes:
+        known: the levels by node id. The mapping is replaced and never modified, so any thread may read it.
+    """
+
+    def __init__(self, node_id: int, path: Path | None) -> None:
+        self._path = path
+        self._announced = {node_id: SUPPORTED_LEVEL}
+        self.known = self._read() | self._announced
+
+    def learn(self, node_id: int, level: int, reported: Iterable[tuple[int, int]]) -> None:
+        """Record a peer's level and the levels that it reports of others. A node's own announcement has priority."""
+        self._announced[node_id] = level
+        indirect = {other: max(its_level, self.known.get(other, 0)) for other, its_level in reported}
+        known = self.known | indirect | self._announced
+        if known != self.known:
+            self.known = known
+            self._write()
+
+    def lacking(self, level: int, members: Iterable[int]) -> list[int]:
+        """The members that are not known to support `level`."""
+        return sorted(member for member in members if self.known.get(member, 0) < level)
+
+    def require(self, level: int, members: Iterable[int], feature: str) -> None:
+        """Raise NotSupportedError unless all members support `level`."""
+        reasons = [
+            f"Node {member} runs an older version." if member in self.known else f"Node {member} has not connected yet."
+            for member in self.lacking(level, members)
+        ]
+        if reasons:
+            raise NotSupportedError(
+                f"{feature} requires feature level {level} on every member of the cluster",
+                detail=" ".join(reasons),
+                hint="Start these nodes with this version of exdbsql, or remove them from the cluster.",
+            )
+
+    def _read(self) -> dict[int, int]:
+        if self._path is not None:
+            with suppress(OSError, ValueError, TypeError):
+                return {int(node_id): int(level) for node_id, level in json.loads(self._path.read_bytes())}
+        return {}
+
+    def _write(self) -> None:
+        if self._path is None:
+            return
+        temporary = self._path.with_suffix(".new")
+        try:
+            temporary.write_text(json.dumps(sorted(self.known.items())), encoding="utf-8")
+            temporary.replace(self._path)
+        except OSError as error:
+            log.warning("cannot save the feature levels of the members in %s: %s", self._path, error)
