@@ -4,7 +4,7 @@ A name may be written as a regclass would be: ``seq``, ``"Seq"``, ``public.seq``
 """
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, Protocol
 from uuid import UUID, uuid4
 
 from exdbsql.engine.sequences import SequenceValues, after_value
@@ -30,6 +30,19 @@ _UUIDS: Final = 0
 _NONE: Final[Iterator[Any]] = iter(())
 
 
+class SessionSettings(Protocol):
+    """The settings of a session, as current_setting and set_config reach them. Names are in lower case."""
+
+    def get(self, name: str) -> str:
+        """The value; ProgrammingError 42704 for an unknown name."""
+
+    def set(self, name: str, value: str | None, local: bool) -> None:
+        """Change the value; None restores the default."""
+
+    def copy(self) -> "SessionSettings":
+        """The current values, independent of the session."""
+
+
 class GivenValues:
     """What nextval gave in one session.
 
@@ -37,14 +50,16 @@ class GivenValues:
         by_id: the last value of each sequence.
         last: the id of the last sequence.
         former: by sequence, what a statement that runs again got of it before, as far as it has not got that again.
+        settings: those of the session, if there is one. A statement that runs again sees them as they were.
         statement: by sequence, the values of the statement that runs, where it may have to run again; else None.
     """
 
-    __slots__ = ("_copy", "by_id", "former", "last", "statement")
+    __slots__ = ("_copy", "by_id", "former", "last", "settings", "statement")
 
     def __init__(self) -> None:
         self.by_id: dict[int, int] = {}
         self.last: int | None = None
+        self.settings: SessionSettings | None = None
         self.statement: dict[int, list[Any]] | None = None
         self._copy: GivenValues | None = None
         self.former: dict[int, Iterator[Any]] = {}
@@ -61,6 +76,7 @@ class GivenValues:
         given = GivenValues()
         given.by_id.update(self.by_id)
         given.last = self.last
+        given.settings = None if self.settings is None else self.settings.copy()
         given.former = {one: iter(values) for one, values in statement.items()}
         return given
 
@@ -82,6 +98,10 @@ class GivenValues:
     def set(self, sequence_id: int, value: int) -> None:
         """Currval gives this from now on."""
         self.by_id[sequence_id] = value
+        self._copy = None
+
+    def settings_changed(self) -> None:
+        """The next copy must have the new settings."""
         self._copy = None
 
     def forget(self) -> None:

@@ -277,6 +277,10 @@ class AsyncConnection(AsyncClusterCalls):
         """The database's name, and the node's id where it is in a cluster."""
         return self._connection.target_description
 
+    def take_notices(self) -> list[str]:
+        """Return and clear the notices received so far; see :meth:`Connection.take_notices`."""
+        return self._connection.take_notices()
+
     def __reduce__(self) -> NoReturn:
         raise TypeError("a connection cannot be copied or pickled; connect again")
 

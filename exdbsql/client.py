@@ -24,7 +24,7 @@ from exdbsql.cluster import callbacks
 from exdbsql.commit_names import SESSION_BYTES, name_of, text_of, text_of_bound
 from exdbsql.forking import close_in_children, hint_after_fork
 from exdbsql.hosts import Greeting, Hosts
-from exdbsql.interface import DISCONNECTED, IDLE, OPEN
+from exdbsql.interface import DISCONNECTED, IDLE, KEPT_NOTICES, OPEN
 from exdbsql.protocol import PAGE_ROWS, Reply
 from exdbsql.remote_calls import RemoteCalls
 from exdbsql.remote_copy import RemoteCopyIn, RemoteCopyOut
@@ -40,7 +40,7 @@ from exdbsql.schema.errors import (
     OperationalError,
     ProtocolError,
 )
-from exdbsql.schema.identifiers import quote_text
+from exdbsql.schema.identifiers import quote_name, quote_text
 from exdbsql.sendable import changed_by, check_text, may_commit, no_sql_value, packed, sendable
 from exdbsql.wire_socket import WireSocket
 
@@ -138,7 +138,7 @@ class RemoteSession:
         try:
             self.autocommit = True
             for name, value in own.items():
-                self.run(f"SET {name} = {quote_text(value)}")
+                self.run(f"SET {quote_name(name)} = {quote_text(value)}")
             if self._node_id is not None:
                 self._cluster.catch_up()
             self.autocommit = autocommit
@@ -424,7 +424,8 @@ class RemoteSession:
             (self._own,) = reply.own
         if reply.is_farewell:
             self._disconnect()
-        self._notices += reply.notices
+        if reply.notices:
+            self._notices = [*self._notices, *reply.notices][-KEPT_NOTICES:]
         return reply
 
     def _unknown(self, operation: str, request_id: int, error: Error) -> Error:

@@ -94,6 +94,10 @@ class Connection:
         """The same for :meth:`Cursor.executemany`."""
         return self.cursor().executemany(sql, parameters)
 
+    def take_notices(self) -> list[str]:
+        """Return and clear the notices received so far (the newest 1000). Each begins with NOTICE: or WARNING:."""
+        return self.session.take_notices()
+
     def create_function(
         self, name: str, arguments: Sequence[str], result: str, function: Callable[..., Any], *, strict: bool = False
     ) -> None:

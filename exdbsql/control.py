@@ -17,6 +17,7 @@ and SHOW, and the exchange of DISTRIBUTED tables (REFERENCE section 3)::
     COPY …                                   :mod:`exdbsql.copy.statement`
     SCATTER [TABLE] {x, … | ALL} TO   {ALL | [NODE] 1, …} [ON CONFLICT KEEP {SOURCE | TARGET}]
     GATHER  [TABLE] {x, … | ALL} FROM {ALL | [NODE] 1, …} [ON CONFLICT KEEP {SOURCE | TARGET}]
+    GRANT, REVOKE, OWNER TO, VACUUM, …       :mod:`exdbsql.no_effect`
     ALTER CLUSTER …                          :mod:`exdbsql.cluster_statements`
 
 A mode is ``ISOLATION LEVEL …``, ``READ ONLY``, ``READ WRITE`` or ``[NOT] DEFERRABLE``. The last asks PostgreSQL to wait for a snapshot on
@@ -30,6 +31,7 @@ from dataclasses import dataclass
 from exdbsql.cluster_statements import AlterCluster, read_alter_cluster
 from exdbsql.copy.statement import Copy, read_copy
 from exdbsql.declared_cursors import Close, Declare, Fetch, read_close, read_declare, read_fetch, read_move
+from exdbsql.no_effect import NoEffect, read_alter, read_analyze, read_grant, read_reindex, read_revoke, read_vacuum
 from exdbsql.prepared import Deallocate, Execute, Prepare, read_deallocate, read_execute, read_prepare
 from exdbsql.schema.ddl_names import TEMPORARY_SCHEMA
 from exdbsql.schema.ddl_table import accept_temporary, read_on_commit
@@ -200,6 +202,7 @@ Control = (
     | Show
     | Exchange
     | AlterCluster
+    | NoEffect
 )
 
 
@@ -286,10 +289,38 @@ def _set(reader: TokenReader) -> Control:
     local = scope is not None and scope.value == "local"
     if reader.accept("time", "zone"):
         return SetVariable("timezone", None if reader.accept_one_of("default", "local") else _value(reader), local)
-    name = _dotted(reader, reader.name("the name of a setting"))
-    if not reader.accept_symbol("="):
+    if clause := _role_clause(reader):
+        if not reader.accept_symbol("="):
+            reader.accept("to")
+        _value(reader)
+        return NoEffect("SET", f"SET {clause}")
+    name = _setting_name(reader)
+    if name in _SHORT_FORMS:
+        name = _SHORT_FORMS[name]
+    elif not reader.accept_symbol("="):
         reader.expect("to")
-    return SetVariable(name, None if reader.accept("default") else _value(reader), local)
+    if reader.accept("default"):
+        return SetVariable(name, None, local)
+    values = [_value(reader)]
+    while name in _LISTS and reader.accept_symbol(","):
+        values.append(_value(reader))
+    return SetVariable(name, ", ".join(values), local)
+
+
+_SHORT_FORMS = {"names": "client_encoding", "schema": "search_path"}
+_LISTS = ("datestyle", "search_path")
+
+
+def _setting_name(reader: TokenReader) -> str:
+    return _dotted(reader, reader.name("the name of a setting")).lower()
+
+
+def _role_clause(reader: TokenReader) -> str:
+    if reader.accept("session", "authorization") or reader.accept("authorization"):
+        return "SESSION AUTHORIZATION"
+    if (second := reader.peek(1)) is not None and second.is_symbol("."):
+        return ""
+    return "ROLE" if reader.accept("role") else ""
 
 
 def _reset(reader: TokenReader) -> Control:
@@ -297,7 +328,9 @@ def _reset(reader: TokenReader) -> Control:
         return SetVariable("all", None, tag="RESET")
     if reader.accept("time", "zone"):
         return SetVariable("timezone", None, tag="RESET")
-    return SetVariable(_dotted(reader, reader.name("the name of a setting, or ALL")), None, tag="RESET")
+    if _role_clause(reader):
+        return NoEffect("RESET")
+    return SetVariable(_setting_name(reader), None, tag="RESET")
 
 
 def _discard(reader: TokenReader) -> Control:
@@ -390,7 +423,7 @@ def _dotted(reader: TokenReader, name: str) -> str:
 def _value(reader: TokenReader) -> str:
     sign = "-" if reader.accept_symbol("-") else ""
     token = reader.peek()
-    if token is None or token.kind not in (TokenKind.WORD, TokenKind.STRING, TokenKind.NUMBER):
+    if token is None or token.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME, TokenKind.STRING, TokenKind.NUMBER):
         raise reader.syntax_error(expected="a value")
     return sign + reader.take().value
 
@@ -413,7 +446,7 @@ def _show(reader: TokenReader) -> Control:
 
 
 def _alter(reader: TokenReader) -> Control | None:
-    return read_alter_cluster(reader) if reader.accept("cluster") else None
+    return read_alter_cluster(reader) if reader.accept("cluster") else read_alter(reader)
 
 
 def _scatter(reader: TokenReader) -> Control:
@@ -491,6 +524,12 @@ _READERS: dict[str, Callable[[TokenReader], Control | None]] = {
     "deallocate": read_deallocate,
     "scatter": _scatter,
     "gather": _gather,
+    "grant": read_grant,
+    "revoke": read_revoke,
+    "vacuum": read_vacuum,
+    "analyze": read_analyze,
+    "analyse": read_analyze,
+    "reindex": read_reindex,
 }
 
 

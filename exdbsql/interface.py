@@ -12,6 +12,9 @@ from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
 from exdbsql.copy.stream import CopyInput, CopyOutput
 from exdbsql.result import Answer, Parameters, Result
 
+KEPT_NOTICES = 1000
+"""A session keeps only the newest notices, because a program may never fetch them."""
+
 IDLE = "idle"
 OPEN = "open"
 FAILED = "failed"

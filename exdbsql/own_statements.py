@@ -30,6 +30,7 @@ from exdbsql.copy.running import run_copy
 from exdbsql.copy.statement import Copy
 from exdbsql.declared_cursors import Close, Declare, Fetch, run_cursor
 from exdbsql.engine.transaction import Transaction
+from exdbsql.no_effect import NoEffect
 from exdbsql.prepared import Deallocate, Execute, Prepare, run_prepared
 from exdbsql.result import Answer, Shape
 from exdbsql.schema import sqlstate as states
@@ -97,11 +98,21 @@ def run_own(session: "Session", database: "Database", statement: Control | DdlTe
             return _exchange(session, statement)
         case AlterCluster():
             return alter_cluster(session, statement)
+        case NoEffect():
+            return _no_effect(session, statement)
         case DdlText():
             block.check_writable(statement.tag)
             session.execute_ddl(statement)
             return _done(statement.tag)
     raise InternalError(f"no rule for {statement}")
+
+
+def _no_effect(session: "Session", statement: NoEffect) -> Answer:
+    statement.check(session.dictionary)
+    if statement.needs_roles:
+        # Every dump sets client_min_messages to warning, and its user must still learn that nothing is protected.
+        session.notice(f"NOTICE: {statement.needs_roles} has no effect: there are no roles or privileges")
+    return _done(statement.tag)
 
 
 def _begin(session: "Session", modes: Modes, tag: str) -> Answer:
@@ -204,6 +215,8 @@ def _set(session: "Session", statement: SetVariable) -> Answer:
     else:
         undone = statement.local or _is_undone(session, name)
         session.settings.set(name, statement.value, local=statement.local, in_transaction=undone)
+        if name == "client_encoding" and session.settings.get(name) not in ("UTF8", "SQL_ASCII"):
+            session.notice("NOTICE: client_encoding applies only to script files; COPY has the option ENCODING")
     return _done(statement.tag)
 
 

@@ -29,7 +29,7 @@ from exdbsql.database import Database
 from exdbsql.forking import close_in_children, let_go
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
-from exdbsql.settings import SERVER_VERSION
+from exdbsql.setting_definitions import SERVER_VERSION
 from exdbsql.shared_socket import BACKLOG, is_strangers, listen_as
 from exdbsql.workers import Workers
 

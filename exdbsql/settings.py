@@ -1,119 +1,17 @@
-"""What SET changes and SHOW shows of one session: few settings, each with a meaning that holds.
+"""The values that one session has set, and how transactions undo them.
 
-Names are PostgreSQL's where it has one (https://www.postgresql.org/docs/current/runtime-config-client.html). An unknown
-name is an error, because a setting that is accepted and ignored is worse than none.
+:mod:`exdbsql.setting_definitions` lists the settings.
 """
 
-import difflib
-import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from importlib.metadata import version
 from typing import Final
 
-from exdbsql.control import READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ProgrammingError
-
-SERVER_VERSION = version("exdbsql")
-
-
-def check_isolation(level: str) -> str:
-    """A level that this version keeps.
-
-    Raises:
-        ProgrammingError: no isolation level (22023).
-    """
-    if level not in (READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE):
-        raise _bad_value("transaction_isolation", level, f"{READ_COMMITTED}, {REPEATABLE_READ}, {SERIALIZABLE}")
-    return level
-
-
-def _bad_value(name: str, value: str, right: str) -> ProgrammingError:
-    return ProgrammingError(
-        f'invalid value for parameter "{name}": "{value}"', sqlstate=states.INVALID_PARAMETER_VALUE, hint=right
-    )
-
-
-def _check_bool(value: str) -> str:
-    word = value.lower()
-    if word in ("on", "true", "yes", "1"):
-        return "on"
-    if word in ("off", "false", "no", "0"):
-        return "off"
-    raise _bad_value("transaction_read_only", value, "on or off")
-
-
-def _check_time_zone(value: str) -> str:
-    if value.upper() not in ("UTC", "GMT", "ETC/UTC"):
-        raise _bad_value("timezone", value, "the session's time zone is UTC; AT TIME ZONE converts")
-    return "UTC"
-
-
-def _quantity(name: str, value: str, units: dict[str, float]) -> int:
-    """A number with a unit, in the setting's own unit; the first of `units` is that.
-
-    Raises:
-        ProgrammingError: 22023.
-    """
-    match = re.fullmatch(r"\s*(\d+(?:\.\d+)?)\s*([A-Za-z]*)\s*", value)
-    factor = None if match is None else units.get(match[2] or next(iter(units)))
-    number = -1 if match is None or factor is None else round(float(match[1]) * factor)
-    if not 0 <= number < 2**31:
-        raise _bad_value(name, value, f"a number up to {2**31 - 1}, or one with a unit: {', '.join(units)}")
-    return number
-
-
-def _quantity_text(number: int, units: dict[str, float]) -> str:
-    """In the largest unit that it is a whole number of, as PostgreSQL shows it."""
-    for unit, factor in sorted(units.items(), key=lambda item: -item[1]):
-        if number and number % factor == 0:
-            return f"{round(number / factor)}{unit}"
-    return str(number)
-
-
-def _one_of(name: str, *words: str) -> Callable[[str], str]:
-    def check(value: str) -> str:
-        if value.lower() not in words:
-            raise _bad_value(name, value, " or ".join(words))
-        return value.lower()
-
-    return check
-
-
-_TIMES = {"ms": 1.0, "s": 1000.0, "min": 60_000.0, "h": 3_600_000.0, "d": 86_400_000.0}
-_SIZES = {"kB": 1.0, "MB": 1024.0, "GB": 1024.0**2, "TB": 1024.0**3}
-
-
-def milliseconds(value: str) -> int:
-    """What `statement_timeout` says; 0 for no limit."""
-    return _quantity("statement_timeout", value, _TIMES)
-
-
-def kilobytes(value: str) -> int:
-    """What `work_mem` says; 0 for no limit."""
-    return _quantity("work_mem", value, _SIZES)
-
-
-@dataclass(frozen=True, slots=True)
-class _Setting:
-    default: str
-    check: Callable[[str], str] | None
-    """None: the setting can only be shown."""
-
-
-_SETTINGS: dict[str, _Setting] = {
-    "application_name": _Setting("", str),
-    "default_transaction_isolation": _Setting(REPEATABLE_READ, check_isolation),
-    "default_transaction_read_only": _Setting("off", _check_bool),
-    "read_consistency": _Setting("local", _one_of("read_consistency", "local", "linearizable")),
-    "server_encoding": _Setting("UTF8", None),
-    "server_version": _Setting(SERVER_VERSION, None),
-    "statement_timeout": _Setting("0", lambda value: _quantity_text(milliseconds(value), _TIMES)),
-    "synchronous_commit": _Setting("quorum", _one_of("synchronous_commit", "off", "quorum", "all")),
-    "timezone": _Setting("UTC", _check_time_zone),
-    "work_mem": _Setting("0", lambda value: _quantity_text(kilobytes(value), _SIZES)),
-}
+from exdbsql.setting_definitions import CUSTOM, MESSAGE_LEVELS, SETTINGS, find_setting, unknown_setting
+from exdbsql.setting_definitions import kilobytes as kilobytes
+from exdbsql.setting_definitions import milliseconds as milliseconds
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,9 +34,10 @@ class Settings:
         changed: called after every change.
     """
 
-    __slots__ = ("before", "changed", "values")
+    __slots__ = ("_custom", "before", "changed", "values")
 
     def __init__(self) -> None:
+        self._custom: frozenset[str] = frozenset()  # a custom setting exists once it was set, even after a rollback
         self.values = _NOTHING_SET
         self.before: Values | None = None
         self.changed: Callable[[], None] = lambda: None
@@ -149,8 +48,20 @@ class Settings:
         Raises:
             ProgrammingError: no such setting (42704).
         """
-        default = _find(name).default
-        return self.values.local.get(name) or self.values.session.get(name, default)
+        setting = find_setting(name)
+        if setting is CUSTOM and name not in self._custom:
+            raise unknown_setting(name)
+        return self.values.local.get(name, self.values.session.get(name, setting.default))
+
+    def copy(self) -> "Settings":
+        """The current values, independent of the session."""
+        other = Settings()
+        other.values, other._custom = self.values, self._custom
+        return other
+
+    def reports(self, level: str) -> bool:
+        """Whether `client_min_messages` lets a message of this level reach the client."""
+        return MESSAGE_LEVELS.index(level) >= MESSAGE_LEVELS.index(self.get("client_min_messages"))
 
     def set(self, name: str, value: str | None, *, local: bool = False, in_transaction: bool = False) -> None:
         """Change a setting; None puts the default back.
@@ -165,12 +76,14 @@ class Settings:
             ProgrammingError: no such setting (42704), a value that it does not take (22023), one that cannot be changed
                 (55000).
         """
-        setting = _find(name)
+        setting = find_setting(name)
         if setting.check is None:
             raise ProgrammingError(
                 f'parameter "{name}" cannot be changed', sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE
             )
-        new = None if value is None else setting.check(value)
+        new = None if value is None else setting.check(name, value)
+        if setting is CUSTOM and name not in self._custom:
+            self._custom |= {name}
         if local:
             made = Values(self.values.session, _with(self.values.local, name, setting.default if new is None else new))
         else:
@@ -202,21 +115,9 @@ class Settings:
 
     def all(self) -> list[tuple[str, str]]:
         """Every setting with its value, by name."""
-        return [(name, self.get(name)) for name in _SETTINGS]
+        return [(name, self.get(name)) for name in SETTINGS]
 
 
 def _with(values: Mapping[str, str], name: str, value: str | None) -> Mapping[str, str]:
     rest = {known: text for known, text in values.items() if known != name}
     return rest if value is None else {**rest, name: value}
-
-
-def _find(name: str) -> _Setting:
-    setting = _SETTINGS.get(name)
-    if setting is None:
-        close = difflib.get_close_matches(name, _SETTINGS, n=1)
-        raise ProgrammingError(
-            f'unrecognized configuration parameter "{name}"',
-            sqlstate=states.UNDEFINED_OBJECT,
-            hint=f'did you mean "{close[0]}"?' if close else f"settings are {', '.join(_SETTINGS)}",
-        )
-    return setting

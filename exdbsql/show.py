@@ -81,6 +81,8 @@ def _show(database: "Database", session: "Session", statement: Show) -> Answer:
             return _answer(_ALL, session.settings.all())
         case ("transaction", "isolation", "level") | ("transaction_isolation",):
             return _setting("transaction_isolation", session.block.modes.isolation)
+        case ("time", "zone"):
+            return _setting("timezone", session.settings.get("timezone"))
         case ("transaction_read_only",):
             return _setting("transaction_read_only", "on" if session.block.modes.read_only else "off")
         case (name,):
@@ -102,7 +104,7 @@ def _value_of(session: "Session", name: str) -> str:
         ProgrammingError: 42704.
     """
     try:
-        return session.settings.get(name)
+        return session.settings.get(name.lower())
     except ProgrammingError as error:
         close = difflib.get_close_matches(name, ("tables", "indexes", "cluster", "nodes", "quorum"), n=1, cutoff=0.75)
         if close:

@@ -6,7 +6,8 @@ Three layers, as in PostgreSQL: BEGIN or SET TRANSACTION says it for one transac
 
 from exdbsql.control import Modes
 from exdbsql.engine.transaction import REPEATABLE_READ
-from exdbsql.settings import Settings, check_isolation
+from exdbsql.setting_definitions import check_isolation
+from exdbsql.settings import Settings
 
 
 class TransactionModes:
@@ -35,7 +36,7 @@ class TransactionModes:
             ProgrammingError: no isolation level (22023).
         """
         if modes.isolation is not None:
-            check_isolation(modes.isolation)
+            check_isolation("transaction_isolation", modes.isolation)
         self.chosen = Modes(
             self.chosen.isolation if modes.isolation is None else modes.isolation,
             self.chosen.read_only if modes.read_only is None else modes.read_only,

@@ -178,6 +178,11 @@ SET SESSION CHARACTERISTICS AS TRANSACTION mode, ...
 SET CONSTRAINTS {ALL | name, ...} {DEFERRED | IMMEDIATE}
     mode: ISOLATION LEVEL level | READ ONLY | READ WRITE""",
     ),
+    "GRANT": ("accepted with a notice; there are no roles", "GRANT privilege, ... ON object, ... TO role, ..."),
+    "REVOKE": ("accepted with a notice; there are no roles", "REVOKE privilege, ... ON object, ... FROM role, ..."),
+    "VACUUM": ("accepted; has no effect", "VACUUM [FULL] [FREEZE] [VERBOSE] [ANALYZE] [table, ...]"),
+    "ANALYZE": ("accepted; has no effect", "ANALYZE [VERBOSE] [table [(column, ...)], ...]\nor  ANALYSE ..."),
+    "REINDEX": ("accepted; has no effect", "REINDEX {INDEX | TABLE | SCHEMA | DATABASE} name"),
     "DISCARD": ("forget what belongs to the session", "DISCARD {ALL | PLANS | SEQUENCES | TEMPORARY}"),
     "EXPLAIN": (
         "show the plan of a statement, or the Python function it was compiled to",

@@ -10,7 +10,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
-from exdbsql.engine.query.expressions import Call, Clock, Expr
+from exdbsql.engine.query.catalog.relations import SETTINGS
+from exdbsql.engine.query.expressions import Call, Clock, Const, Expr
 from exdbsql.engine.query.index_functions import bound_condition, bound_expression, index_function
 from exdbsql.engine.query.plan import walk
 from exdbsql.engine.query.row_functions import bound_check, bound_default, bound_generated, own_expression
@@ -97,6 +98,10 @@ def is_volatile(value: Expr) -> bool:
 
 
 def _is_volatile_call(part: object) -> bool:
+    if isinstance(part, Call) and part.name == "current_setting":
+        # Stored indexes and generated columns may read the preset options, which have a value without a session.
+        name = part.args[0]
+        return not (isinstance(name, Const) and str(name.value).lower() in SETTINGS)
     return isinstance(part, Call) and (part.name.lower() in _VOLATILE or "txn." in part.template)
 
 

@@ -7,7 +7,7 @@ from typing import Any, Final
 from exdbsql.engine.query.expressions import Call
 from exdbsql.engine.query.plan import walk
 
-VOLATILE: Final = frozenset({"random", "setseed", "gen_random_uuid", "clock_timestamp", "timeofday"})
+VOLATILE: Final = frozenset({"random", "setseed", "gen_random_uuid", "clock_timestamp", "timeofday", "set_config"})
 """Functions that need not give the same twice within a statement; besides them there are those that use the transaction."""
 
 

@@ -133,8 +133,6 @@ def _option_list(reader: TokenReader) -> dict[str, Any]:
     given: dict[str, Any] = {}
     while True:
         at = reader.offset
-        if reader.next_is("freeze"):
-            raise reader.not_supported("COPY ... FREEZE")
         name = _word_or_string(reader)
         read = _NEWER.get(name)
         with reader.at(at):
@@ -175,9 +173,10 @@ def _older_option(reader: TokenReader) -> tuple[str, Any]:
         return "force_not_null", _names(reader)
     if reader.accept("force", "null"):
         return "force_null", _names(reader)
-    for refused in ("binary", "freeze"):
-        if reader.next_is(refused):
-            raise reader.not_supported(f"COPY ... {refused.upper()}")
+    if reader.accept("freeze"):
+        return "freeze", True
+    if reader.next_is("binary"):
+        raise reader.not_supported("COPY ... BINARY")
     raise reader.syntax_error(expected="an option of COPY")
 
 
@@ -229,6 +228,15 @@ def _header(reader: TokenReader) -> str:
         raise ProgrammingError('header requires a Boolean value or "match"', sqlstate=states.SYNTAX_ERROR)
 
 
+def _boolean(reader: TokenReader) -> bool:
+    if reader.next_is_symbol(",") or reader.next_is_symbol(")"):
+        return True
+    token = reader.peek()
+    if token is None or token.value.lower() not in ("true", "on", "1", "false", "off", "0"):
+        raise reader.syntax_error(expected="a Boolean value")
+    return reader.take().value.lower() in ("true", "on", "1")
+
+
 def _list_or_star(reader: TokenReader) -> tuple[str, ...]:
     return EVERY if reader.accept_symbol("*") else _column_list(reader)
 
@@ -236,6 +244,7 @@ def _list_or_star(reader: TokenReader) -> tuple[str, ...]:
 _NEWER: Final[dict[str, Callable[[TokenReader], Any]]] = {
     "format": _format,
     "header": _header,
+    "freeze": _boolean,  # has no effect
     "delimiter": _string,
     "null": _string,
     "quote": _string,

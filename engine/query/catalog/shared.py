@@ -3,22 +3,39 @@
 from __future__ import annotations
 
 import os
+from contextlib import suppress
 from typing import Any, Final
 
 from exdbsql.engine.query.catalog.relations import OWNER_NAME, SETTINGS
 from exdbsql.engine.query.signatures import Function
+from exdbsql.engine.session_sequences import SessionSettings
 from exdbsql.schema.array import Array
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.types import BIGINT, BOOLEAN, INTEGER, TEXT, SqlType, array_of
 
 
-def _setting(name: str, missing_ok: bool = False) -> str | None:
-    value = SETTINGS.get(name.lower())
-    if value is None and not missing_ok:
-        raise ProgrammingError(
-            f'unrecognized configuration parameter "{name}"', sqlstate="42704", hint="what a session sets, SHOW shows"
-        )
-    return value
+def _session_settings(transaction: Any) -> SessionSettings | None:
+    return None if transaction is None else transaction.given_values.settings
+
+
+def _setting(transaction: Any, name: str, missing_ok: bool = False) -> str | None:
+    settings, key = _session_settings(transaction), name.lower()
+    if settings is not None and key != "server_version":  # tools expect PostgreSQL's version here
+        with suppress(ProgrammingError):
+            return settings.get(key)
+    if key not in SETTINGS and not missing_ok:
+        raise ProgrammingError(f'unrecognized configuration parameter "{name}"', sqlstate="42704")
+    return SETTINGS.get(key)
+
+
+def _set_config(transaction: Any, name: str | None, value: str | None, local: bool | None) -> str:
+    settings = _session_settings(transaction)
+    if name is None:
+        raise DataError("SET requires parameter name", sqlstate="22004")
+    if settings is None:
+        raise NotSupportedError("set_config outside a session is not supported")
+    settings.set(name.lower(), value, bool(local))
+    return settings.get(name.lower())
 
 
 def _search_path(implicit: bool) -> Array:
@@ -47,7 +64,7 @@ def _functions() -> list[Function]:
                 "current_setting",
                 (TEXT, *more),
                 TEXT,
-                f"setting({{0}}{', {1}' if more else ''})",
+                f"setting(txn, {{0}}{', {1}' if more else ''})",
                 nullable=bool(more),
                 names=(("setting", _setting),),
             )
@@ -56,6 +73,14 @@ def _functions() -> list[Function]:
     for name in ("pg_get_function_result", "pg_get_function_arguments", "pg_get_function_identity_arguments"):
         made.append(_function(name, (BIGINT,), TEXT, "None", nullable=True))
     made += [
+        _function(
+            "set_config",
+            (TEXT, TEXT, BOOLEAN),
+            TEXT,
+            "set_config(txn, {0}, {1}, {2})",
+            strict=False,
+            names=(("set_config", _set_config),),
+        ),
         _function("pg_get_userbyid", (BIGINT,), TEXT, f"({{0}} and {OWNER_NAME!r})"),
         _function("pg_encoding_to_char", (INTEGER,), TEXT, "({0} is not None and 'UTF8')"),
         _function("pg_is_in_recovery", (), BOOLEAN, "False"),
