@@ -29,8 +29,9 @@ def claim(binder: ExpressionBinder, node: Claim) -> Expr:
     """Bind a claim."""
     args = tuple(map(binder.bind, node.expressions))
     key = "{0}" if len(args) == 1 else f"({', '.join(f'{{{i}}}' for i in range(len(args)))})"
-    template = f"claim_row(txn, txn.table({name_of(node.this)!r}), {key}, {node.args['skips']})"
-    return Call(BOOLEAN, False, "claim_row", template, args, strict=False, names=(("claim_row", claim_row),))
+    template = f"claim_row(txn, txn.table(table_name), {key}, {node.args['skips']})"
+    names = (("claim_row", claim_row), ("table_name", name_of(node.this)))
+    return Call(BOOLEAN, False, "claim_row", template, args, strict=False, names=names)
 
 
 METHODS: Final[dict[type[exp.Expr], Callable[[Any, Any], Expr]]] = {Claim: claim}

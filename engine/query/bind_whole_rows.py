@@ -89,11 +89,16 @@ def document(binder: ExpressionBinder, node: exp.Expr, name: str) -> Expr | None
     slots = "".join(f"{{{i}}}, " for i in range(len(columns)))
     # a document made of the row at once: its type says which of the two kinds it is in
     make, result = (to_jsonb, JSONB) if name.startswith(("jsonb", "to_jsonb")) else (json_text, JSON)
-    template = f"{make.__name__}(Record.of({source.names!r}, ({slots})))"
+    template = f"{make.__name__}(Record.of(columns, ({slots})))"
     args = [_as_json(column) if column.type == JSON else column for column in columns]
     if result == JSON:
         template = f"RowJson({template})"
-    names: tuple[tuple[str, Any], ...] = (("Record", Record), (make.__name__, make), ("RowJson", RowJson))
+    names: tuple[tuple[str, Any], ...] = (
+        ("Record", Record),
+        (make.__name__, make),
+        ("RowJson", RowJson),
+        ("columns", source.names),
+    )
     return Call(result, False, "row", template, tuple(args), strict=False, names=names)
 
 
@@ -124,8 +129,8 @@ def _unnamed_row(binder: ExpressionBinder, node: exp.Anonymous, name: str) -> Ex
     names = tuple(f"f{i + 1}" for i in range(len(parts)))
     slots = "".join(f"{{{i}}}, " for i in range(len(parts)))
     args = tuple(_as_json(p) if p.type == JSON else p for p in parts)
-    made: tuple[tuple[str, Any], ...] = (("Record", Record), ("json_text", json_text))
-    text = Call(JSON, False, "row", f"json_text(Record.of({names!r}, ({slots})))", args, strict=False, names=made)
+    made: tuple[tuple[str, Any], ...] = (("Record", Record), ("json_text", json_text), ("columns", names))
+    text = Call(JSON, False, "row", f"json_text(Record.of(columns, ({slots})))", args, strict=False, names=made)
     return convert(text, JSONB) if name == "to_jsonb" else text
 
 

@@ -69,11 +69,11 @@ class Call(Expr):
 
     Attributes:
         name: the SQL name, for plans and messages.
-        template: Python source with ``{0}``, ``{1}`` for the arguments.
+        template: Python source with ``{0}``, ``{1}`` for the arguments. User text belongs in `args` or `names`.
         args: the arguments.
         strict: NULL if any argument is NULL; otherwise the template deals with None.
         checked: the result is checked against the range of the type (22003).
-        names: objects that the template refers to, beside those of the runtime.
+        names: objects that the template refers to, beside those of the runtime. The names are local to the template.
     """
 
     name: str

@@ -153,14 +153,13 @@ class AggregateCompiler:
                     f"if {pattern if _is_bare(pattern, compiler) else compiler.value(call.args[0])} is not None"
                 )
             return f"len([1 for {pattern} in {members} {' '.join(tests)}])" if tests else f"len({members})"
-        self.module.names.update(call.names)
         template = call.template
         if not template:
             function = find_aggregate(call.name, call.args[0].type)
             assert function is not None
             template = function.template
         direct = [compiler.value(d) for d in call.direct]
-        return template.format(self._values(call, members, pattern, tests, compiler), *direct)
+        return self.module.fill(template, [self._values(call, members, pattern, tests, compiler), *direct], call.names)
 
     def _values(
         self, call: AggregateCall, members: str, pattern: str, tests: list[str], compiler: ExpressionCompiler
@@ -229,7 +228,9 @@ class ColumnTotals:
             tests = " and ".join(self.aggregates.streams.expressions(frame).true(f) for f in self.found.scan.filters)
             wanted = frame.assign("wanted", f"[True if {tests} else False {clauses[0]}]")
             for i in used or {self.found.positions[0]}:
-                lists[i] = frame.assign(lists[i].removeprefix("all_"), f"list(compress({lists[i]}, {wanted}))")
+                lists[i] = frame.assign(
+                    frame.module.label(lists[i]).removeprefix("all_"), f"list(compress({lists[i]}, {wanted}))"
+                )
         counted = lists[min(used or self.found.positions)]
         codes = [self._call(call, lists, counted) for call in plan.calls]
         return frame.assign("grouped", f"[({', '.join(codes)},)]")

@@ -26,7 +26,6 @@ from exdbsql.engine.query.expressions import Expr, Param
 from exdbsql.engine.query.parameters import converter
 from exdbsql.engine.query.parse import Placeholders
 from exdbsql.engine.query.plan import Values, walk
-from exdbsql.engine.query.runtime import ALL_NAMES
 from exdbsql.engine.query.statements import Change, Insert
 from exdbsql.engine.table import TableStore
 from exdbsql.engine.transaction import Transaction
@@ -130,12 +129,8 @@ class _Writer:
                 "            return rows",
             ]
         lines.append(f"    made = [{made} for {target} in rows]")
-        lines += [*indented(self._tested("made")), "    return made", ""]
-        scope: dict[str, Any] = {**ALL_NAMES, **self.module.names}
-        name = f"<rows of {self.change.row.table.name}>"
-        exec(compile("\n".join(lines), name, "exec"), scope)  # noqa: S102  # the source is ours
-        function: BulkRows = scope["rows_of"]
-        return function
+        lines += [*indented(self._tested("made")), "    return made"]
+        return self.module.function("rows_of", lines)
 
     def _plain_tests(self) -> str | None:
         """The test for rows that may stay as they are; None where none may."""

@@ -26,7 +26,6 @@ from exdbsql.engine.query.expressions import Expr
 from exdbsql.engine.query.parameters import converter
 from exdbsql.engine.query.parse import Placeholders
 from exdbsql.engine.query.plan import PointAccess, Scan
-from exdbsql.engine.query.runtime import ALL_NAMES
 from exdbsql.engine.query.statements import Update
 from exdbsql.engine.table import TableStore
 from exdbsql.engine.transaction import Transaction
@@ -158,12 +157,8 @@ class _Writer:
         ]
         if checks:
             lines += ["    for row in changes.values():", *indented(checks, 2)]
-        lines += ["    return changes", ""]
-        scope: dict[str, Any] = {**ALL_NAMES, **self.module.names}
-        name = f"<changes of {self.change.row.table.name}>"
-        exec(compile("\n".join(lines), name, "exec"), scope)  # noqa: S102  # the source is ours
-        function: ChangesOf = scope["changes_of"]
-        return function
+        lines += ["    return changes"]
+        return self.module.function("changes_of", lines)
 
     def _key_of(self, exprs: Sequence[Expr]) -> str:
         codes = [self.compiler.value(e) for e in exprs]

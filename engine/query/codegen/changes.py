@@ -55,11 +55,11 @@ class ChangeCompiler:
         """
         for number, part in bound.tables:
             if isinstance(part, Plan):
-                self.frame.add(f"cte_{number} = {self.rows.rows(part, self.frame)}")
+                self.frame.add(f"{self.module.common_table(number)} = {self.rows.rows(part, self.frame)}")
             else:
                 result = self._change(part)
                 if part.returning is not None:
-                    self.frame.add(f"cte_{number} = {result}")
+                    self.frame.add(f"{self.module.common_table(number)} = {result}")
         if bound.change is not None:
             result = self._change(bound.change)
         else:
@@ -232,7 +232,7 @@ class ChangeCompiler:
     def _when(self, when: MergeWhen, key: str, body: Frame) -> None:
         compiler = self.rows.streams.expressions(body)
         row = self.rows.tuple_of(when.row, body) if when.row else "None"
-        value = "None" if when.action == "nothing" else f"({when.action!r}, {key}, {row})"
+        value = "None" if when.action == "nothing" else f"({self.module.constant(when.action)}, {key}, {row})"
         if when.condition is None:
             body.add(f"    return {value}")
         else:
@@ -268,14 +268,14 @@ class ChangeCompiler:
     def row_tests(self, row: CheckedRow, nullable: Sequence[bool]) -> list[str]:
         """Lines that test the row called ``row``."""
         lines = []
-        table = row.table.name
+        table = self.module.constant(row.table.name)
         for i in self._tested_columns(row, nullable):
             lines.append(f"if row[{i}] is None:")
-            lines.append(f"    null_violation({table!r}, {row.table.columns[i].name!r})")
+            lines.append(f"    null_violation({table}, {self.module.constant(row.table.columns[i].name)})")
         compiler = self.rows.streams.expressions(Frame(self.module, self.frame.lines, {row.row_rel: "row"}))
         for name, check in row.checks:
             lines.append(f"if {compiler.false(check)}:")
-            lines.append(f"    check_violation({table!r}, {name!r}, row)")
+            lines.append(f"    check_violation({table}, {self.module.constant(name)}, row)")
         return lines
 
     # ON CONFLICT

@@ -35,6 +35,6 @@ def folded(expr: Call, frame: Frame, code: Callable[[Frame], str]) -> str:
     if name is None:
         name = module.hoisted["constant", expr] = module.name("constant")
         body = Frame(module)
-        module.root.define(f"compute_{name}", [], body, code(body))
-        module.root.add(f"{name}_known, {name} = tried(compute_{name})")
-    return f"({name} if {name}_known else compute_{name}())"
+        module.root.define(module.companion(name, "compute"), [], body, code(body))
+        module.root.add(f"{module.companion(name, 'known')}, {name} = tried({module.companion(name, 'compute')})")
+    return f"({name} if {module.companion(name, 'known')} else {module.companion(name, 'compute')}())"

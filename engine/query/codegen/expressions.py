@@ -51,7 +51,7 @@ from exdbsql.schema.types import BOOLEAN, NUMERIC
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.subqueries import SubqueryCompiler
 
-_SIMPLE: Final = re.compile(r"[A-Za-z_]\w*(\[\d+\])?|-?\d+|'[^'\\]*'")
+_SIMPLE: Final = re.compile(r"[A-Za-z_]\w*(\[\d+\])?|-?\d+")
 _TO_FLOAT: Final = ("float({0})", "numeric_to_float({0})")
 _INVERSE: Final = {"==": "!=", "!=": "==", "<": ">=", "<=": ">", ">": "<=", ">=": "<"}
 
@@ -192,11 +192,10 @@ class ExpressionCompiler:
             return constants.folded(
                 expr, self.frame, lambda body: ExpressionCompiler(body, self.subqueries).value(expr)
             )
-        self.module.names.update(expr.names)
         if expr.type == NUMERIC or any(a.type == NUMERIC for a in expr.args):
             self.module.numeric = True
         if not expr.strict:
-            return expr.template.format(*[self.value(a) for a in expr.args])
+            return self.module.fill(expr.template, [self.value(a) for a in expr.args], expr.names)
         if expr.name in ("LIKE", "ILIKE") and len(expr.args) == 2 and _is_fixed(expr.args[1]):
             return self._like(expr)
         if expr.template == "substring({0}, {1}, {2})" and all(map(_is_fixed, expr.args[1:])):
@@ -211,7 +210,7 @@ class ExpressionCompiler:
             else:
                 code = self.value(arg)
             codes.append(code)
-        result = self._checked(expr, expr.template.format(*codes))
+        result = self._checked(expr, self.module.fill(expr.template, codes, expr.names))
         return f"(None if {' or '.join(tests)} else {result})" if tests else result
 
     def _hoisted_float(self, param: Param, template: str) -> str:
@@ -220,7 +219,7 @@ class ExpressionCompiler:
         name = self.module.hoisted.get(key)
         if name is None:
             slot = self.module.slot(param.slot)
-            code = template.format(slot)
+            code = self.module.fill(template, [slot])
             if param.nullable:
                 code = f"None if {slot} is None else {code}"
             name = self.module.hoisted[key] = self.module.root.assign(f"{slot}_float", code)
@@ -232,7 +231,8 @@ class ExpressionCompiler:
         key = (expr.name, pattern)
         matches = self.module.hoisted.get(key)
         if matches is None:
-            made = f"like_matcher({self.value(pattern)}, '\\\\', {expr.name == 'ILIKE'})"
+            escape = self.module.constant("\\")
+            made = f"like_matcher({self.value(pattern)}, {escape}, {expr.name == 'ILIKE'})"
             matches = self.module.hoisted[key] = self.module.root.assign("matches", made)
         if not text.nullable:
             return f"{matches}({self.value(text)})"
@@ -259,7 +259,8 @@ class ExpressionCompiler:
         type_name = expr.known_type.name
         if expr.known_type.is_integer:
             limit = INT_LIMITS[type_name]
-            return f"({name} if {-limit - 1} <= ({name} := {code}) <= {limit} else out_of_range({type_name!r}))"
+            error = f"out_of_range({self.module.constant(type_name)})"
+            return f"({name} if {-limit - 1} <= ({name} := {code}) <= {limit} else {error})"
         return f"({name} if -1e308 < ({name} := {code}) < 1e308 else check_float({name}))"
 
     def _case(self, expr: Case) -> str:
@@ -343,7 +344,7 @@ class ExpressionCompiler:
         name = self._item_set(expr)
         if name is None:
             return self.value(_as_comparisons(expr))
-        nulls = [f"{name}_has_null"] if any(i.nullable for i in expr.items) else []
+        nulls = [self.module.companion(name, "has_null")] if any(i.nullable for i in expr.items) else []
         test, arg = self._operand(expr.arg)
         if expr.arg.nullable:
             nulls.append(f"{arg} is None")
@@ -360,7 +361,7 @@ class ExpressionCompiler:
         name = self._item_set(expr)
         if name is None:
             return self.false(_as_comparisons(expr))
-        tests = [f"not {name}_has_null"] if any(i.nullable for i in expr.items) else []
+        tests = [f"not {self.module.companion(name, 'has_null')}"] if any(i.nullable for i in expr.items) else []
         test, arg = self._operand(expr.arg)
         if expr.arg.nullable:
             tests.append(f"{test} is not None")
@@ -376,7 +377,7 @@ class ExpressionCompiler:
             name = self.module.root.assign("items", f"{{{items}}}")
             self.module.hoisted[expr.items] = name
             if any(i.nullable for i in expr.items):
-                self.module.root.add(f"{name}_has_null = None in {name}")
+                self.module.root.add(f"{self.module.companion(name, 'has_null')} = None in {name}")
                 self.module.root.add(f"{name}.discard(None)")
         return name
 

@@ -9,7 +9,6 @@ from exdbsql.engine.catalog import Catalog
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.expressions import Expr
-from exdbsql.engine.query.runtime import ALL_NAMES
 
 
 class Unpredictable(Exception):
@@ -33,8 +32,4 @@ def compile_filters(
     body = [*lines, f"return len([1 for row in rows {tests}])"]
     if module.numeric:
         body = ["with localcontext(NUMERIC_CONTEXT):", *indented(body)]
-    source = "\n".join(["def count(rows, p):", *indented(body), ""])
-    scope: dict[str, Any] = {**ALL_NAMES, **module.names}
-    exec(compile(source, "<sample>", "exec"), scope)  # noqa: S102  # the source is ours, values are never in it
-    count: Callable[[Sequence[Any], Sequence[Any]], int] = scope["count"]
-    return count
+    return module.function("count", ["def count(rows, p):", *indented(body)])

@@ -97,7 +97,6 @@ class FixedPoint:
         """The variable of the list of groups; `others` has the lines of the general way, which gives `other_rows`."""
         module, frame = self.module, self.frame
         module.numeric = True
-        module.names.update(decimal_of=decimal_of, places_in=places_in, bound_of=bound_of, count=count)
         lists = dict(zip(self.found.positions, column_lists(self.found, frame), strict=True))
         wanted = ", ".join(f"({i}, {lists[i]}, {self.scales[i]})" for i in self.fixed)
         store = module.store(self.found.scan.table)
@@ -136,7 +135,7 @@ class FixedPoint:
             passed = " and ".join(test.removeprefix("if ") for test in tests)
             wanted = frame.assign("wanted", f"[True if {passed} else False {loop}]")
             for i, name in self.lists.items():
-                self.lists[i] = frame.assign(self.fixed[i], f"list(compress({name}, {wanted}))")
+                self.lists[i] = frame.assign(self.module.label(self.fixed[i]), f"list(compress({name}, {wanted}))")
         number = f"len({self._some_list()})"
         values = [
             code if call.name == "count" else f"({code} if {number} else None)" for call, code in self._calls(frame)
@@ -151,9 +150,10 @@ class FixedPoint:
         code = self.streams.expressions(self._any_row()).value(bound.value)
         known = self.module.hoisted.get(("constant", bound.value))
         if known is not None:  # computed before the loops, if it can be computed
-            self.tests.append(f"{known}_known")
+            self.tests.append(self.module.companion(known, "known"))
             code = known
-        limit = frame.assign("limit", f"bound_of({code}, {_scale(bound.column)}, {bound.op!r})")
+        arguments = f"{code}, {_scale(bound.column)}, {self.module.constant(bound.op)}"
+        limit = frame.assign("limit", f"{self.module.bind('bound_of', bound_of)}({arguments})")
         return f"if {self.fixed[bound.column.index]} {bound.op} {limit}"
 
     def _loop(self, sources: dict[str, str]) -> str:
@@ -179,10 +179,11 @@ class FixedPoint:
             member = self._code(arg, frame)
         else:
             member, pick = module.name("place"), module.name("pick")
-            sources = {**sources, member: "count()"}
-            own = {i: module.name(f"group_{name}") for i, name in self.fixed.items() if i in self.lists}
+            sources = {**sources, member: f"{module.bind('count', count)}()"}
+            own = {i: module.name(f"group_{module.label(name)}") for i, name in self.fixed.items() if i in self.lists}
             picked = ", ".join(f"{pick}({name})" for name in self.lists.values())
-            loops += f" for {pick} in (places_in({members}),) for {', '.join(own.values())}, in (({picked}),)"
+            places = f"{module.bind('places_in', places_in)}({members})"
+            loops += f" for {pick} in ({places},) for {', '.join(own.values())}, in (({picked}),)"
             self.lists = own
         frame.add(f"{groups} = defaultdict(list)")
         frame.lines += append_to_lists(module, [self._loop(sources), *tests], groups, key_code, member)
@@ -196,7 +197,8 @@ class FixedPoint:
         frame.add(f"{sums} = {{}}")
         lines = [f"{key} = {key_code}", f"{sums}[{key}] = {sums}.get({key}, 0) + {self._code(arg, frame)}"]
         frame.lines += nested_loops(clauses, lines)
-        return f"[({', '.join(keys)}, decimal_of(total, {_scale(arg)})) for {key}, total in {sums}.items()]"
+        exact = f"{self.module.bind('decimal_of', decimal_of)}(total, {_scale(arg)})"
+        return f"[({', '.join(keys)}, {exact}) for {key}, total in {sums}.items()]"
 
     def _calls(self, frame: Frame) -> Iterator[tuple[AggregateCall, str]]:
         """Source of the calls over the lists of a group; a sum that several need is made once."""
@@ -211,7 +213,7 @@ class FixedPoint:
             if total is None:
                 totals[arg] = self.module.name("total")
                 total = f"({totals[arg]} := sum({self._values(arg, frame)}))"
-            exact = f"decimal_of({total}, {_scale(arg)})"
+            exact = f"{self.module.bind('decimal_of', decimal_of)}({total}, {_scale(arg)})"
             yield call, f"numeric_divide({exact}, {number})" if call.name == "avg" else exact
 
     def _values(self, expr: Expr, frame: Frame) -> str:
@@ -231,7 +233,7 @@ class FixedPoint:
         factor = 10 ** ((own if scale is None else scale) - own)
         if isinstance(expr, Call):
             exact = "*" in expr.template  # a product has the decimals of both factors together
-            code = expr.template.format(*(self._code(a, frame, None if exact else own) for a in expr.args))
+            code = self.module.fill(expr.template, [self._code(a, frame, None if exact else own) for a in expr.args])
             return code if factor == 1 else f"({code} * {factor})"
         if isinstance(expr, Column):
             return self.fixed[expr.index] if factor == 1 else f"({self.fixed[expr.index]} * {factor})"

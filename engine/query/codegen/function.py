@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import itertools
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
@@ -11,17 +10,14 @@ from exdbsql.engine.catalog import Catalog
 from exdbsql.engine.query.codegen.changes import ChangeCompiler
 from exdbsql.engine.query.codegen.module import Module, indented
 from exdbsql.engine.query.codegen.rows import RowsCompiler
-from exdbsql.engine.query.nesting import too_complex
-from exdbsql.engine.query.runtime import ALL_NAMES
 from exdbsql.engine.query.statements import BoundStatement
 
-_NUMBERS: Final = itertools.count(1)
 _MANY: Final = 20
 
 
 @dataclass(frozen=True, slots=True)
 class CompiledFunction:
-    """A function ``run(txn, p)`` and its source."""
+    """A function ``run(txn, p)`` and its listing for EXPLAIN PYTHON."""
 
     source: str
     call: Callable[[Any, tuple[Any, ...]], Any]
@@ -38,8 +34,8 @@ def compile_statement(bound: BoundStatement, database: Catalog) -> CompiledFunct
         result = rows.rows(bound.query, module.root)
     body = _body(module, result)
     head = _parameters(module.slots)
-    source = "\n".join(["def run(txn, p):", *indented([*head, *body]), ""])
-    return CompiledFunction(source, _compiled(source, module.names))
+    lines = ["def run(txn, p):", *indented([*head, *body])]
+    return CompiledFunction(module.listing(lines), module.function("run", lines))
 
 
 def _parameters(slots: Collection[int]) -> list[str]:
@@ -52,8 +48,7 @@ def _parameters(slots: Collection[int]) -> list[str]:
 
 def compile_function(module: Module, arguments: Sequence[str], result: str) -> Callable[..., Any]:
     """Compile a function of other arguments that gives `result`, source of an expression; ``txn``, which the clock needs, may be None."""
-    source = "\n".join([f"def run({', '.join(arguments)}):", *indented(_body(module, result)), ""])
-    return _compiled(source, module.names)
+    return module.function("run", [f"def run({', '.join(arguments)}):", *indented(_body(module, result))])
 
 
 def _body(module: Module, result: str) -> list[str]:
@@ -65,16 +60,3 @@ def _body(module: Module, result: str) -> list[str]:
     if "transaction_start" in module.clocks:  # comes first: no statement starts before its transaction
         body.insert(0, "transaction_start = now() if txn is None else txn.now()")
     return body
-
-
-def _compiled(source: str, names: dict[str, Any]) -> Callable[..., Any]:
-    filename = f"<statement {next(_NUMBERS)}>"
-    scope: dict[str, Any] = {**ALL_NAMES, **names}
-    try:
-        exec(compile(source, filename, "exec"), scope)  # noqa: S102  # the source is ours, values are never in it
-    except (MemoryError, SyntaxError) as error:
-        if isinstance(error, SyntaxError) and "too many" not in str(error):
-            raise
-        raise too_complex() from None
-    run: Callable[..., Any] = scope["run"]
-    return run

@@ -2,36 +2,22 @@
 
 from __future__ import annotations
 
-import builtins
-import keyword
-import math
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
 from exdbsql.engine.catalog import Catalog
 from exdbsql.engine.index import Index
-from exdbsql.engine.query.functions import LIBRARY_NAMES
-from exdbsql.engine.query.runtime import ALL_NAMES
+from exdbsql.engine.query.codegen.namespace import Namespace
 from exdbsql.engine.table import TableStore
-
-_RESERVED: Final = (
-    frozenset(ALL_NAMES)
-    | frozenset(dir(builtins))
-    | LIBRARY_NAMES
-    | {"txn", "p", "run", "transaction_start", "statement_start"}
-)
-_GIVEN_LATER: Final = ("parse_", "format_", "coerce_", "compare_", "match_", "own_", "jsonb_to_", "enum_", "record_")
-"""How names begin that templates bring with them; a variable must not take one of them first."""
 
 
 @dataclass(slots=True)
-class Module:
+class Module(Namespace):
     """One generated function and what it refers to.
 
     Attributes:
         database: whose tables the function reads.
-        names: its globals, beside the runtime's.
         slots: the parameters it uses.
         root: the frame of the function itself.
         clocks: the times that it uses: variables of :class:`~exdbsql.engine.query.expressions.Clock`.
@@ -41,35 +27,16 @@ class Module:
     """
 
     database: Catalog
-    names: dict[str, Any] = field(default_factory=dict)
     slots: set[int] = field(default_factory=set)
     root: Frame = field(init=False)
     clocks: set[str] = field(default_factory=set)
     numeric: bool = False
     folds: bool = False
-    taken: set[str] = field(default_factory=set)
-    numbers: dict[str, int] = field(default_factory=dict)
     hoisted: dict[Any, str] = field(default_factory=dict)
     scanned: dict[int, str] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         self.root = Frame(self)
-
-    def name(self, wish: str) -> str:
-        """A variable name like `wish` that is not used yet."""
-        base = "".join(c if c.isalnum() or c == "_" else "_" for c in wish if c.isascii()) or "x"
-        if base[0].isdigit():
-            base = "_" + base
-        if base.startswith(_GIVEN_LATER):
-            base = f"v_{base}"
-        n = self.numbers.get(base, 1)
-        made = base if n == 1 else f"{base}_{n}"
-        while made in self.taken or made in _RESERVED or made in self.names or keyword.iskeyword(made):
-            n += 1
-            made = f"{base}_{n}"
-        self.numbers[base] = n + 1
-        self.taken.add(made)
-        return made
 
     def temporary(self) -> str:
         """A name for a value inside an expression."""
@@ -80,13 +47,9 @@ class Module:
         self.slots.add(number)
         return f"p{number}"
 
-    def bind(self, wish: str, value: Any) -> str:
-        """A global name for an object; the same object under the same wish gets one name."""
-        if self.names.get(wish) is value:
-            return wish
-        made = self.name(wish)
-        self.names[made] = value
-        return made
+    def common_table(self, number: int) -> str:
+        """The variable of the rows of a common table expression."""
+        return self.name_for(("cte", number), f"cte_{number}")
 
     def store(self, table: str) -> str:
         """The global name of a table."""
@@ -98,16 +61,6 @@ class Module:
         store: TableStore = self.database.table(table)
         found: Index | TableStore = store if index is None else store.indexes[index]
         return self.store(table) if index is None else self.bind(f"index_{index}", found)
-
-    def constant(self, value: Any) -> str:
-        """Source of a constant."""
-        if value is None or value is True or value is False or type(value) in (int, str, bytes):
-            return repr(value)
-        if type(value) is float and math.isfinite(value):
-            return repr(value)
-        shown = repr(value)  # values that are equal may be written differently: 1.0 and 1.00, 1 month and 30 days
-        same = (n for n, v in self.names.items() if v is value or (type(v) is type(value) and repr(v) == shown))
-        return next(same, None) or self.bind("constant", value)
 
 
 @dataclass(slots=True)

@@ -26,7 +26,6 @@ from exdbsql.engine.query.context import COMPARE, Slot
 from exdbsql.engine.query.expressions import Column, Expr
 from exdbsql.engine.query.parse import Placeholders
 from exdbsql.engine.query.plan import Plan, PointAccess, Project, RangeAccess, Scan, SeekAccess, walk
-from exdbsql.engine.query.runtime import ALL_NAMES
 from exdbsql.engine.short_range import rows_between
 
 ReadShortcut = Callable[[tuple[Any, ...], Any, int], list[tuple[Any, ...]] | None]
@@ -62,11 +61,7 @@ def compile_read(
     lines = parameter_lines("read", "snapshot", placeholders.count, literals)
     if any(tests):
         lines += [f"    if not ({' and '.join(t for t in tests if t)}):", "        return None"]
-    source = "\n".join([*lines, *indented(body), ""])
-    scope: dict[str, Any] = {**ALL_NAMES, "rows_between": rows_between, **writer.module.names}
-    exec(compile(source, f"<shortcut of {scan.table}>", "exec"), scope)  # noqa: S102  # the source is ours
-    read: ReadShortcut = scope["read"]
-    return read
+    return writer.module.function("read", [*lines, *indented(body)], rows_between=rows_between)
 
 
 def guard_of(slot: Slot, variable: str) -> str | None:

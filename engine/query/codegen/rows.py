@@ -165,13 +165,15 @@ class RowsCompiler:
         found = f"txn.rows_and_column({self.module.store(scan.table)}, {plan.keys[0].index})"
         return f"first_rows(*{found}, {stop}, {keys})"
 
+    def _count(self, count: Expr, clause: str, frame: Frame) -> str:
+        return f"limit_count({self.streams.expressions(frame).value(count)}, {self.module.constant(clause)})"
+
     def _limit(self, plan: Limit, frame: Frame) -> str:
-        compiler = self.streams.expressions(frame)
         limit, offset = "None", "None"
         if plan.limit is not None:
-            limit = frame.assign("limit", f"limit_count({compiler.value(plan.limit)}, 'LIMIT')")
+            limit = frame.assign("limit", self._count(plan.limit, "LIMIT", frame))
         if plan.offset is not None:
-            offset = frame.assign("offset", f"limit_count({compiler.value(plan.offset)}, 'OFFSET')")
+            offset = frame.assign("offset", self._count(plan.offset, "OFFSET", frame))
         stop = f"None if {limit} is None else {limit} + ({offset} or 0)" if plan.offset is not None else limit
         if isinstance(plan.child, Project):
             return self._limited_project(plan.child, frame, offset, stop)
@@ -181,9 +183,8 @@ class RowsCompiler:
         return f"{self.rows(plan.child, frame)}[{offset if offset != 'None' else ''}:{stop if stop != 'None' else ''}]"
 
     def _limit_with_ties(self, plan: LimitWithTies, frame: Frame) -> str:
-        compiler = self.streams.expressions(frame)
-        limit = f"limit_count({compiler.value(plan.limit)}, 'LIMIT')"
-        offset = "None" if plan.offset is None else f"limit_count({compiler.value(plan.offset)}, 'OFFSET')"
+        limit = self._count(plan.limit, "LIMIT", frame)
+        offset = "None" if plan.offset is None else self._count(plan.offset, "OFFSET", frame)
         return f"first_with_ties({self.rows(plan.child, frame)}, {limit}, {offset}, {plan.keys!r})"
 
     def _limited_project(self, plan: Project, frame: Frame, offset: str, stop: str) -> str:
@@ -211,7 +212,7 @@ class RowsCompiler:
         rels = plan.table_rels or (None,) * len(plan.ctes)
         for (number, _, cte), rel in zip(plan.ctes, rels, strict=True):
             if rel is None:
-                self.module.root.add(f"cte_{number} = {self.rows(cte, self.module.root)}")
+                self.module.root.add(f"{self.module.common_table(number)} = {self.rows(cte, self.module.root)}")
             else:
                 frame.env[rel] = frame.assign(f"table_{number}", self.rows(cte, frame))
         return self.rows(plan.body, frame)

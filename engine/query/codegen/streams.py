@@ -73,7 +73,7 @@ class StreamCompiler:
             case Derived():
                 return self._derived(plan, frame)
             case CteScan():
-                table = f"cte_{plan.cte}" if plan.table_rel is None else frame.env[plan.table_rel]
+                table = self.module.common_table(plan.cte) if plan.table_rel is None else frame.env[plan.table_rel]
                 return [f"for {self.variable(plan.rel, plan.alias, frame)} in {table}"]
             case FunctionScan():
                 return self.sets.scan(plan, frame)
@@ -208,13 +208,13 @@ class StreamCompiler:
                 found = self.module.name("rows_right")
                 place.add(f"{found} = [{_tuple(pattern)} {self.joined(clauses)}]")
         elif _matches_one(plan):
-            table = self.module.name("hash_" + pattern.split(",")[0])
+            table = self.module.name("hash_" + self.module.label(pattern.split(",")[0]))
             key = self._key(plan.right_keys, compiler)
             place.add(f"{table} = {{{key}: {_tuple(pattern)} {self.joined(clauses)}}}")
             wanted = self._key(plan.left_keys, self.expressions(frame))
             found = f"{table}.get({self.iterable(wanted, plan.left_keys, frame)})"
         else:
-            table = self.module.name("hash_" + pattern.split(",")[0])
+            table = self.module.name("hash_" + self.module.label(pattern.split(",")[0]))
             self.fill(table, clauses, self._key(plan.right_keys, compiler), _tuple(pattern), place)
             if any(k.nullable for k in plan.right_keys):
                 self._drop_null_keys(table, len(plan.right_keys), place)

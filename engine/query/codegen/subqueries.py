@@ -49,8 +49,8 @@ class SubqueryCompiler:
     def scalar(self, expr: ScalarSubquery, frame: Frame) -> str:
         """The value of a scalar subquery."""
         if expr.whole:
-            self.module.names["array_of_rows"] = array_of_rows
-            return self.call(expr.plan, frame, "array_query", "array_of_rows({0})")
+            function = self.module.bind("array_of_rows", array_of_rows)
+            return self.call(expr.plan, frame, "array_query", function + "({0})")
         return self.call(expr.plan, frame, "scalar_query", "scalar({0})")
 
     def exists(self, expr: Exists, frame: Frame) -> str:

@@ -237,7 +237,6 @@ class _Ordering:
             function = find_aggregate(aggregate.name, aggregate.args[0].type if aggregate.args else None)
             assert function is not None
             template = function.template
-        self.module.names.update(aggregate.names)
         direct = [self.expressions.value(d) for d in aggregate.direct]
         kind = "count" if aggregate.name == "count" else template.partition("(")[0]
         if ", True)" in template:
@@ -246,8 +245,8 @@ class _Ordering:
         arguments = [
             self.source.made(self._value(aggregate), "values", aggregate.args, aggregate.condition),
             self._frame(call.spec),
-            repr(kind),
-            f"lambda values: {template.format('values', *direct)}",
+            self.module.constant(kind),
+            f"lambda values: {self.module.fill(template, ['values', *direct], aggregate.names)}",
             str(aggregate.nulls == "keep"),
             str(holes),
             *self._moving(kind, aggregate),
@@ -286,7 +285,7 @@ class _Ordering:
             start, end = self._range_bound(frame.start, "starting"), self._range_bound(frame.end, "ending")
         else:
             start, end = self._distance(frame.start, "starting"), self._distance(frame.end, "ending")
-        return f"WindowFrame({frame.mode!r}, {start}, {end}, {frame.exclude!r})"
+        return f"WindowFrame({self.module.constant(frame.mode)}, {start}, {end}, {self.module.constant(frame.exclude)})"
 
     def _distance(self, bound: FrameBound, which: str) -> str:
         if bound.kind == "unbounded":
@@ -294,11 +293,11 @@ class _Ordering:
         return "0" if bound.kind == "current" else self._offset(bound, which)
 
     def _range_bound(self, bound: FrameBound, which: str) -> str:
-        return f"({bound.kind!r}, {self._offset(bound, which) if bound.kind == 'offset' else None})"
+        return f"({self.module.constant(bound.kind)}, {self._offset(bound, which) if bound.kind == 'offset' else None})"
 
     def _offset(self, bound: FrameBound, which: str) -> str:
         assert bound.offset is not None
-        value = f"window_offset_of({self.expressions.value(bound.offset)}, {which!r})"
+        value = f"window_offset_of({self.expressions.value(bound.offset)}, {self.module.constant(which)})"
         return self.frame.assign("distance", f"-{value}" if bound.before else value)
 
 

@@ -32,7 +32,6 @@ from exdbsql.engine.query.expressions import Expr, Param
 from exdbsql.engine.query.parameters import converter
 from exdbsql.engine.query.parse import Placeholders
 from exdbsql.engine.query.plan import PointAccess, Scan, Values
-from exdbsql.engine.query.runtime import ALL_NAMES
 from exdbsql.engine.query.statements import Change, Delete, Insert, Update
 from exdbsql.engine.single_change import SingleChange
 from exdbsql.engine.single_row import checked_of, row_committer, stays_unique
@@ -101,19 +100,16 @@ def _compiled(
     for number, slot in enumerate(slots[literals:], literals):
         lines += indented(_converted(slot, f"p{number}", number in writer.never_null, writer.module))
     lines += indented(body)
-    source = "\n".join([*lines, ""])
-    scope: dict[str, Any] = {
-        **ALL_NAMES,
-        **writer.module.names,
-        "dictionary": dictionary,
-        "lock": database.commit_lock,
-        "holders": database.snapshots.holders,
-        "new": SingleChange.__new__,
-        "SingleChange": SingleChange,
-        "stays_unique": stays_unique,
-    }
-    exec(compile(source, f"<shortcut of {writer.name}>", "exec"), scope)  # noqa: S102  # the source is ours
-    return scope["write"]
+    return writer.module.function(
+        "write",
+        lines,
+        dictionary=dictionary,
+        lock=database.commit_lock,
+        holders=database.snapshots.holders,
+        new=SingleChange.__new__,
+        SingleChange=SingleChange,
+        stays_unique=stays_unique,
+    )
 
 
 def _is_plain_statement(change: Insert | Update | Delete, dictionary: Dictionary) -> bool:

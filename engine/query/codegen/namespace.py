@@ -1,0 +1,123 @@
+"""The identifiers and globals of a generated function, and the only place where generated source is compiled.
+
+No name or string of a statement is part of the source. An identifier is either a fixed word of the generator (``txn``,
+``row``, ``p0``, a function of the runtime) or is allocated here as ``_0``, ``_1`` and so on. Every string is a global.
+An allocated identifier has a label, which may be any text. Labels appear only in the listing of EXPLAIN PYTHON, which
+is never compiled.
+"""
+
+from __future__ import annotations
+
+import ast
+import itertools
+import keyword
+import math
+import re
+from collections.abc import Callable, Hashable, Iterable, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+from exdbsql.engine.query.nesting import too_complex
+from exdbsql.engine.query.runtime import ALL_NAMES
+
+_ALLOCATED: Final = re.compile(r"\b(_\d+)\b")
+_FIXED_WORD: Final = re.compile(r"(?<![.\w])[A-Za-z]\w*")
+_TEMPLATE_TOKEN: Final = re.compile(r"""(b?'(?:[^'\\]|\\.)*'|b?"(?:[^"\\]|\\.)*")|(?<![.\w])[^\W\d]\w*""")
+_NUMBERS: Final = itertools.count(1)
+
+
+@dataclass(slots=True)
+class Namespace:
+    """Allocates the identifiers of one generated function, and holds its globals."""
+
+    _labels: dict[str, str] = field(default_factory=dict, init=False)
+    _globals: dict[str, Any] = field(default_factory=dict, init=False)
+    _by_key: dict[Hashable, str] = field(default_factory=dict, init=False)
+
+    def name(self, label: str) -> str:
+        """A new identifier."""
+        name = f"_{len(self._labels)}"
+        self._labels[name] = label
+        return name
+
+    def name_for(self, key: Hashable, label: str) -> str:
+        """The identifier of `key`, allocated on the first call."""
+        name = self._by_key.get(key)
+        if name is None:
+            name = self._by_key[key] = self.name(label)
+        return name
+
+    def companion(self, name: str, role: str) -> str:
+        """The identifier of a variable that belongs to the variable `name`, such as a flag."""
+        return self.name_for((name, role), f"{self.label(name)}_{role}")
+
+    def label(self, name: str) -> str:
+        """The label of an identifier, for use in another label."""
+        return self._labels.get(name, name)
+
+    def bind(self, label: str, value: Any) -> str:
+        """The identifier of a global that holds `value`."""
+        name = self.name_for(("text", value) if type(value) is str else ("object", id(value)), label)
+        self._globals[name] = value
+        return name
+
+    def constant(self, value: Any) -> str:
+        """Source of a constant. Only None, booleans and finite numbers are written as literals."""
+        if value is None or type(value) in (bool, int) or (type(value) is float and math.isfinite(value)):
+            return repr(value)
+        return self.bind("constant", value)
+
+    def fill(self, template: str, arguments: Sequence[str], names: Iterable[tuple[str, Any]] = ()) -> str:
+        """Source of a template, with `arguments` in place of ``{0}``, ``{1}`` and so on.
+
+        The objects in `names` and the string literals of the template become globals first. Two templates can therefore
+        use one name for different objects, and braces in a string have no meaning.
+        """
+        objects = dict(names)
+
+        def bound(match: re.Match[str]) -> str:
+            token = match[0]
+            if match[1]:
+                return self.constant(ast.literal_eval(token))
+            return self.bind(token, objects[token]) if token in objects else token
+
+        return _TEMPLATE_TOKEN.sub(bound, template).format(*arguments)
+
+    def function(self, name: str, lines: Sequence[str], **fixed: Any) -> Callable[..., Any]:
+        """Compile `lines`, which define the function `name`; `fixed` are further globals."""
+        source = "\n".join([*lines, ""])
+        if not source.isascii() or "'" in source or '"' in source or "#" in source:
+            raise AssertionError("generated source contains text that is not bound as a constant")
+        scope: dict[str, Any] = {**ALL_NAMES, **fixed, **self._globals}
+        try:
+            exec(compile(source, f"<statement {next(_NUMBERS)}>", "exec"), scope)  # noqa: S102  # holds no user text
+        except (MemoryError, SyntaxError) as error:
+            if isinstance(error, SyntaxError) and "too many" not in str(error):
+                raise
+            raise too_complex() from None
+        function: Callable[..., Any] = scope[name]
+        return function
+
+    def listing(self, lines: Sequence[str]) -> str:
+        """`lines` for display, with unique labels in place of identifiers and with strings written out."""
+        source = "\n".join([*lines, ""])
+        parts = _ALLOCATED.split(source)
+        used = set(parts[1::2])
+        taken = dict.fromkeys(_FIXED_WORD.findall(source), 1)
+        shown = {}
+        for name, label in self._labels.items():
+            if name in used:
+                value = self._globals.get(name)
+                shown[name] = repr(value) if type(value) in (str, bytes) else _unique_word(label, taken)
+        parts[1::2] = [shown[name] for name in parts[1::2]]
+        return "".join(parts)
+
+
+def _unique_word(label: str, taken: dict[str, int]) -> str:
+    """A word like `label` that is not in `taken`, which maps each word to its last suffix."""
+    word = base = label if label.isidentifier() else re.sub(r"\W|^(?=\d|$)", "_", label)
+    while word in taken or keyword.iskeyword(word):
+        taken[base] = taken.get(base, 1) + 1
+        word = f"{base}_{taken[base]}"
+    taken[word] = 1
+    return word
