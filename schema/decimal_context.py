@@ -48,3 +48,34 @@ def in_own_context(function: Callable[P, T]) -> Callable[P, T]:
             setcontext(outer)
 
     return call
+
+
+class SessionContext(Context):
+    """The context in which the statements of one session run.
+
+    Attributes:
+        host: the context of the caller of the running statement.
+    """
+
+    host: Context
+
+    def __init__(self) -> None:
+        standard = new_context()
+        super().__init__(standard.prec, standard.rounding, standard.Emin, standard.Emax, 1, 0, [], dict(standard.traps))
+
+
+def in_host_context(function: Callable[..., T]) -> Callable[..., T]:
+    """Wrap host code that a statement calls, so that it cannot change the statement's context.
+
+    The code gets the host's context. If the statement has installed a more precise one, the code gets a copy of that.
+    """
+
+    def call(*arguments: object) -> T:
+        own = getcontext()
+        try:
+            setcontext(own.host if type(own) is SessionContext else own.copy())
+            return function(*arguments)
+        finally:
+            setcontext(own)
+
+    return call

@@ -1,0 +1,54 @@
+"""Forcing files and folders to stable storage.
+
+On macOS, ``fsync`` leaves data in the drive's volatile cache, and only ``F_FULLFSYNC`` flushes that cache.
+"""
+
+import errno
+import os
+import sys
+from pathlib import Path
+from typing import Final
+
+try:
+    import fcntl
+except ImportError:
+    fcntl = None  # type: ignore[assignment]
+
+_UNSUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINVAL)
+
+
+def sync_file(descriptor: int) -> None:
+    """Make the contents and metadata of a file durable."""
+    if not _full_sync(descriptor):
+        os.fsync(descriptor)
+
+
+def sync_data(descriptor: int) -> None:
+    """Make the contents and length of a file durable."""
+    if not _full_sync(descriptor):
+        getattr(os, "fdatasync", os.fsync)(descriptor)
+
+
+def sync_folder(folder: Path) -> None:
+    """Make the names in a folder durable. Windows has no such operation."""
+    if sys.platform == "win32":
+        return
+    descriptor = os.open(folder, os.O_RDONLY)
+    try:
+        sync_file(descriptor)
+    finally:
+        os.close(descriptor)
+
+
+def _full_sync(descriptor: int) -> bool:
+    """Use F_FULLFSYNC. Return False if the system or the file system lacks it; any other failure is raised."""
+    command = getattr(fcntl, "F_FULLFSYNC", None)
+    if command is None:
+        return False
+    try:
+        fcntl.fcntl(descriptor, command)
+    except OSError as error:
+        if error.errno in _UNSUPPORTED:
+            return False
+        raise
+    return True
