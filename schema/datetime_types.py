@@ -1,9 +1,8 @@
 """Dates and times: date, time, timestamp, timestamptz.
 
-The session's time zone is always UTC, so that what a literal means does not depend on the node that reads it. Text is
-ISO 8601 as PostgreSQL prints it (``DateStyle = ISO``); the other spellings that PostgreSQL can read ("January 8, 1999",
-"tomorrow", zone names) are refused with a hint: what they mean depends on settings or on the clock.
-Python's range holds: years 1 to 9999, and no ``24:00``, no infinity.
+The session's time zone is always UTC, so that what a literal means does not depend on the node that reads it. ISO 8601
+is read here, and means the same under every DateStyle. `datetime_text` reads the other spellings.
+Python's range holds: years 1 to 9999, no time ``24:00``, no infinity.
 """
 
 import re
@@ -11,14 +10,19 @@ from collections.abc import Callable
 from datetime import UTC, date, datetime, time, timedelta, timezone
 from typing import Any
 
-from exdbsql.schema import sqlstate
+from exdbsql.schema import date_style, sqlstate
 from exdbsql.schema.conversion import Conversions, mismatch, shortened
+from exdbsql.schema.datetime_text import BadSpelling, microseconds, read_moment, read_time
 from exdbsql.schema.errors import DataError
 
 MAX_SECOND_DIGITS = 6
 DATE_HINT = "Write dates as YYYY-MM-DD, e.g. '1999-01-08'."
 TIME_HINT = "Write times as HH:MM:SS, e.g. '04:05:06.789'."
 TIMESTAMP_HINT = "Write timestamps as YYYY-MM-DD HH:MM:SS with an optional offset, e.g. '1999-01-08 04:05:06+02'."
+_ISO_ONLY_HINT = "Definitions and index expressions read only ISO 8601. Use to_date or to_timestamp with a template."
+_RELATIVE_HINT = "Use CURRENT_DATE or CURRENT_TIMESTAMP, e.g. CURRENT_DATE + 1 for tomorrow."
+_RELATIVE = re.compile(r"\b(now|today|tomorrow|yesterday)\b", re.IGNORECASE)
+_ANY_DAY = datetime(2000, 1, 1)
 
 _DATE = r"(?:(\d{4})-(\d{1,2})-(\d{1,2})|(\d{4})(\d{2})(\d{2}))"
 _TIME = r"(\d{1,2}):(\d{1,2})(?::(\d{1,2})(\.\d*)?)?"
@@ -32,14 +36,9 @@ def _bad_format(name: str, text: str, hint: str) -> DataError:
     return DataError(message, sqlstate=sqlstate.INVALID_DATETIME_FORMAT, hint=hint)
 
 
-def _field_overflow(text: object) -> DataError:
+def _field_overflow(text: object, hint: str | None = None) -> DataError:
     message = f'date/time field value out of range: "{shortened(str(text))}"'
-    return DataError(message, sqlstate=sqlstate.DATETIME_FIELD_OVERFLOW)
-
-
-def _fraction(text: str | None) -> int:
-    """Microseconds in ``.123``; more than six digits round, halves to even."""
-    return round(float(text) * 1_000_000) if text and len(text) > 1 else 0
+    return DataError(message, sqlstate=sqlstate.DATETIME_FIELD_OVERFLOW, hint=hint)
 
 
 def _zone(fields: tuple[str | None, ...]) -> timezone | None:
@@ -56,22 +55,47 @@ def _clock(hour: str, minute: str, second: str | None, fraction: str | None) -> 
     """Time since midnight; ValueError where a field is out of range."""
     plain = time(int(hour), int(minute), int(second or 0))
     elapsed = timedelta(hours=plain.hour, minutes=plain.minute, seconds=plain.second)
-    return elapsed + timedelta(microseconds=_fraction(fraction))
+    return elapsed + timedelta(microseconds=microseconds(fraction))
 
 
 def _parse_moment(name: str, text: str, hint: str) -> datetime:
     """Date, time and zone as written; naive where no zone is written."""
     found = _TIMESTAMP_TEXT.fullmatch(text)
-    if found is None:
-        raise _bad_format(name, text, hint)
-    fields = found.groups()
+    if found is not None:
+        fields = found.groups()
+        try:
+            day = datetime(*(int(part) for part in (fields[:3] if fields[0] else fields[3:6])))  # type: ignore[arg-type]  # three numbers
+            if fields[6] is None:
+                return day
+            return (day + _clock(*fields[6:10])).replace(tzinfo=_zone(fields[10:15]))
+        except (ValueError, OverflowError):
+            pass  # 24:00 and leap seconds are valid
+    return _parse_in_style(name, text, hint)
+
+
+def _parse_in_style(name: str, text: str, hint: str, *, time_only: bool = False) -> datetime:
+    """Read a spelling that is not plain ISO 8601, under the DateStyle in force."""
+    style = date_style.current.get()
+    order = style.order or "MDY"
     try:
-        day = datetime(*(int(part) for part in (fields[:3] if fields[0] else fields[3:6])))  # type: ignore[arg-type]  # three numbers
-        if fields[6] is None:
-            return day
-        return (day + _clock(*fields[6:10])).replace(tzinfo=_zone(fields[10:15]))
+        if time_only:
+            moment = _ANY_DAY + read_time(text, order)
+        else:
+            moment = read_moment(text, order, date_only=name == "date")
+    except BadSpelling:
+        raise _bad_format(name, text, _RELATIVE_HINT if _RELATIVE.search(text) else hint) from None
     except (ValueError, OverflowError):
-        raise _field_overflow(text) from None
+        if not re.match(r"\s*\d\d?[-/. ]", text):
+            raise _field_overflow(text) from None
+        advice = f"DateStyle has the order {order}. To change it: SET DateStyle = {'MDY' if order == 'DMY' else 'DMY'}."
+        raise _field_overflow(text, advice if style.order else _ISO_ONLY_HINT) from None
+    if time_only and moment.date() != _ANY_DAY.date():
+        raise _field_overflow(text)
+    if style.order is None:
+        raise _bad_format(name, text, _ISO_ONLY_HINT)
+    if style.spellings is not None:
+        style.spellings[text] = str(moment.time() if time_only else moment.date() if name == "date" else moment)
+    return moment
 
 
 def _parse_date(text: str) -> date:
@@ -141,7 +165,7 @@ def date_conversions() -> Conversions:
 def time_conversions(name: str, precision: int | None) -> Conversions:
     """Behaviour of time (without time zone); `precision` counts digits of a second."""
     rounded = _rounder(precision)
-    anchor = datetime(2000, 1, 1)
+    anchor = _ANY_DAY
 
     def fit(value: time) -> time:
         if rounded is None:
@@ -154,13 +178,14 @@ def time_conversions(name: str, precision: int | None) -> Conversions:
     def parse(text: str) -> time:
         found = _TIME_TEXT.fullmatch(text)
         if found is None:
-            if ":" in text and _TIMESTAMP_TEXT.fullmatch(text):
+            dated = _TIMESTAMP_TEXT.fullmatch(text)
+            if dated and dated[7] not in (None, "24") and dated[9] != "60":
                 return fit(_parse_moment(name, text, TIME_HINT).time())
-            raise _bad_format(name, text, TIME_HINT)
+            return fit(_parse_in_style(name, text, TIME_HINT, time_only=True).time())
         try:
             moment = anchor + _clock(*found.groups()[:4])
         except ValueError:
-            raise _field_overflow(text) from None
+            moment = _parse_in_style(name, text, TIME_HINT, time_only=True)
         if moment.date() != anchor.date():
             raise _field_overflow(text)
         return fit(moment.time())

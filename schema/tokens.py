@@ -53,6 +53,9 @@ class Token(NamedTuple):
         return self.kind is TokenKind.SYMBOL and self.value in symbols
 
 
+STRING_CONTINUATION = r"[ \t\f]*+(?:--[^\n\r]*+)?[\n\r](?:\s|--[^\n\r]*+)*+"
+"""The pattern of what joins two quoted strings into one constant: white space with a line break."""
+
 _LEXICON = re.compile(
     r"""
       (?P<blank> (?: \s+ | --[^\n]* )+ )
@@ -68,6 +71,8 @@ _LEXICON = re.compile(
     """,
     re.VERBOSE | re.DOTALL,
 )
+_NEXT_PART = re.compile(STRING_CONTINUATION + r"('(?:[^']|'')*+')")
+_NEXT_ESCAPED_PART = re.compile(STRING_CONTINUATION + r"('(?:[^'\\]|\\.|'')*+')", re.DOTALL)
 _COMMENT_EDGE = re.compile(r"/\*|\*/")
 _ESCAPE = re.compile(r"\\(?:([0-7]{1,3})|x([0-9a-fA-F]{1,2})|u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8})|(.))", re.DOTALL)
 _CONTROL = {"b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t"}
@@ -93,6 +98,8 @@ def scan(text: str, start: int = 0) -> Iterator[Token]:
             position = end
         else:
             token = _token(text, found)
+            if token.kind is TokenKind.STRING and kind != "dollar":
+                token = _continued(text, token)
             yield token
             position = token.end
 
@@ -146,6 +153,16 @@ def _token(text: str, found: re.Match[str]) -> Token:
     if found["parameter"] is not None:
         return Token(TokenKind.PARAMETER, raw, start, end)
     return Token(TokenKind.NUMBER if found["number"] is not None else TokenKind.SYMBOL, raw, start, end)
+
+
+def _continued(text: str, first: Token) -> Token:
+    """A string together with the parts that continue it on the next lines."""
+    prefix, pattern = ("E", _NEXT_ESCAPED_PART) if text[first.start] in "eE" else ("", _NEXT_PART)
+    parts, end = [first.value], first.end
+    while part := pattern.match(text, end):
+        parts.append(_string_content(prefix + part[1]))
+        end = part.end()
+    return first if end == first.end else Token(TokenKind.STRING, "".join(parts), first.start, end)
 
 
 def _string_content(raw: str) -> str:

@@ -14,18 +14,20 @@ import re
 from decimal import Decimal
 from typing import Final, NamedTuple
 
+from exdbsql.schema.tokens import STRING_CONTINUATION
 from exdbsql.schema.types import BIGINT, INTEGER, NUMERIC, SqlType
 
 _STRING = r"'[^']*(?:''[^']*)*'"
+_ESCAPED = r"'(?:[^'\\]|\\.|'')*'"
 _NUMBER = r"(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?"
 _PLAIN: Final = re.compile(rf"({_STRING}|(?<![\w$.\x80-\U0010ffff]){_NUMBER}(?![\w$.]))")
 _CAREFUL: Final = re.compile(
     r"(\"(?:[^\"]|\"\")*\"|--[^\n]*|/\*.*?\*/|\$((?:[A-Za-z_]\w*)?)\$.*?\$\2\$|\$\d+"
-    r"|[^\W\d][\w$]*(?:&?'(?:[^'\\]|\\.|'')*')?"
-    rf"|{_STRING}|{_NUMBER}(?![\w$.]))",
+    rf"|[eE]{_ESCAPED}(?:{STRING_CONTINUATION}{_ESCAPED})*|(?:[bBxXnN]|[uU]&){_STRING}(?:{STRING_CONTINUATION}{_STRING})*|[^\W\d][\w$]*"
+    rf"|{_STRING}(?P<continued>{STRING_CONTINUATION}{_STRING})*|{_NUMBER}(?![\w$.]))",
     re.DOTALL,
 )
-_NEEDS_CARE: Final = re.compile(r"[\"$\\]|--|/\*|[A-Za-z_&]'")
+_NEEDS_CARE: Final = re.compile(r"[\"$\\]|--|/\*|[A-Za-z_&]'|'\s+'")
 
 INTEGER_MAX: Final = 2**31 - 1
 BIGINT_MAX: Final = 2**63 - 1
@@ -81,7 +83,7 @@ def _lift_carefully(text: str) -> LiftedText:
     last = 0
     for match in _CAREFUL.finditer(text):
         found = match.group()
-        if found[0] == "'" or found[0].isdigit() or found[0] == ".":
+        if (found[0] == "'" and not match["continued"]) or found[0].isdigit() or found[0] == ".":
             parts.append(text[last : match.start()])
             literals.append(read_literal(found, match.start()))
             last = match.end()

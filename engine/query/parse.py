@@ -24,6 +24,7 @@ from exdbsql.engine.query.functions import CALLED_PLAINLY as _FUNCTIONS
 from exdbsql.engine.query.misspellings import keyword_hint
 from exdbsql.engine.query.names_in_tokens import with_marked_names
 from exdbsql.engine.query.nesting import require_depth
+from exdbsql.engine.query.string_tokens import with_plain_strings
 from exdbsql.engine.query.tokens import SPECIAL_FORMS, rewritten, without_catalog_names, without_overriding
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, OperationalError, ProgrammingError
@@ -146,6 +147,7 @@ def parse_statement(
         tokens.pop()
     if not tokens:
         raise syntax_error(text, 0, "the statement is empty")
+    tokens = with_plain_strings(tokens, text)
     _refuse_what_only_sqlglot_takes(tokens, text)
     _require_verb(tokens[0], text)
     require_depth(tokens)

@@ -8,7 +8,7 @@ day'`` apart. What it does not know it leaves alone. So before it parses
 - an operator that PostgreSQL treats like ``||`` becomes ``& mark-operator &``: parsed at the right precedence, and put together
   again by the binder (`operator_name`);
 - a subscript ``[i]``, ``[i:j]`` holds a call (`SUBSCRIPTS`);
-- ``interval '...' [fields]`` becomes a call, ``interval fields`` where a type stands one name, a string with escapes a plain string.
+- ``interval '...' [fields]`` becomes a call, ``interval fields`` where a type stands one name.
 
 `context.name_of` takes the mark off again wherever a name is a name.
 """
@@ -18,7 +18,6 @@ from typing import Final
 
 from sqlglot.tokenizer_core import Token, TokenType
 
-from exdbsql.engine.query.escapes import decode_escapes
 from exdbsql.schema.identifiers import RESERVED_WORDS
 
 MARK: Final = "\ue000"
@@ -122,10 +121,6 @@ def rewritten(tokens: list[Token], text: str, functions: Collection[str], types:
             assert following is not None
             out.append(_like(following, TokenType.NUMBER, "-" + following.text))
             skip = 1
-        elif kind == TokenType.BYTE_STRING:
-            out.append(
-                _like(token, TokenType.RAW_STRING, decode_escapes(text[token.start : token.end + 1], token.start, text))
-            )
         elif following is not None and following.token_type == TokenType.L_PAREN and _is_call(token, out, functions):
             out.append(_like(token, TokenType.VAR, MARK + token.text.lower()))
         else:
@@ -192,7 +187,7 @@ def operator_tokens(operator: str, token: Token) -> list[Token]:
     ]
 
 
-_STRINGS: Final = frozenset({TokenType.STRING, TokenType.RAW_STRING, TokenType.BYTE_STRING})
+_STRINGS: Final = frozenset({TokenType.STRING, TokenType.RAW_STRING, TokenType.HEREDOC_STRING})
 _TYPE_WORDS: Final = frozenset(
     ["bool", "boolean", "int2", "int4", "int8", "int", "integer", "smallint", "bigint", "numeric", "decimal", "real"]
     + ["float4", "float8", "text", "varchar", "bytea", "date", "time", "timestamp", "timestamptz", "uuid", "json"]
@@ -226,8 +221,6 @@ _NOT_BEFORE_A_TYPED_LITERAL: Final = frozenset({"::", "AS", ".", "TYPE", "IS"})
 def _typed_literal(tokens: list[Token]) -> list[Token]:
     """As a cast in parentheses, which binds closer than what follows it."""
     *name, string = tokens
-    if string.token_type == TokenType.BYTE_STRING:
-        string = _like(string, TokenType.RAW_STRING, string.text)
     if name[0].token_type == TokenType.INTERVAL:
         name[0] = _like(name[0], TokenType.VAR, INTERVAL)
     return [

@@ -1,0 +1,76 @@
+"""The DateStyle that is in force: the order of day, month and year in input, and the format of output.
+
+A session puts its style into `current` while it works. Whatever every node computes for itself (definitions and index
+keys) runs under `ISO_ONLY`, so its result depends on no session, no time zone database and no version of exdbsql.
+"""
+
+from collections.abc import Callable
+from contextvars import ContextVar
+from dataclasses import dataclass
+from typing import Any, Final, TypeVar
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import ProgrammingError
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True, slots=True)
+class DateStyle:
+    """A value of the setting DateStyle.
+
+    Attributes:
+        output: ``ISO``, ``SQL``, ``Postgres`` or ``German``.
+        order: ``MDY``, ``DMY`` or ``YMD``; None refuses all input but ISO 8601.
+        spellings: if given, it receives each input that is not ISO 8601, with its ISO spelling.
+    """
+
+    output: str
+    order: str | None
+    spellings: dict[str, str] | None = None
+
+    def __str__(self) -> str:
+        return f"{self.output}, {self.order}"
+
+    def run(self, work: Callable[..., T], *arguments: Any) -> T:
+        """Call `work` with this style in force."""
+        before = current.get()
+        try:
+            current.set(self)
+            return work(*arguments)
+        finally:
+            current.set(before)
+
+
+DEFAULT: Final = DateStyle("ISO", "MDY")
+ISO_ONLY: Final = DateStyle("ISO", None)
+current: Final[ContextVar[DateStyle]] = ContextVar("exdbsql_date_style", default=DEFAULT)
+
+_OUTPUTS: Final = {"iso": "ISO", "sql": "SQL", "postgres": "Postgres", "postgresql": "Postgres", "german": "German"}
+_ORDERS: Final = {
+    "ymd": "YMD",
+    **dict.fromkeys(("dmy", "euro", "european"), "DMY"),
+    **dict.fromkeys(("mdy", "us", "noneuro", "noneuropean"), "MDY"),
+}
+
+
+def parse_date_style(value: str, before: DateStyle = DEFAULT) -> DateStyle:
+    """The style after ``SET DateStyle = value``. A part that `value` omits stays as in `before`.
+
+    Raises:
+        ProgrammingError: 22023, an unknown word or two conflicting ones.
+    """
+    words = {word.strip().strip('"').lower() for word in value.split(",")}
+    outputs = {_OUTPUTS[word] for word in words if word in _OUTPUTS}
+    orders = {_ORDERS[word] for word in words if word in _ORDERS}
+    if len(outputs) > 1 or len(orders) > 1 or words - {*_OUTPUTS, *_ORDERS, "default"}:
+        raise ProgrammingError(
+            f'invalid value for parameter "DateStyle": "{value}"',
+            sqlstate=sqlstate.INVALID_PARAMETER_VALUE,
+            hint="Give one of ISO, SQL, Postgres and German, one of MDY, DMY and YMD, or both: 'ISO, DMY'.",
+        )
+    if "default" in words:
+        before = DEFAULT
+    order = orders.pop() if orders else "DMY" if "german" in words else before.order
+    style = DateStyle(outputs.pop() if outputs else before.output, order)
+    return DEFAULT if style == DEFAULT else style
