@@ -63,7 +63,7 @@ def _accepted(made: Dictionary, new: Table) -> RowChange:
     from exdbsql.engine.query.definition_checks import check_is_volatile
     from exdbsql.engine.query.row_functions import accepted_function
 
-    lasting = tuple(check for check in new.checks if not check_is_volatile(made, new, check))
+    lasting = tuple(check for check in new.checks if check.is_valid and not check_is_volatile(made, new, check))
     return accepted_function(replace(new, checks=lasting), Definitions(made, _NO_TABLES))
 
 
@@ -77,7 +77,11 @@ def check_now(old: Table, made: Dictionary, new: Table, rows: Callable[[], Itera
     from exdbsql.engine.query.definition_checks import check_is_volatile
     from exdbsql.engine.query.row_functions import accepted_function
 
-    added = [check for check in new.checks if check not in old.checks and check_is_volatile(made, new, check)]
+    added = [
+        check
+        for check in new.checks
+        if check.is_valid and check not in old.checks and check_is_volatile(made, new, check)
+    ]
     if added:
         asked = accepted_function(replace(new, checks=tuple(added)), Definitions(made, _NO_TABLES))
         ask = with_known_errors(f"a constraint of table {new.name}", lambda row: asked(row, transaction))
@@ -195,7 +199,12 @@ def check_expressions(before: Dictionary, made: Dictionary) -> None:
         ProgrammingError: 42P17; what binding finds.
         NotSupportedError: what exdbsql lacks.
     """
-    if made.views and (made.views != before.views or made.tables != before.tables or made.types != before.types):
+    commented = made.comments is not before.comments and any(
+        key.name in made.views for key in made.comments.keys() - before.comments.keys()
+    )
+    if made.views and (
+        commented or made.views != before.views or made.tables != before.tables or made.types != before.types
+    ):
         from exdbsql.engine.query.view_checks import check_views
 
         check_views(made)

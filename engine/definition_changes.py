@@ -32,9 +32,13 @@ def _continues(old: SqlType, new: SqlType) -> bool:
 
 
 def _promises(table: Table) -> set[object]:
-    """What holds of every row, beyond the layout."""
-    keys = sorted((key.columns, key.parent_columns) for key in table.foreign_keys)
-    return {*(check.expression for check in table.checks), *enumerate(keys)}
+    """The constraints that new rows must satisfy, and separately those that all rows must satisfy."""
+    found: set[object] = set()
+    for new_rows in (True, False):
+        keys = sorted((key.columns, key.parent_columns) for key in table.foreign_keys if new_rows or key.is_valid)
+        checks = [check.expression for check in table.checks if new_rows or check.is_valid]
+        found.update((new_rows, constraint) for constraint in (*checks, *enumerate(keys)))
+    return found
 
 
 def _was(before: Table, column: Column) -> Column:

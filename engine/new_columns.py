@@ -9,15 +9,15 @@ Rows of LOCAL and DISTRIBUTED tables are different on each node of a cluster, an
 """
 
 import re
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from exdbsql.engine import constraints
 from exdbsql.engine.overlay import Overlay
 from exdbsql.engine.rebuilds import RowChange
 from exdbsql.engine.reference_actions import check_parents
-from exdbsql.engine.row_rules import row_rules
 from exdbsql.engine.table import TableStore
-from exdbsql.schema.ddl_actions import AddColumn, AddConstraint, AlterAction, SetType
+from exdbsql.schema.ddl_actions import AddColumn, AddConstraint, AlterAction, SetType, ValidateConstraint
 from exdbsql.schema.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ConflictError, DdlNotSupportedError, NotSupportedError
@@ -65,6 +65,10 @@ def _needs_transaction(action: AlterAction, table: Table | None) -> bool:
     if isinstance(action, SetType):
         is_same = table is not None and table.has_column(action.name) and table.column(action.name).type == action.type
         return action.using is not None and (is_same or _names_a_function(action.using))
+    if isinstance(action, ValidateConstraint):
+        return table is not None and any(
+            c.name == action.name and _names_a_function(c.expression) for c in table.checks
+        )
     if isinstance(action, AddColumn):
         has_value = action.sequence is not None or _names_a_function(action.column.default or "")
         return has_value or any(_needs_transaction(constraint, table) for constraint in action.constraints)
@@ -138,7 +142,7 @@ def fill(transaction: "Transaction", catalog: "PrivateCatalog", store: TableStor
         IntegrityError: the values do not fit.
     """
     from exdbsql.engine.query.definition_checks import default_is_clock_alone
-    from exdbsql.engine.query.row_functions import default_function
+    from exdbsql.engine.query.row_functions import accepted_function, default_function
 
     before, transaction.catalog = transaction.catalog, catalog
     try:
@@ -146,13 +150,15 @@ def fill(transaction: "Transaction", catalog: "PrivateCatalog", store: TableStor
         if default_is_clock_alone(catalog.dictionary, store.definition, position):
             moment = value(transaction)
             value = lambda _: moment  # one moment for all rows of the statement
-        accepted = row_rules(store, catalog).accepted
+        valid = tuple(check for check in store.definition.checks if check.is_valid)
+        accepted = accepted_function(replace(store.definition, checks=valid), catalog)
         overlay: Overlay = transaction.by_table[store]
         for key, row in list(overlay.writes.items()):
             if row is not None:
                 overlay.put(key, accepted((*row[:position], value(transaction), *row[position + 1 :]), transaction))
         constraints.check_statement(overlay, list(overlay.writes), transaction.snapshot)
         for reference in catalog.links.outgoing.get(store, ()):
-            check_parents(transaction, reference, [row for row in overlay.writes.values() if row is not None])
+            if reference.key.is_valid:
+                check_parents(transaction, reference, [row for row in overlay.writes.values() if row is not None])
     finally:
         transaction.catalog = before

@@ -30,7 +30,7 @@ from exdbsql.engine.new_columns import (
     without_value,
 )
 from exdbsql.engine.overlay import Overlay
-from exdbsql.engine.rebuilds import RowChange, rebuilt, same_key
+from exdbsql.engine.rebuilds import RowChange, rebuilt, rekeyed, same_key
 from exdbsql.engine.reference_actions import check_parents
 from exdbsql.engine.references import NO_LINKS, Links, links_of
 from exdbsql.engine.sequences import SequenceValues, restarted_by
@@ -120,19 +120,21 @@ def _single_step(
     stores = {store.definition.id: store for store in catalog.tables.values()}
     tables: dict[str, TableStore] = {}
     copied = dict(catalog.copied)
+    old_indexes, new_indexes = before.indexes_by_table(), made.indexes_by_table()
     for name, table in made.tables.items():
         store = stores.get(table.id)
-        indexes = made.indexes_of(name)
+        indexes = new_indexes[name]
         if store is None:
             tables[name] = TableStore(table, 0, sized=transaction.counts_memory)
         elif (
             store.definition == table
-            and indexes == before.indexes_of(store.definition.name)
+            and indexes == old_indexes.get(store.definition.name, [])
             and not computes_values(statement, before, store.definition)
         ):
             tables[name] = store
         else:
-            private = tables[name] = _copy(transaction, store, statement, before, made, table)
+            is_new = not table.is_temporary and table.id >= catalog.base.next_table_id
+            private = tables[name] = _copy(transaction, store, statement, before, made, table, is_new=is_new)
             if store in copied or store.changed_at > 0:
                 copied[private] = copied.get(store, store)
             check_now(store.definition, made, table, partial(transaction.rows, private), transaction)
@@ -154,8 +156,13 @@ def _copy(
     before: Dictionary,
     made: Dictionary,
     table: Table,
+    *,
+    is_new: bool,
 ) -> TableStore:
-    """The table of the new definition, with the rows that the transaction sees."""
+    """The table of the new definition, with the rows that the transaction sees.
+
+    `is_new` means that the transaction created the table. All rows are then its own writes, which can get new keys.
+    """
     old = store.definition
     transaction.check_tables([old.name])
     rows = store.rows_at(transaction.snapshot)
@@ -164,6 +171,12 @@ def _copy(
     added = volatile_column(statement, made, table) if rows or own else None
     if added is not None and not same_key(old, table):
         refuse_other_key(table)
+    if own and is_new and old.primary_key is None and table.primary_key is not None:
+        private = rebuilt(store, table, made, {}, 0)
+        live = {key: row for key, row in own.items() if row is not None}
+        checked = row_change(statement, before, old, made, table)
+        _move_writes(transaction, private, rekeyed(store, private, live, checked), None)
+        return private
     if own and not same_key(old, table):
         raise NotSupportedError(
             f"another primary key for table {table.name}, whose rows the same transaction has changed, is not supported",
@@ -192,7 +205,7 @@ def _check_new_references(transaction: "Transaction", links: Links, catalog: Pri
     known = {store.definition.id: set(store.definition.foreign_keys) for store in catalog.tables.values()}
     for child, references in links.outgoing.items():
         for reference in references:
-            if reference.key not in known.get(child.definition.id, set()):
+            if reference.key.is_valid and reference.key not in known.get(child.definition.id, set()):
                 check_parents(transaction, reference, transaction.rows(child))
 
 

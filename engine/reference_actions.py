@@ -60,7 +60,16 @@ def settle_statement(transaction: "Transaction", links: Links, undo: Sequence[Un
     for overlay, wanted in written.items():
         for reference in links.outgoing[overlay.store]:
             if not transaction.deferral.is_deferred(reference.key):
-                check_parents(transaction, reference, [r for k in wanted if (r := overlay.writes.get(k)) is not None])
+                check_parents(transaction, reference, rows_to_check(transaction, reference, overlay, wanted))
+
+
+def rows_to_check(transaction: "Transaction", reference: Reference, overlay: Overlay, keys: Iterable[Key]) -> list[Row]:
+    """The written rows that need a parent. Under NOT VALID, a row that keeps its old reference needs none."""
+    if reference.key.is_valid:
+        return [row for key in keys if (row := overlay.writes.get(key)) is not None]
+    store, read = overlay.store, reference.child_value
+    pairs = ((store.row_at(key, store.rows.get(key), transaction.snapshot), overlay.writes.get(key)) for key in keys)
+    return [new for old, new in pairs if new is not None and (old is None or read(old) != read(new))]
 
 
 def changed_rows(
@@ -178,7 +187,7 @@ def check_all(transaction: "Transaction", references: Iterable[Reference]) -> No
     for reference in references:
         child = transaction.by_table.get(reference.child)
         if child is not None:
-            check_parents(transaction, reference, [row for row in child.writes.values() if row is not None])
+            check_parents(transaction, reference, rows_to_check(transaction, reference, child, child.writes))
         parent = transaction.by_table.get(reference.parent)
         if parent is not None:
             store = reference.parent

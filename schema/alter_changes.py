@@ -9,26 +9,32 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from exdbsql.schema import alter_renames, sqlstate
+from exdbsql.schema import alter_identity, alter_renames, sqlstate
 from exdbsql.schema.alter_rules import (
     column_of,
     indexes_using,
     refuse_while_viewed,
+    release_indexes,
     require_missing_column,
     require_unreferenced,
 )
 from exdbsql.schema.ddl_actions import (
     AddColumn,
     AddConstraint,
+    AddIdentity,
     AlterAction,
     DropColumn,
     DropConstraint,
+    DropIdentity,
     RenameColumn,
     RenameConstraint,
     RenameTable,
     SetDefault,
+    SetIdentity,
     SetNotNull,
     SetType,
+    StorageSetting,
+    ValidateConstraint,
 )
 from exdbsql.schema.ddl_statements import AlterTable
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
@@ -63,7 +69,7 @@ def with_table(dictionary: "Dictionary", table: Table, **parts: Any) -> "Diction
     own = {table.name, *(key.name for key in old.unique_keys)}
     sequences = parts.get("sequences", dictionary.sequences)
     taken = {*dictionary.relation_names(), *sequences} - own
-    table = complete_foreign_keys(complete_table(table, taken), dictionary.tables, dictionary.relation_names())
+    table = complete_foreign_keys(complete_table(table, taken), dictionary)
     return dictionary.changed(tables={**dictionary.tables, table.name: table}, **parts)
 
 
@@ -94,6 +100,8 @@ def _add_column(dictionary: "Dictionary", table: Table, action: AddColumn) -> "D
 
 def _add_constraint(dictionary: "Dictionary", table: Table, action: AddConstraint) -> "Dictionary":
     constraint = action.constraint
+    for name in action.include:
+        column_of(table, name)
     if isinstance(constraint, UniqueKey) and action.primary:
         require_single_primary_key(table.name, exists=table.declared_primary_key is not None)
         if constraint.deferrable:
@@ -124,6 +132,8 @@ def _drop_column(dictionary: "Dictionary", table: Table, action: DropColumn) -> 
             table = dictionary.table(table.name)
     lost = [key for key in table.unique_keys if name in key.columns]
     dictionary = require_unreferenced(dictionary, table, lost, cascade=action.cascade)
+    gone = indexes_using(dictionary, table.name, name)
+    dictionary = release_indexes(dictionary, gone, cascade=action.cascade)
     table = dictionary.table(table.name)
     require_columns([column for column in table.columns if column.name != name])
     made = replace(
@@ -134,7 +144,6 @@ def _drop_column(dictionary: "Dictionary", table: Table, action: DropColumn) -> 
         checks=tuple(check for check in table.checks if name not in referenced_columns(check.expression)),
         foreign_keys=tuple(key for key in table.foreign_keys if name not in key.columns),
     )
-    gone = indexes_using(dictionary, table.name, name)
     return with_table(
         dictionary,
         made,
@@ -143,13 +152,41 @@ def _drop_column(dictionary: "Dictionary", table: Table, action: DropColumn) -> 
     )
 
 
-def _drop_constraint(dictionary: "Dictionary", table: Table, action: DropConstraint) -> "Dictionary":
-    if action.name not in table.constraint_names:
-        if action.if_exists:
-            return dictionary
-        message = f'constraint "{action.name}" of relation "{table.name}" does not exist'
-        hint = did_you_mean(action.name, table.constraint_names)
+def _require_constraint(table: Table, name: str) -> None:
+    if name not in table.constraint_names:
+        message = f'constraint "{name}" of relation "{table.name}" does not exist'
+        hint = did_you_mean(name, table.constraint_names)
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT, hint=hint)
+
+
+def _validate_constraint(dictionary: "Dictionary", table: Table, action: ValidateConstraint) -> "Dictionary":
+    name = action.name
+    _require_constraint(table, name)
+    if any(key.name == name for key in table.unique_keys):
+        message = f'constraint "{name}" of relation "{table.name}" is not a foreign key or check constraint'
+        raise ProgrammingError(message, sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+    made = replace(
+        table,
+        checks=tuple(replace(check, is_valid=True) if check.name == name else check for check in table.checks),
+        foreign_keys=tuple(replace(key, is_valid=True) if key.name == name else key for key in table.foreign_keys),
+    )
+    return dictionary if made == table else with_table(dictionary, made)
+
+
+def _check_storage_setting(dictionary: "Dictionary", table: Table, action: StorageSetting) -> "Dictionary":
+    if action.column is not None:
+        column_of(table, action.column)
+    indexes = [key.name for key in table.unique_keys] + [index.name for index in dictionary.indexes_of(table.name)]
+    if action.index is not None and action.index not in indexes:
+        message = f'index "{action.index}" for table "{table.name}" does not exist'
+        raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT, hint=did_you_mean(action.index, indexes))
+    return dictionary
+
+
+def _drop_constraint(dictionary: "Dictionary", table: Table, action: DropConstraint) -> "Dictionary":
+    if action.if_exists and action.name not in table.constraint_names:
+        return dictionary
+    _require_constraint(table, action.name)
     lost = [key for key in table.unique_keys if key.name == action.name]
     dictionary = require_unreferenced(dictionary, table, lost, cascade=action.cascade)
     table = dictionary.table(table.name)
@@ -192,7 +229,7 @@ def _set_type(dictionary: "Dictionary", table: Table, action: SetType) -> "Dicti
     require_types(made, dictionary.types)
     changed = with_table(dictionary, made)
     for child in changed.tables.values():
-        complete_foreign_keys(child, changed.tables)
+        complete_foreign_keys(child, changed)
     return changed
 
 
@@ -233,4 +270,9 @@ _ACTIONS: dict[type[AlterAction], Callable[["Dictionary", Table, Any], "Dictiona
     SetType: _set_type,
     SetDefault: _set_default,
     SetNotNull: _set_not_null,
+    ValidateConstraint: _validate_constraint,
+    AddIdentity: alter_identity.add_identity,
+    SetIdentity: alter_identity.set_identity,
+    DropIdentity: alter_identity.drop_identity,
+    StorageSetting: _check_storage_setting,
 }

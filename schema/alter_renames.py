@@ -146,4 +146,6 @@ def rename_constraint(dictionary: "Dictionary", table: Table, action: RenameCons
     )
     key = CommentKey("CONSTRAINT", table.name, old)
     comments = {replace(k, part=new) if k == key else k: text for k, text in dictionary.comments.items()}
+    if CommentKey("INDEX", old) in comments and any(unique.name == old for unique in table.unique_keys):
+        comments[CommentKey("INDEX", new)] = comments.pop(CommentKey("INDEX", old))
     return dictionary.changed(tables={**dictionary.tables, table.name: made}, comments=comments)

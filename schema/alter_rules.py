@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.expressions import referenced_columns
-from exdbsql.schema.foreign_key_rules import referencing, without_foreign_keys
+from exdbsql.schema.foreign_key_rules import has_unique_key, referencing, without_foreign_keys
 from exdbsql.schema.identifiers import did_you_mean
 from exdbsql.schema.queries import mentioned_names, read_relations
 from exdbsql.schema.table import Column, IndexDef, Table, UniqueKey
@@ -75,4 +75,22 @@ def require_unreferenced(
             raise ProgrammingError(message, sqlstate=code, detail=detail, hint="Use CASCADE to drop it too.")
         freed = without_foreign_keys(dictionary.tables[child.name], [foreign_key.name])
         dictionary = dictionary.changed(tables={**dictionary.tables, child.name: freed})
+    return dictionary
+
+
+def release_indexes(dictionary: "Dictionary", names: set[str], *, cascade: bool) -> "Dictionary":
+    """The dictionary without the foreign keys that need the indexes. Without `cascade`, such a key raises 2BP01."""
+    kept = [index for index in dictionary.indexes.values() if index.name not in names]
+    for index in [dictionary.indexes[name] for name in sorted(names)]:
+        for child, key in referencing(index.table, dictionary.tables.values()):
+            is_served = has_unique_key(dictionary.tables[key.parent], key.parent_columns, kept)
+            if is_served or set(key.parent_columns) != set(index.column_names):
+                continue
+            if not cascade:
+                message = f"cannot drop index {index.name} because other objects depend on it"
+                detail = f"constraint {key.name} on table {child.name} depends on it"
+                code = sqlstate.DEPENDENT_OBJECTS_STILL_EXIST
+                raise ProgrammingError(message, sqlstate=code, detail=detail, hint="Use CASCADE to drop it too.")
+            freed = without_foreign_keys(dictionary.tables[child.name], [key.name])
+            dictionary = dictionary.changed(tables={**dictionary.tables, child.name: freed})
     return dictionary

@@ -37,14 +37,16 @@ from exdbsql.schema.ddl_statements import (
     DropTable,
     DropType,
     DropView,
+    NoEffect,
     command_tag,
 )
+from exdbsql.schema.ddl_storage import accept_column_setting, accept_parameter_change, accept_tablespace
 from exdbsql.schema.ddl_table import read_create_table
 from exdbsql.schema.ddl_types import read_alter_type, read_create_type
+from exdbsql.schema.ddl_unsupported import unsupported_object
 from exdbsql.schema.ddl_views import read_create_view
 from exdbsql.schema.enum_changes import altered_type
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.identifiers import did_you_mean
 from exdbsql.schema.sequences import SequenceOptions
 from exdbsql.schema.statements import split_tokens
 from exdbsql.schema.token_reader import TokenReader
@@ -73,12 +75,15 @@ __all__ = [
 ]
 
 _NO_TYPES: Final[Mapping[str, SqlType]] = MappingProxyType({})
-_THINGS: Final = ("table", "index", "view", "sequence", "type", "temporary")
 _DDL_WORDS = frozenset({"CREATE", "DROP", "ALTER", "TRUNCATE", "COMMENT", "RENAME"})
-# Words that may stand between CREATE or DROP and the kind of thing: skipped to name the thing in the refusal.
 _TEMPORARY: Final = tuple((*scope, word) for scope in ((), ("local",), ("global",)) for word in ("temp", "temporary"))
 """LOCAL and GLOBAL mean nothing before them, as in PostgreSQL."""
-_MODIFIERS = ("or", "replace", "materialized", "recursive", "trusted", "procedural", "foreign", "event", "constraint")
+_BUILT_IN: Final = (
+    "create extension if not exists plpgsql with schema pg_catalog",
+    "create extension if not exists plpgsql",
+    "create schema if not exists public",
+)
+"""Statements in dumps that create what every PostgreSQL database already has."""
 
 
 def parse_ddl(text: str, types: Mapping[str, SqlType] = _NO_TYPES) -> list[DdlStatement]:
@@ -124,16 +129,15 @@ def read_ddl(reader: TokenReader) -> DdlStatement:
     start = reader.peek()
     if start is None or not start.is_word(*(word.lower() for word in _DDL_WORDS)):
         raise _not_ddl(reader)
+    for words in map(str.split, _BUILT_IN):
+        if reader.accept_new(*words):
+            return NoEffect(" ".join(words[:2]).upper())
     reader.take()
     read = {"create": _read_create, "drop": _read_drop, "alter": _read_alter, "comment": _read_comment}.get(start.value)
     stmt = read(reader, start) if read is not None else None
     if stmt is not None:
         return stmt
-    while reader.accept_one_of(*_MODIFIERS):
-        pass
-    thing = reader.peek()
-    hint = None if thing is None else did_you_mean(thing.value.lower(), _THINGS)
-    raise reader.not_supported(" ".join(token.value.upper() for token in (start, thing) if token), at=start, hint=hint)
+    raise unsupported_object(reader, start.value, start)
 
 
 def _not_ddl(reader: TokenReader) -> ProgrammingError:
@@ -152,7 +156,7 @@ def _read_create(reader: TokenReader, start: Token) -> DdlStatement | None:
             if reader.accept(*modifiers, *scope, "view"):
                 return read_create_view(reader, or_replace=bool(modifiers), is_temporary=bool(scope))
     for scope in ((), *_TEMPORARY):
-        if reader.accept(*scope, "sequence"):
+        if reader.accept(*scope, "sequence") or reader.accept_new("unlogged", "sequence"):
             name, if_not_exists = read_sequence_name(reader, new=True)
             return CreateSequence(name, read_sequence_options(reader), if_not_exists, is_temporary=bool(scope))
     return read_create_table(reader)
@@ -176,18 +180,30 @@ def _read_alter(reader: TokenReader, start: Token) -> DdlStatement | None:
 
 
 def _read_rename(reader: TokenReader) -> DdlStatement:
-    """INDEX or VIEW, a name, RENAME TO."""
+    """INDEX or VIEW, a name, and RENAME TO or a storage setting."""
     kind = reader.take()
     if_exists = read_if_exists(reader)
     name = read_relation_name(reader)
+    what = f"ALTER {kind.value.upper()}"
+    if accept_parameter_change(reader) or (kind.is_word("index") and _accept_index_setting(reader)):
+        return NoEffect(what, None if if_exists else name)
     if not reader.accept("rename", "to"):
         following = reader.peek()
-        what = f"ALTER {kind.value.upper()}"
         raise reader.not_supported(what if following is None else f"{what} ... {following.value.upper()}")
     new_name = reader.name("a name")
     if kind.is_word("index"):
         return AlterIndex(name, new_name, if_exists)
     return AlterView(name, new_name, if_exists)
+
+
+def _accept_index_setting(reader: TokenReader) -> bool:
+    if not reader.accept("alter"):
+        return accept_tablespace(reader, "set")
+    reader.accept("column")
+    reader.integer("a column number")
+    if not accept_column_setting(reader):
+        raise reader.syntax_error(expected="SET STATISTICS")
+    return True
 
 
 def _read_comment(reader: TokenReader, start: Token) -> DdlStatement:
@@ -199,8 +215,8 @@ def _read_drop(reader: TokenReader, start: Token) -> DdlStatement | None:
         names, if_exists, cascade = _read_dropped(reader)
         return DropTable(names, if_exists, cascade)
     if reader.accept("index"):
-        names, if_exists, _ = _read_dropped(reader)  # nothing depends on an index
-        return DropIndex(names, if_exists)
+        reader.accept_new("concurrently")
+        return DropIndex(*_read_dropped(reader))
     if reader.accept("type"):
         return DropType(*_read_dropped(reader))
     if reader.next_is("sequence"):
@@ -214,8 +230,6 @@ def _read_drop(reader: TokenReader, start: Token) -> DdlStatement | None:
 
 def _read_dropped(reader: TokenReader) -> tuple[tuple[str, ...], bool, bool]:
     """The names, whether IF EXISTS stands before them, and whether CASCADE stands behind."""
-    if reader.next_is("concurrently"):
-        raise reader.not_supported("CONCURRENTLY")
     if_exists = read_if_exists(reader)
     names = [read_relation_name(reader)]
     while reader.accept_symbol(","):

@@ -4,16 +4,17 @@ from dataclasses import dataclass
 from typing import TypeAlias
 
 from exdbsql.schema.sequences import SequenceOptions
-from exdbsql.schema.table import Check, Column, ForeignKey, UniqueKey
+from exdbsql.schema.table import Check, Column, ForeignKey, Identity, UniqueKey
 from exdbsql.schema.types import SqlType
 
 
 @dataclass(frozen=True, slots=True)
 class AddConstraint:
-    """``ADD [CONSTRAINT name] ...``; `primary` makes a UniqueKey the primary key."""
+    """``ADD [CONSTRAINT name] ...``; `primary` makes a UniqueKey the primary key. The `include` columns must exist."""
 
     constraint: UniqueKey | Check | ForeignKey
     primary: bool = False
+    include: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,6 +93,47 @@ class SetNotNull:
     not_null: bool
 
 
+@dataclass(frozen=True, slots=True)
+class ValidateConstraint:
+    """``VALIDATE CONSTRAINT``."""
+
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class AddIdentity:
+    """``ALTER COLUMN ... ADD GENERATED ... AS IDENTITY [(options)]``."""
+
+    name: str
+    identity: Identity
+    options: SequenceOptions
+
+
+@dataclass(frozen=True, slots=True)
+class SetIdentity:
+    """``ALTER COLUMN ... SET GENERATED ...``, ``SET`` with a sequence option, and ``RESTART``."""
+
+    name: str
+    identity: Identity | None
+    options: SequenceOptions
+
+
+@dataclass(frozen=True, slots=True)
+class DropIdentity:
+    """``ALTER COLUMN ... DROP IDENTITY``."""
+
+    name: str
+    if_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class StorageSetting:
+    """An action without effect, such as ``SET STORAGE`` or ``CLUSTER ON``. The column or index must exist."""
+
+    column: str | None = None
+    index: str | None = None
+
+
 AlterAction: TypeAlias = (
     AddColumn
     | DropColumn
@@ -103,4 +145,9 @@ AlterAction: TypeAlias = (
     | SetType
     | SetDefault
     | SetNotNull
+    | ValidateConstraint
+    | AddIdentity
+    | SetIdentity
+    | DropIdentity
+    | StorageSetting
 )

@@ -1,6 +1,6 @@
 """ALTER TABLE. Actions are read with their own rules; what concerns the table as it is, the dictionary checks.
 
-Refused by name: schemas, owners, storage, partitions, triggers, inheritance, VALIDATE and NOT VALID, changes of identities.
+Refused by name: schemas, partitions, triggers, rules, row-level security and inheritance.
 """
 
 from dataclasses import replace
@@ -8,26 +8,34 @@ from dataclasses import replace
 from exdbsql.schema.ddl_actions import (
     AddColumn,
     AddConstraint,
+    AddIdentity,
     AlterAction,
     DropColumn,
     DropConstraint,
+    DropIdentity,
     RenameColumn,
     RenameConstraint,
     RenameTable,
     SetDefault,
+    SetIdentity,
     SetNotNull,
     SetType,
+    StorageSetting,
+    ValidateConstraint,
 )
 from exdbsql.schema.ddl_constraints import TableDraft, read_table_constraint, skip_expression, within
 from exdbsql.schema.ddl_names import read_if_exists, read_if_not_exists, read_relation_name
+from exdbsql.schema.ddl_sequences import read_identity_changes, read_identity_kind, read_sequence_options
 from exdbsql.schema.ddl_statements import AlterTable
+from exdbsql.schema.ddl_storage import accept_collation, accept_column_setting, read_table_setting
 from exdbsql.schema.ddl_table import read_column
 from exdbsql.schema.expressions import check_expression, default_expression, generated_expression
-from exdbsql.schema.table import Check
+from exdbsql.schema.table import Check, UniqueKey
 from exdbsql.schema.token_reader import TokenReader
 from exdbsql.schema.type_names import read_type
 
 _CONSTRAINT_WORDS = ("constraint", "primary", "unique", "check", "foreign", "exclude")
+_FEATURE_WORDS = ("always", "replica", "trigger", "rule", "force", "row", "level", "security", "partition", "schema")
 
 
 def read_alter_table(reader: TokenReader) -> AlterTable:
@@ -74,9 +82,16 @@ def _read_action(reader: TokenReader, table: str) -> AlterAction:
             raise reader.not_supported("ALTER CONSTRAINT")
         reader.accept("column")
         return _read_alter_column(reader)
+    if reader.accept_new("validate", "constraint"):
+        return ValidateConstraint(reader.name("a name of a constraint"))
+    if setting := read_table_setting(reader):
+        return setting
     if token is None:
         raise reader.syntax_error(expected="ADD, DROP, ALTER or RENAME")
-    raise reader.not_supported(f"ALTER TABLE ... {token.value.upper()}")
+    words = [reader.take().value]
+    while word := reader.accept_one_of(*_FEATURE_WORDS):
+        words.append(word.value)
+    raise reader.not_supported(f"ALTER TABLE ... {' '.join(words).upper()}", at=token)
 
 
 def _read_drop(reader: TokenReader, action: type[DropColumn] | type[DropConstraint]) -> AlterAction:
@@ -89,9 +104,13 @@ def _read_drop(reader: TokenReader, action: type[DropColumn] | type[DropConstrai
 def _read_add_constraint(reader: TokenReader, table: str) -> AlterAction:
     draft = TableDraft(table)
     read_table_constraint(reader, draft)
-    if reader.next_is("not", "valid"):
-        raise reader.not_supported("NOT VALID")
-    return _constraints_of(reader, draft)[0]
+    action = replace(_constraints_of(reader, draft)[0], include=tuple(name for name, _ in draft.included))
+    token = reader.peek()
+    if not reader.accept_new("not", "valid"):
+        return action
+    if isinstance(action.constraint, UniqueKey):
+        raise reader.not_supported("NOT VALID for a PRIMARY KEY or UNIQUE constraint", at=token)
+    return AddConstraint(replace(action.constraint, is_valid=False))
 
 
 def _constraints_of(reader: TokenReader, draft: TableDraft) -> tuple[AddConstraint, ...]:
@@ -132,14 +151,30 @@ def _read_alter_column(reader: TokenReader) -> AlterAction:
         start, end = skip_expression(reader)
         with within(reader, start):
             return SetDefault(name, default_expression(reader.slice(start, end), None))
+    if accept_column_setting(reader):
+        return StorageSetting(column=name)
+    return _read_identity_action(reader, name)
+
+
+def _read_identity_action(reader: TokenReader, name: str) -> AlterAction:
+    reader.uses("changing the identity of a column")
+    if reader.accept("add", "generated"):
+        identity = read_identity_kind(reader)
+        reader.expect("as", "identity")
+        return AddIdentity(name, identity, read_sequence_options(reader, in_parentheses=True))
+    if reader.accept("drop", "identity"):
+        return DropIdentity(name, read_if_exists(reader))
+    if reader.next_is("set", "expression") or reader.next_is("drop", "expression"):
+        raise reader.not_supported("changing the expression of a generated column")
+    if reader.next_is("set") or reader.next_is("restart"):
+        return SetIdentity(name, *read_identity_changes(reader))
     token = reader.peek()
     raise reader.not_supported("ALTER COLUMN ... " + (token.value.upper() if token else ""))
 
 
 def _read_set_type(reader: TokenReader, name: str) -> SetType:
     sql_type = read_type(reader)
-    if reader.next_is("collate"):
-        raise reader.not_supported("COLLATE")
+    accept_collation(reader)
     if not reader.accept("using"):
         return SetType(name, sql_type)
     start, end = skip_expression(reader)

@@ -1,7 +1,8 @@
 """COMMENT ON TABLE, COLUMN, CONSTRAINT, INDEX, SEQUENCE, TYPE, VIEW ... IS 'text' or NULL."""
 
 from exdbsql.schema.ddl_names import read_relation_name
-from exdbsql.schema.ddl_statements import CommentOn
+from exdbsql.schema.ddl_statements import CommentOn, NoEffect
+from exdbsql.schema.ddl_unsupported import unsupported_object
 from exdbsql.schema.table import CommentKey
 from exdbsql.schema.token_reader import TokenReader
 from exdbsql.schema.tokens import TokenKind
@@ -9,9 +10,12 @@ from exdbsql.schema.tokens import TokenKind
 _WHOLE = ("table", "index", "sequence", "type", "view")
 
 
-def read_comment(reader: TokenReader) -> CommentOn:
+def read_comment(reader: TokenReader) -> CommentOn | NoEffect:
     """What follows COMMENT."""
     reader.expect("on")
+    if reader.accept_new("schema", "public") or reader.accept_new("extension", "plpgsql"):
+        _read_text(reader)
+        return NoEffect("COMMENT")
     if whole := reader.accept_one_of(*_WHOLE):
         key = CommentKey(whole.value.upper(), read_relation_name(reader))
     elif reader.accept("column"):
@@ -21,15 +25,18 @@ def read_comment(reader: TokenReader) -> CommentOn:
         reader.expect("on")
         key = CommentKey("CONSTRAINT", read_relation_name(reader), name)
     else:
-        token = reader.peek()
-        raise reader.not_supported(f"COMMENT ON {token.value.upper()}" if token else "COMMENT ON")
+        raise unsupported_object(reader, "COMMENT ON", None)
+    return CommentOn(key, _read_text(reader))
+
+
+def _read_text(reader: TokenReader) -> str | None:
     reader.expect("is")
     if reader.accept("null"):
-        return CommentOn(key, None)
+        return None
     token = reader.peek()
     if token is None or token.kind is not TokenKind.STRING:
         raise reader.syntax_error(expected="a text in single quotes, or NULL")
-    return CommentOn(key, reader.take().value or None)
+    return reader.take().value or None
 
 
 def _read_column(reader: TokenReader) -> CommentKey:

@@ -11,6 +11,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl_foreign_keys import read_references, read_timing
 from exdbsql.schema.ddl_names import read_column_names
 from exdbsql.schema.ddl_sequences import read_sequence_options
+from exdbsql.schema.ddl_storage import accept_collation, accept_column_storage, accept_parameters, accept_tablespace
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.expressions import default_expression
 from exdbsql.schema.sequences import SequenceOptions
@@ -24,11 +25,6 @@ _AFTER_DEFAULT: Final = (
     "not", "null", "constraint", "primary", "unique", "check", "default", "references", "generated", "collate",
     "deferrable", "initially",
 )  # fmt: skip
-_REFUSED_COLUMN_OPTIONS: Final = {
-    "collate": "COLLATE",
-    "storage": "STORAGE",
-    "compression": "COMPRESSION",
-}
 
 
 @dataclass(slots=True)
@@ -38,6 +34,7 @@ class TableDraft:
     Attributes:
         checks: name, and the offsets between which the expression stands.
         key_columns: of each key of the table, the columns and the tokens that name them.
+        included: the INCLUDE columns of keys, which must exist and are not stored.
         constraint_names: those that were written, keys and checks.
         generated: of each generated column, its name and the offsets between which the expression stands.
         sequences: of each serial or identity column, its name and the options of its sequence.
@@ -49,6 +46,7 @@ class TableDraft:
     uniques: list[UniqueKey] = field(default_factory=list)
     checks: list[tuple[str, int, int]] = field(default_factory=list)
     key_columns: list[list[tuple[str, Token | None]]] = field(default_factory=list)
+    included: list[tuple[str, Token | None]] = field(default_factory=list)
     constraint_names: list[str] = field(default_factory=list)
     foreign_keys: list[ForeignKey] = field(default_factory=list)
     generated: list[tuple[str, int, int]] = field(default_factory=list)
@@ -94,7 +92,7 @@ def read_table_constraint(reader: TokenReader, draft: TableDraft) -> bool:
         draft.foreign_keys.append(read_references(reader, name, columns))
     elif reader.accept("check"):
         draft.checks.append((name, *reader.inside_parentheses()))
-        _refuse_no_inherit(reader)
+        reader.accept_new("no", "inherit")
     elif reader.accept("primary"):
         reader.expect("key")
         _read_table_key(reader, draft, name, primary=True, at=token)
@@ -116,9 +114,9 @@ def _read_table_key(reader: TokenReader, draft: TableDraft, name: str, *, primar
     nulls_equal = not primary and _read_nulls_not_distinct(reader)
     parts = read_column_names(reader)
     draft.key_columns.append(parts)
-    if reader.next_is("include") or reader.next_is("with"):
-        raise reader.not_supported("INCLUDE or WITH after a key")
-    key = UniqueKey(name, tuple(column for column, _ in parts), *read_timing(reader), nulls_equal)
+    if reader.accept_new("include"):
+        draft.included += read_column_names(reader)
+    key = UniqueKey(name, tuple(column for column, _ in parts), *_read_key_options(reader), nulls_equal)
     with reader.at(at):
         draft.add_key(key, primary=primary)
 
@@ -129,8 +127,8 @@ def read_column_constraint(reader: TokenReader, draft: TableDraft, seen: set[str
     name = _read_constraint_name(reader, draft)
     column = draft.columns[-1]
     token = reader.peek()
-    if token is not None and token.is_word(*_REFUSED_COLUMN_OPTIONS):
-        raise reader.not_supported(_REFUSED_COLUMN_OPTIONS[token.value])
+    if not named and (accept_collation(reader) or accept_column_storage(reader)):
+        return True
     if reader.accept("not", "null"):
         _once(reader, token, seen, "not null", against="null", column=column)
         draft.columns[-1] = replace(column, not_null=True)
@@ -148,15 +146,15 @@ def read_column_constraint(reader: TokenReader, draft: TableDraft, seen: set[str
     elif reader.accept("primary"):
         reader.expect("key")
         _once(reader, token, seen, "not null", against="null", column=column)
-        key = UniqueKey(name, (column.name,), *read_timing(reader))
+        key = UniqueKey(name, (column.name,), *_read_key_options(reader))
         with reader.at(token):
             draft.add_key(key, primary=True)
     elif reader.accept("unique"):
         nulls_equal = _read_nulls_not_distinct(reader)
-        draft.add_key(UniqueKey(name, (column.name,), *read_timing(reader), nulls_equal), primary=False)
+        draft.add_key(UniqueKey(name, (column.name,), *_read_key_options(reader), nulls_equal), primary=False)
     elif reader.accept("check"):
         draft.checks.append((name, *reader.inside_parentheses()))
-        _refuse_no_inherit(reader)
+        reader.accept_new("no", "inherit")
     elif reader.accept("references"):
         draft.foreign_keys.append(read_references(reader, name, (column.name,)))
     elif reader.accept("generated"):
@@ -271,9 +269,11 @@ def _refuse_timing(reader: TokenReader) -> None:
                 raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR)
 
 
-def _refuse_no_inherit(reader: TokenReader) -> None:
-    if reader.next_is("no", "inherit"):
-        raise reader.not_supported("NO INHERIT")
+def _read_key_options(reader: TokenReader) -> tuple[bool, bool]:
+    """Consume the storage options of a key's index, then return the result of `read_timing`."""
+    accept_parameters(reader)
+    accept_tablespace(reader, "using", "index")
+    return read_timing(reader)
 
 
 def _read_nulls_not_distinct(reader: TokenReader) -> bool:

@@ -1,11 +1,12 @@
 """CREATE INDEX: columns and expressions, directions, INCLUDE, NULLS NOT DISTINCT, the condition of a partial index.
 
-Refused by name: collations and operator classes, storage options.
+Every index is an ordered index. The index method, operator classes and storage options are read and not stored.
 """
 
 from exdbsql.schema.ddl_constraints import within
 from exdbsql.schema.ddl_names import read_column_names, read_if_not_exists, read_relation_name
 from exdbsql.schema.ddl_statements import CreateIndex
+from exdbsql.schema.ddl_storage import accept_collation, accept_parameters, accept_tablespace, read_qualified_name
 from exdbsql.schema.expressions import check_expression
 from exdbsql.schema.table import IndexColumn, IndexDef
 from exdbsql.schema.table_rules import require_key_column
@@ -17,21 +18,20 @@ def read_create_index(reader: TokenReader) -> CreateIndex:
     """What follows CREATE, from [UNIQUE] INDEX on."""
     unique = reader.accept("unique")
     reader.expect("index")
-    if reader.next_is("concurrently"):
-        raise reader.not_supported("CONCURRENTLY")
+    reader.accept_new("concurrently")
     if_not_exists = read_if_not_exists(reader)
     name = "" if reader.next_is("on") and not if_not_exists else reader.name("a name of an index")
     reader.expect("on")
-    if reader.next_is("only"):
-        raise reader.not_supported("ON ONLY")
+    reader.accept_new("only")
     table = read_relation_name(reader)
     if reader.accept("using") and not reader.accept_one_of("btree", "hash"):
-        raise reader.not_supported("this index method", hint="Leave USING out: an index serves equality and ranges.")
+        _read_other_method(reader, unique=unique)
     columns = _read_columns(reader, table)
     include = tuple(name for name, _ in read_column_names(reader)) if reader.accept("include") else ()
     nulls_equal = reader.accept("nulls", "not", "distinct")
     reader.accept("nulls", "distinct")
-    _refuse_options(reader)
+    accept_parameters(reader)
+    accept_tablespace(reader)
     condition = _read_condition(reader, table)
     return CreateIndex(IndexDef(name, table, columns, unique, condition, include, nulls_equal), if_not_exists)
 
@@ -49,13 +49,15 @@ def _read_columns(reader: TokenReader, table: str) -> tuple[IndexColumn, ...]:
 
 def _read_column(reader: TokenReader, table: str, before: list[IndexColumn]) -> IndexColumn:
     token, following = reader.peek(), reader.peek(1)
-    if token is not None and (token.is_symbol("(") or (following is not None and following.is_symbol("("))):
+    if token is not None and (token.is_symbol("(") or (following is not None and following.is_symbol("(", "."))):
         name, expression = "", _read_expression(reader, table, token)
     else:
         name, expression = reader.name("a column"), None
         with reader.at(token):
             # Whether the column exists is for the dictionary to say; that it comes once is seen here.
             require_key_column(name, (name,), [column.name for column in before])
+    accept_collation(reader)
+    _accept_operator_class(reader)
     descending, nulls_swapped = _read_direction(reader)
     return IndexColumn(name, descending, expression, nulls_swapped)
 
@@ -65,6 +67,9 @@ def _read_expression(reader: TokenReader, table: str, token: Token) -> str:
     start = token.start
     if not token.is_symbol("("):
         reader.take()
+        if reader.accept_symbol("."):
+            reader.uses("a qualified function in an index")
+            reader.take()
     reader.inside_parentheses()
     with within(reader, start):
         return check_expression(reader.slice(start, reader.previous_end()), table, None, "index expressions")
@@ -79,21 +84,29 @@ def _read_direction(reader: TokenReader) -> tuple[bool, bool]:
         if end is None:
             raise reader.syntax_error(expected="FIRST or LAST")
         return descending, (end.value == "first") is not descending
-    if (option := reader.peek()) is not None and not option.is_symbol(",", ")"):
-        if direction is None:
-            raise reader.not_supported("a collation or operator class in an index")
-        raise reader.syntax_error()
     return descending, False
 
 
-def _refuse_options(reader: TokenReader) -> None:
-    """Raises for what may follow the columns in PostgreSQL."""
-    for words, what in (
-        (("with",), "WITH (...)"),
-        (("tablespace",), "TABLESPACE"),
-    ):
-        if reader.next_is(*words):
-            raise reader.not_supported(what)
+def _read_other_method(reader: TokenReader, *, unique: bool) -> None:
+    token = reader.take()
+    method = f'index method "{token.value}"'
+    if not token.is_word("gin", "gist", "spgist", "brin"):
+        raise reader.not_supported(method, at=token, hint="Leave USING out: an index serves equality and ranges.")
+    if unique:
+        raise reader.not_supported(f"a unique index with {method}", at=token)
+    reader.uses(method)
+
+
+def _accept_operator_class(reader: TokenReader) -> None:
+    token = reader.peek()
+    if token is None or token.is_symbol(",", ")") or token.is_word("asc", "desc", "nulls"):
+        return
+    name = read_qualified_name(reader, "an operator class")
+    if not name.endswith("_ops"):
+        raise reader.not_supported(f'operator class "{name}"', at=token)
+    reader.uses("an operator class")
+    if reader.next_is_symbol("("):
+        reader.inside_parentheses()
 
 
 def _read_condition(reader: TokenReader, table: str) -> str | None:

@@ -7,6 +7,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl_names import read_if_exists, read_if_not_exists, read_relation_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.sequences import SequenceOptions
+from exdbsql.schema.table import Identity
 from exdbsql.schema.token_reader import TokenReader
 from exdbsql.schema.type_names import read_type
 
@@ -38,6 +39,33 @@ def read_sequence_options(
     if in_parentheses:
         reader.expect_symbol(")")
     return options
+
+
+def read_identity_kind(reader: TokenReader) -> Identity:
+    """Consume ALWAYS or BY DEFAULT."""
+    if reader.accept("always"):
+        return Identity.ALWAYS
+    reader.expect("by", "default")
+    return Identity.BY_DEFAULT
+
+
+def read_identity_changes(reader: TokenReader) -> tuple[Identity | None, SequenceOptions]:
+    """Consume a series of ``SET GENERATED ...``, ``SET sequence_option`` and ``RESTART``."""
+    given: dict[str, Any] = {}
+    while reader.next_is("restart") or reader.accept("set"):
+        token = reader.peek()
+        found = (
+            ("identity", read_identity_kind(reader))
+            if reader.accept("generated")
+            else _read_option(reader, in_parentheses=False, altering=True)
+        )
+        if found is None or found[0] in ("type", "owned_by"):
+            raise reader.syntax_error(expected="DEFAULT, NOT NULL, DATA TYPE, GENERATED or a sequence option")
+        if found[0] in given:
+            with reader.at(token):
+                raise ProgrammingError("conflicting or redundant options", sqlstate=sqlstate.SYNTAX_ERROR)
+        given[found[0]] = found[1]
+    return given.pop("identity", None), SequenceOptions(**given)
 
 
 def _read_option(reader: TokenReader, *, in_parentheses: bool, altering: bool) -> tuple[str, Any] | None:

@@ -44,10 +44,11 @@ class CreateIndex:
 
 @dataclass(frozen=True, slots=True)
 class DropIndex:
-    """``DROP INDEX a, b``."""
+    """``DROP INDEX a, b``; with `cascade`, also the foreign keys that need them."""
 
     names: tuple[str, ...]
     if_exists: bool = False
+    cascade: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -180,6 +181,14 @@ class CommentOn:
     text: str | None
 
 
+@dataclass(frozen=True, slots=True)
+class NoEffect:
+    """A statement that changes nothing, such as ``ALTER INDEX ... SET (fillfactor = 70)``. `relation` must exist."""
+
+    tag: str
+    relation: str | None = None
+
+
 DdlStatement: TypeAlias = (
     CreateTable
     | DropTable
@@ -197,10 +206,13 @@ DdlStatement: TypeAlias = (
     | AlterView
     | DropView
     | CommentOn
+    | NoEffect
 )
 
 
 def command_tag(stmt: DdlStatement) -> str:
     """PostgreSQL's command tag: ``CREATE TABLE``, ``ALTER SEQUENCE``, ``COMMENT`` ..."""
+    if isinstance(stmt, NoEffect):
+        return stmt.tag
     words = " ".join(re.findall("[A-Z][a-z]+", type(stmt).__name__)).upper()
     return "COMMENT" if isinstance(stmt, CommentOn) else words

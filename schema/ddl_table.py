@@ -1,6 +1,6 @@
 """CREATE TABLE: kinds, columns, options; the constraints are in :mod:`exdbsql.schema.ddl_constraints`.
 
-Refused by name: collations, deferrable keys, partitioned tables, inheritance, storage options, CREATE TABLE AS.
+Refused by name: partitioned tables, typed tables and inheritance.
 """
 
 from dataclasses import replace
@@ -10,6 +10,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl_constraints import TableDraft, read_column_constraint, read_table_constraint, within
 from exdbsql.schema.ddl_names import TEMPORARY_SCHEMA, read_if_not_exists, read_relation_name
 from exdbsql.schema.ddl_statements import CreateTable
+from exdbsql.schema.ddl_storage import accept_parameters, accept_tablespace
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.expressions import check_expression, generated_expression
 from exdbsql.schema.sequences import SequenceOptions
@@ -37,11 +38,8 @@ _SERIAL: Final = {
 _REFUSED_TABLE_OPTIONS: Final = {
     "inherits": "INHERITS",
     "partition": "PARTITION BY",
-    "with": "WITH (...)",
-    "without": "WITHOUT OIDS",
     "on": "ON COMMIT",
-    "tablespace": "TABLESPACE",
-    "using": "USING",
+    "using": "a table access method other than heap",
     "as": "CREATE TABLE AS",
 }
 
@@ -52,8 +50,7 @@ def read_create_table(reader: TokenReader) -> CreateTable | None:
     kind = reader.accept_one_of(*_KIND_WORDS)
     is_temporary = accept_temporary(reader, kind)
     if reader.next_is("unlogged", "table"):
-        hint = "No table is logged to a disk here. Leave UNLOGGED out, or say LOCAL for one that stays on this node."
-        raise reader.not_supported("CREATE UNLOGGED TABLE", hint=hint)
+        reader.accept_new("unlogged")
     if (modifier := reader.accept_one_of("global")) and reader.next_is("table"):
         raise reader.not_supported(f"CREATE {modifier.value.upper()} TABLE", at=start)
     if not reader.accept("table"):
@@ -68,9 +65,11 @@ def read_create_table(reader: TokenReader) -> CreateTable | None:
     is_temporary |= name.startswith(f"{TEMPORARY_SCHEMA}.")
     draft = TableDraft(name.removeprefix(f"{TEMPORARY_SCHEMA}."))
     _read_elements(reader, draft)
+    _accept_storage(reader)
     on_commit = None
     if is_temporary:
         on_commit = read_on_commit(reader) or OnCommit.PRESERVE_ROWS
+        accept_tablespace(reader)
         _refuse_options(reader)
     else:
         kind = _read_options(reader, kind)
@@ -107,11 +106,19 @@ def _read_options(reader: TokenReader, kind: Token | None) -> Token | None:
             with reader.at(second):
                 raise ProgrammingError("the kind of the table is given twice", sqlstate=sqlstate.SYNTAX_ERROR)
         kind = second
+        _accept_storage(reader)
     _refuse_options(reader)
     token = reader.peek()
     if token is not None and token.is_word("engine", "strict"):
         raise reader.syntax_error(hint=f"After the columns may come {', '.join(k.value for k in TableKind)}.")
     return kind
+
+
+def _accept_storage(reader: TokenReader) -> None:
+    reader.accept_new("using", "heap")
+    if not reader.accept_new("without", "oids"):
+        accept_parameters(reader)
+    accept_tablespace(reader)
 
 
 def _refuse_options(reader: TokenReader) -> None:
@@ -133,6 +140,8 @@ def _read_elements(reader: TokenReader, draft: TableDraft) -> None:
     while True:
         if not read_table_constraint(reader, draft):
             read_column(reader, draft)
+        else:
+            reader.accept_new("not", "valid")  # A new table has no rows, so the constraint is valid.
         if not reader.accept_symbol(","):
             break
     reader.expect_symbol(")")
@@ -172,6 +181,9 @@ def _finish(reader: TokenReader, draft: TableDraft, kind: Token | None) -> Table
             with reader.at(token):
                 require_key_column(column, names, [before for before, _ in parts[:position]])
                 require_order(column, draft.columns[names.index(column)].type)
+    for column, token in draft.included:
+        with reader.at(token):
+            require_key_column(column, names, ())
     checks = []
     for name, start, end in draft.checks:
         with within(reader, start):

@@ -9,6 +9,7 @@ WITH CHECK OPTION.
 from exdbsql.schema.ddl_constraints import within
 from exdbsql.schema.ddl_names import read_column_names, read_relation_name
 from exdbsql.schema.ddl_statements import CreateView
+from exdbsql.schema.ddl_storage import accept_parameters
 from exdbsql.schema.queries import canonical_query
 from exdbsql.schema.table import View
 from exdbsql.schema.table_rules import require_new_column
@@ -25,11 +26,12 @@ def read_create_view(reader: TokenReader, *, or_replace: bool, is_temporary: boo
             with reader.at(token):
                 require_new_column(column, columns)
             columns.append(column)
-    if reader.next_is("with"):
-        raise reader.not_supported("WITH (...)")
+    accept_parameters(reader)
     reader.expect("as")
     if not any(reader.next_is(word) for word in ("select", "with", "values")) and not reader.next_is_symbol("("):
         raise reader.syntax_error(expected="a query")
+    if reader.next_is("values"):
+        reader.uses("a view of VALUES")
     start = reader.offset
     while reader.peek() is not None:
         if (

@@ -32,6 +32,7 @@ from exdbsql.schema.ddl_statements import (
     DropTable,
     DropType,
     DropView,
+    NoEffect,
 )
 from exdbsql.schema.difference import SIDES, Definitions, Sides, differences
 from exdbsql.schema.enum_changes import alter_type
@@ -48,6 +49,7 @@ from exdbsql.schema.object_changes import (
     drop_types,
     drop_views,
     has_object,
+    no_effect,
 )
 from exdbsql.schema.object_renames import rename_index, rename_view
 from exdbsql.schema.script import dictionary_sql
@@ -156,6 +158,13 @@ class Dictionary:
         """The indexes that CREATE INDEX made on the table, by name."""
         return sorted((i for i in self.indexes.values() if i.table == table), key=lambda i: i.name)
 
+    def indexes_by_table(self) -> dict[str, list[IndexDef]]:
+        """The result of `indexes_of` for every table, computed in one pass."""
+        found: dict[str, list[IndexDef]] = {name: [] for name in self.tables}
+        for _, index in sorted(self.indexes.items()):
+            found.setdefault(index.table, []).append(index)
+        return found
+
     def to_sql(self) -> str:
         """Canonical DDL that makes the same, in an order in which it can be executed."""
         return "\n\n".join(dictionary_sql(self))
@@ -212,6 +221,7 @@ _CHANGES: Final[dict[type[DdlStatement], Callable[[Dictionary, Any], Dictionary]
     AlterView: rename_view,
     DropView: drop_views,
     CommentOn: comment_on,
+    NoEffect: no_effect,
 }
 
 

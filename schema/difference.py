@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple, TypeVar
 
 from exdbsql.schema.printer import (
+    check_sql,
     create_index_sql,
     create_sequence_sql,
     create_type_sql,
@@ -96,7 +97,7 @@ def _table_differences(what: str, mine: Table, theirs: Table, sides: Sides) -> l
 
 def _constraints(table: Table) -> dict[str, str]:
     uniques = {key.name: unique_key_sql(key, primary=key.is_primary) for key in table.uniques}
-    checks = {check.name: f"CHECK ({check.expression})" for check in table.checks}
+    checks = {check.name: check_sql(check) for check in table.checks}
     return uniques | checks | {key.name: foreign_key_sql(key) for key in table.foreign_keys}
 
 

@@ -1,27 +1,32 @@
 """What must hold between a foreign key, its table and the table that it references. Codes are PostgreSQL's."""
 
-from collections.abc import Container, Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.identifiers import did_you_mean
-from exdbsql.schema.table import ForeignKey, Table
+from exdbsql.schema.table import ForeignKey, IndexDef, Table
 from exdbsql.schema.types import SqlType
 
+if TYPE_CHECKING:
+    from exdbsql.schema.dictionary import Dictionary
 
-def complete_foreign_keys(table: Table, tables: Mapping[str, Table], others: Container[str] = ()) -> Table:
+
+def complete_foreign_keys(table: Table, dictionary: "Dictionary") -> Table:
     """`table`, its constraints named, with the rules of its foreign keys checked and their referenced columns filled in.
 
     A table and the one that it references are of the same kind: rows that other nodes change by other ways than this
     node's could leave a reference without its row.
 
-    `others`: relations that are no tables. Raises ProgrammingError 42P01, 42809, 42703, 42830, 42804, 42P16, and 42704 for a table without a primary key.
+    Raises ProgrammingError 42P01, 42809, 42703, 42830, 42804, 42P16, and 42704 for a table without a primary key.
     """
-    return replace(table, foreign_keys=tuple(_complete(key, table, tables, others) for key in table.foreign_keys))
+    return replace(table, foreign_keys=tuple(_complete(key, table, dictionary) for key in table.foreign_keys))
 
 
-def _complete(key: ForeignKey, table: Table, tables: Mapping[str, Table], others: Container[str]) -> ForeignKey:
+def _complete(key: ForeignKey, table: Table, dictionary: "Dictionary") -> ForeignKey:
+    tables = dictionary.tables
     for name in key.columns + key.on_delete_columns:
         _require_column(name, table)
     for name in key.on_delete_columns:
@@ -29,7 +34,7 @@ def _complete(key: ForeignKey, table: Table, tables: Mapping[str, Table], others
             message = f'column "{name}" referenced in ON DELETE SET action must be part of foreign key'
             raise ProgrammingError(message, sqlstate=sqlstate.INVALID_COLUMN_REFERENCE)
     parent = table if key.parent == table.name else tables.get(key.parent)
-    if parent is None and key.parent in others:
+    if parent is None and key.parent in dictionary.relation_names():
         message = f'referenced relation "{key.parent}" is not a table'
         raise ProgrammingError(message, sqlstate=sqlstate.WRONG_OBJECT_TYPE)
     if parent is None:
@@ -39,7 +44,7 @@ def _complete(key: ForeignKey, table: Table, tables: Mapping[str, Table], others
         message = f"{table.kind.value} table {table.name} cannot reference {parent.kind.value} table {parent.name}"
         hint = "A foreign key connects tables of the same kind."
         raise ProgrammingError(message, sqlstate=sqlstate.INVALID_TABLE_DEFINITION, hint=hint)
-    columns = _parent_columns(key, parent)
+    columns = _parent_columns(key, parent, dictionary.indexes.values())
     for name, parent_name in zip(key.columns, columns, strict=True):
         _require_same_family(key, table.column(name).type, name, parent.column(parent_name).type, parent_name)
     return replace(key, parent_columns=columns)
@@ -52,16 +57,24 @@ def _require_column(name: str, table: Table) -> None:
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN, hint=hint)
 
 
-def _parent_columns(key: ForeignKey, parent: Table) -> tuple[str, ...]:
+def has_unique_key(table: Table, columns: Iterable[str], indexes: Iterable[IndexDef] = ()) -> bool:
+    """Whether a foreign key can reference the columns, through a constraint of the table or one of `indexes`."""
+    wanted = set(columns)
+    return any(set(key.columns) == wanted for key in table.certain_keys) or any(
+        index.table == table.name and index.unique and index.is_plain and set(index.column_names) == wanted
+        for index in indexes
+    )
+
+
+def _parent_columns(key: ForeignKey, parent: Table, indexes: Iterable[IndexDef]) -> tuple[str, ...]:
     if key.parent_columns:
         for name in key.parent_columns:
             _require_column(name, parent)
-        matching = [unique for unique in parent.unique_keys if set(unique.columns) == set(key.parent_columns)]
-        if not matching:
+        if not has_unique_key(parent, key.parent_columns, indexes):
+            if any(set(unique.columns) == set(key.parent_columns) for unique in parent.unique_keys):
+                raise _deferrable_parent(parent, "unique constraint")
             message = f'there is no unique constraint matching given keys for referenced table "{parent.name}"'
             raise ProgrammingError(message, sqlstate=sqlstate.INVALID_FOREIGN_KEY)
-        if all(unique.deferrable for unique in matching):
-            raise _deferrable_parent(parent, "unique constraint")
         columns = key.parent_columns
     elif parent.primary_key is None and parent.declared_primary_key is not None:
         raise _deferrable_parent(parent, "primary key")

@@ -3,6 +3,7 @@
 from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.alter_rules import release_indexes
 from exdbsql.schema.ddl_statements import CreateIndex, DropIndex
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.identifiers import did_you_mean
@@ -26,6 +27,7 @@ def drop_indexes(dictionary: "Dictionary", stmt: DropIndex) -> "Dictionary":
     for name in stmt.names:
         if name not in dictionary.indexes:
             _refuse(dictionary, name, if_exists=stmt.if_exists)
+    dictionary = release_indexes(dictionary, dictionary.indexes.keys() & stmt.names, cascade=stmt.cascade)
     kept = {name: index for name, index in dictionary.indexes.items() if name not in stmt.names}
     return dictionary.changed(indexes=kept) if len(kept) < len(dictionary.indexes) else dictionary
 

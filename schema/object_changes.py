@@ -15,6 +15,7 @@ from exdbsql.schema.ddl_statements import (
     DropSequence,
     DropType,
     DropView,
+    NoEffect,
 )
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.identifiers import did_you_mean
@@ -162,6 +163,13 @@ def _missing(dictionary: "Dictionary", name: str, what: str, known: Iterable[str
     return ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_TABLE, hint=did_you_mean(name, known))
 
 
+def no_effect(dictionary: "Dictionary", stmt: NoEffect) -> "Dictionary":
+    """The same dictionary, if the relation that the statement names exists."""
+    if stmt.relation is not None and stmt.relation not in dictionary.relation_names():
+        raise _missing(dictionary, stmt.relation, "relation", dictionary.relation_names())
+    return dictionary
+
+
 def comment_on(dictionary: "Dictionary", stmt: CommentOn) -> "Dictionary":
     """The dictionary with the comment set, or taken away."""
     if not has_object(dictionary, stmt.key):
@@ -186,6 +194,10 @@ def _nothing_to_comment(dictionary: "Dictionary", key: CommentKey) -> Programmin
 def has_object(dictionary: "Dictionary", key: CommentKey) -> bool:
     """Whether what a comment is about exists."""
     table = dictionary.tables.get(key.name)
+    if key.kind == "COLUMN" and key.name in dictionary.views:
+        return True  # The query layer checks the column when it binds the view.
+    if key.kind == "INDEX" and key.name not in dictionary.indexes:
+        return any(unique.name == key.name for owner in dictionary.tables.values() for unique in owner.unique_keys)
     if key.kind == "COLUMN":
         return table is not None and table.has_column(key.part)
     if key.kind == "CONSTRAINT":

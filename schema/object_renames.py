@@ -10,7 +10,7 @@ from exdbsql.schema.ddl_statements import AlterIndex, AlterSequence, AlterView
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.expressions import with_renamed_sequence
 from exdbsql.schema.identifiers import check_name, did_you_mean
-from exdbsql.schema.table import CommentKey, Table
+from exdbsql.schema.table import Table
 from exdbsql.schema.table_changes import views_reading
 from exdbsql.schema.table_rules import require_new_relation
 from exdbsql.schema.type_rules import require_no_such_type
@@ -76,6 +76,8 @@ def _renamed(dictionary: "Dictionary", stmt: Any, kind: str) -> "Dictionary":
         require_no_such_type(stmt.new_name, dictionary.types)
     moved = {(stmt.new_name if name == stmt.name else name): one for name, one in holders.items()}
     moved[stmt.new_name] = replace(moved[stmt.new_name], name=stmt.new_name)
-    key, new_key = CommentKey(kind, stmt.name), CommentKey(kind, stmt.new_name)
-    comments = {new_key if k == key else k: text for k, text in dictionary.comments.items()}
+    comments = {
+        replace(key, name=stmt.new_name) if key.name == stmt.name and key.kind in (kind, "COLUMN") else key: text
+        for key, text in dictionary.comments.items()
+    }
     return dictionary.changed(**{part: moved, "comments": comments})

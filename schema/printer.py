@@ -8,9 +8,11 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from exdbsql.schema.expressions import called_function
+from exdbsql.schema.foreign_key_rules import has_unique_key
 from exdbsql.schema.identifiers import combined_name, quote_name, quote_names, quote_text
 from exdbsql.schema.sequences import SequenceOptions, made_sequence
 from exdbsql.schema.table import (
+    Check,
     Column,
     CommentKey,
     ForeignKey,
@@ -39,10 +41,39 @@ def create_table_sql(table: Table, indexes: Iterable[IndexDef] = (), sequences: 
         kind = "TEMPORARY "
         ending = "" if table.on_commit is OnCommit.PRESERVE_ROWS else f" ON COMMIT {table.on_commit.value}"
     own = {s.owned_by[1]: s for s in sequences if s.owned_by is not None and s.owned_by[0] == table.name}
+    table, added = _split_constraints(table)
     lines = [_column_sql(column, table, own.get(column.name)) for column in table.columns] + _constraint_lines(table)
     body = ",\n    ".join(lines)
     statements = [f"CREATE {kind}TABLE {quote_name(table.name)} (\n    {body}\n){ending};"]
-    return "\n".join(statements + [f"{create_index_sql(index)};" for index in indexes])
+    return "\n".join(statements + [f"{create_index_sql(index)};" for index in indexes] + added)
+
+
+def _split_constraints(table: Table) -> tuple[Table, list[str]]:
+    """The table that CREATE TABLE can declare, and the ALTER TABLE statements that add its other constraints."""
+    checks = [check for check in table.checks if not check.is_valid]
+    keys = [
+        key
+        for key in table.foreign_keys
+        if not key.is_valid
+        or (key.parent == table.name and key.parent_columns and not has_unique_key(table, key.parent_columns))
+    ]
+    added = [f"ALTER TABLE {quote_name(table.name)} ADD {_named_check(table, check)};" for check in checks]
+    added += [f"{add_foreign_key_sql(table, key)};" for key in keys]
+    declared = replace(
+        table,
+        checks=tuple(check for check in table.checks if check not in checks),
+        foreign_keys=tuple(key for key in table.foreign_keys if key not in keys),
+    )
+    return declared, added
+
+
+def check_sql(check: Check) -> str:
+    """``CHECK (expression) [NOT VALID]``, without the constraint's name."""
+    return f"CHECK ({check.expression}){'' if check.is_valid else ' NOT VALID'}"
+
+
+def _named_check(table: Table, check: Check) -> str:
+    return _named(check.name, default_check_name(table.name, check.expression), check_sql(check))
 
 
 def create_type_sql(enum: SqlType) -> str:
@@ -107,6 +138,8 @@ def foreign_key_sql(key: ForeignKey) -> str:
         parts.append(f"ON UPDATE {key.on_update.value}")
     if key.deferrable:
         parts.append("DEFERRABLE INITIALLY DEFERRED" if key.initially_deferred else "DEFERRABLE")
+    if not key.is_valid:
+        parts.append("NOT VALID")
     return " ".join(parts)
 
 
@@ -178,10 +211,7 @@ def _constraint_lines(table: Table) -> list[str]:
     for key in table.unique_keys:
         chosen = combined_name(table.name, () if key == primary else key.columns, "pkey" if key == primary else "key")
         lines.append(_named(key.name, chosen, unique_key_sql(key, primary=key == primary)))
-    for check in table.checks:
-        lines.append(
-            _named(check.name, default_check_name(table.name, check.expression), f"CHECK ({check.expression})")
-        )
+    lines += [_named_check(table, check) for check in table.checks]
     return lines + [_named_foreign_key(table, key) for key in table.foreign_keys]
 
 

@@ -78,10 +78,14 @@ class UniqueKey:
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """A CHECK constraint; `expression` is SQL text that is not false for any row."""
+    """A CHECK constraint; `expression` is SQL text that is not false for any row.
+
+    `is_valid` is False from NOT VALID until VALIDATE CONSTRAINT: older rows may violate the constraint.
+    """
 
     name: str
     expression: str
+    is_valid: bool = True
 
 
 class ReferentialAction(Enum):
@@ -103,6 +107,7 @@ class ForeignKey:
         parent: the referenced table.
         parent_columns: its columns, in the same order; empty in a parsed statement where its primary key is meant.
         on_delete_columns: for SET NULL and SET DEFAULT on delete, the columns that are set; empty for all.
+        is_valid: False from NOT VALID until VALIDATE CONSTRAINT: older rows may violate the constraint.
         match_full: MATCH FULL, else MATCH SIMPLE.
         deferrable: whether checking may wait until commit.
         initially_deferred: whether it waits unless SET CONSTRAINTS says otherwise.
@@ -118,6 +123,7 @@ class ForeignKey:
     match_full: bool = False
     deferrable: bool = False
     initially_deferred: bool = False
+    is_valid: bool = True
 
 
 @dataclass(frozen=True, slots=True)

@@ -27,6 +27,7 @@ class TokenReader:
     ) -> None:
         self.text = text
         self.types = types
+        self.new_syntax: str | None = None
         self._tokens = tokens
         self._next = 0
         self._end = len(text) if end is None else end
@@ -60,6 +61,17 @@ class TokenReader:
             return False
         self._next += len(words)
         return True
+
+    def uses(self, syntax: str) -> None:
+        """Record syntax that the first release cannot parse (see :mod:`exdbsql.schema.ddl_features`)."""
+        self.new_syntax = self.new_syntax or syntax
+
+    def accept_new(self, *words: str) -> bool:
+        """Like `accept`, for keywords that the first release cannot parse."""
+        found = self.accept(*words)
+        if found:
+            self.uses(" ".join(words).upper())
+        return found
 
     def accept_one_of(self, *words: str) -> Token | None:
         """Consumes the next token if it is one of these keywords."""

@@ -34,7 +34,7 @@ def table_to_wire(table: Table) -> list[Any]:
         [_column_to_wire(column) for column in table.columns],
         _key_to_wire(table.primary_key) if table.primary_key else None,
         [_key_to_wire(key) for key in table.uniques],
-        [[check.name, check.expression] for check in table.checks],
+        [[check.name, check.expression, *_validity(check)] for check in table.checks],
         [_foreign_key_to_wire(key) for key in table.foreign_keys],
     ]
 
@@ -60,7 +60,7 @@ def table_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Table:
         columns=tuple(_column_from_wire(column, types) for column in columns),
         primary_key=None if primary_key is None else _key_from_wire(primary_key),
         uniques=tuple(_key_from_wire(key) for key in uniques),
-        checks=tuple(Check(_text(check_name), _text(expression)) for check_name, expression in checks),
+        checks=tuple(Check(_text(called), _text(text), all(validity)) for called, text, *validity in checks),
         foreign_keys=tuple(map(_foreign_key_from_wire, foreign_keys)),
     )
 
@@ -113,6 +113,11 @@ def view_from_wire(packed: Any) -> View:
     return View(_text(name), _text(query), tuple(map(_text, columns)))
 
 
+def _validity(constraint: Check | ForeignKey) -> list[bool]:
+    """An extra field for NOT VALID only, so that the first release can read every other constraint."""
+    return [] if constraint.is_valid else [False]
+
+
 def _foreign_key_to_wire(key: ForeignKey) -> list[Any]:
     return [
         key.name,
@@ -125,11 +130,12 @@ def _foreign_key_to_wire(key: ForeignKey) -> list[Any]:
         key.match_full,
         key.deferrable,
         key.initially_deferred,
+        *_validity(key),
     ]
 
 
 def _foreign_key_from_wire(packed: Any) -> ForeignKey:
-    name, columns, parent, parent_columns, on_delete, on_update, set_columns, full, deferrable, deferred = packed
+    name, columns, parent, parent_columns, on_delete, on_update, set_columns, full, deferrable, deferred = packed[:10]
     return ForeignKey(
         name=_text(name),
         columns=tuple(map(_text, columns)),
@@ -141,6 +147,7 @@ def _foreign_key_from_wire(packed: Any) -> ForeignKey:
         match_full=bool(full),
         deferrable=bool(deferrable),
         initially_deferred=bool(deferred),
+        is_valid=all(packed[10:]),
     )
 
 

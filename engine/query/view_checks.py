@@ -6,7 +6,7 @@ from exdbsql.engine.query.parse import parse_statement
 from exdbsql.engine.query.plan import output_columns
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.sqlstate import DUPLICATE_COLUMN, INVALID_TABLE_DEFINITION
+from exdbsql.schema.sqlstate import DUPLICATE_COLUMN, INVALID_TABLE_DEFINITION, UNDEFINED_COLUMN
 from exdbsql.schema.table import View
 
 
@@ -35,3 +35,7 @@ def check_view(view: View, dictionary: Dictionary) -> None:
     for name in names:
         if names.count(name) > 1:
             raise ProgrammingError(f'column "{name}" specified more than once', sqlstate=DUPLICATE_COLUMN)
+    for key in dictionary.comments:
+        if key.kind == "COLUMN" and key.name == view.name and key.part not in names:
+            message = f'column "{key.part}" of relation "{view.name}" does not exist'
+            raise ProgrammingError(message, sqlstate=UNDEFINED_COLUMN, detail="A comment refers to this column.")

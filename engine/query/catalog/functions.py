@@ -21,7 +21,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import DatabaseError, ProgrammingError
 from exdbsql.schema.identifiers import quote_name
-from exdbsql.schema.printer import create_index_sql, foreign_key_sql, unique_key_sql
+from exdbsql.schema.printer import check_sql, create_index_sql, foreign_key_sql, unique_key_sql
 from exdbsql.schema.table import CommentKey
 from exdbsql.schema.type_names import parse_type
 from exdbsql.schema.types import BIGINT, BOOLEAN, INTEGER, TEXT, SqlType
@@ -131,9 +131,19 @@ def _to_alias(binder: ExpressionBinder, node: exp.Cast, kind: str) -> Expr:
         return _name_of_number(binder, arg, kind)
     if not arg.known_type.is_text:
         raise binder.context.error(node, f"cannot cast type {arg.type} to {kind.lower()}", sqlstate.CANNOT_COERCE)
+    if kind == "REGCLASS" and _is_sequence_argument(node):
+        return arg
     name = f"number_of_{kind.lower()}"
     function = _once(binder, name, lambda dictionary: partial(_ALIASES[kind][0], dictionary))
     return Call(BIGINT, arg.nullable, "cast", f"{name}({{0}})", (arg,), names=((name, function),))
+
+
+def _is_sequence_argument(node: exp.Expr) -> bool:
+    """Whether the node is an argument of a sequence function, which takes the name instead of the number."""
+    call = node.parent
+    while isinstance(call, exp.Paren):
+        call = call.parent
+    return isinstance(call, exp.Anonymous) and call.name.lower().endswith(("nextval", "currval", "setval"))
 
 
 def _name_of_number(binder: ExpressionBinder, arg: Expr, kind: str) -> Expr:
@@ -199,7 +209,7 @@ def _constraint_definitions(dictionary: Dictionary) -> Callable[..., str | None]
     texts: dict[int, str] = {}
     for table in dictionary.tables.values():
         found = [(k.name, unique_key_sql(k, primary=k == table.declared_primary_key)) for k in table.unique_keys]
-        found += [(check.name, f"CHECK ({check.expression})") for check in table.checks]
+        found += [(check.name, check_sql(check)) for check in table.checks]
         found += [
             (key.name, foreign_key_sql(key).replace(" (", "(").replace("KEY(", "KEY (")) for key in table.foreign_keys
         ]
