@@ -31,7 +31,7 @@ from exdbsql.copy.statement import Copy
 from exdbsql.engine.ddl_commits import definitions_conflict
 from exdbsql.engine.single_change import SingleChange
 from exdbsql.engine.transaction import REPEATABLE_READ
-from exdbsql.interface import DISCONNECTED, FAILED, IDLE, OPEN
+from exdbsql.interface import DISCONNECTED, FAILED, IDLE, KEPT_NOTICES, OPEN
 from exdbsql.own_statements import run_own
 from exdbsql.prepared import Prepare
 from exdbsql.read_committed import ATTEMPTS, STALE, kept_rows, pause
@@ -46,7 +46,8 @@ from exdbsql.schema.errors import (
 )
 from exdbsql.schema.value_size import room_behind
 from exdbsql.session_definitions import SessionDefinitions
-from exdbsql.settings import kilobytes, milliseconds
+from exdbsql.setting_definitions import kilobytes, milliseconds
+from exdbsql.setting_functions import SettingFunctions
 from exdbsql.statement_cache import DdlText, PlannedStatement
 from exdbsql.statement_watch import Limits, default_work_memory
 from exdbsql.turns import as_error
@@ -81,6 +82,7 @@ class Session(SessionDefinitions):
         self.prepared: dict[str, Prepare] = {}
         super().__init__(database)
         self.settings.changed = self._apply_settings
+        self.block.given_values.settings = SettingFunctions(self.settings, self.block.modes)
         if database.engine.memory_limit is not None:
             self.limit_statements()
 
@@ -377,6 +379,8 @@ class Session(SessionDefinitions):
                 self._commit_transaction(transaction)
             elif self._database.storage is not None:
                 self.guarantees.after_query()
+            if self.settings.before is not None:  # the statement called set_config
+                self.settings.end_transaction(undo=False)
             return outcome
         except ConflictError:
             if modes.isolation != READ_COMMITTED or attempt == ATTEMPTS or not planned.writes:
@@ -394,6 +398,8 @@ class Session(SessionDefinitions):
                 except (KeyboardInterrupt, SystemExit):  # before it began: a snapshot must not stay open
                     transaction.rollback()
                     raise
+            if self.settings.before is not None:
+                self.settings.end_transaction(undo=True)
         pause(attempt)
         return self._run_alone(planned, values, attempt + 1)
 
@@ -486,6 +492,7 @@ class Session(SessionDefinitions):
         if not self.block.is_open:  # what is set for transactions is for the next one
             self.block.modes.refresh()
         self.guarantees.refresh(self.settings)
+        self.block.given_values.settings_changed()
         self.limit_statements()
 
     def limit_statements(self) -> None:
@@ -496,6 +503,8 @@ class Session(SessionDefinitions):
         limits = Limits(timeout_ms / 1000 if timeout_ms else None, memory_bytes)
         self._database.watch.set(self._running, limits)
 
-    def notice(self, text: str) -> None:
-        """Say something beside the next result."""
-        self._notices.append(text)
+    def notice(self, text: str, level: str = "") -> None:
+        """Add a notice to the next result. `client_min_messages` filters by `level`, or else by the text's prefix."""
+        if self.settings.reports(level or ("warning" if text.startswith("WARNING") else "notice")):
+            self._notices.append(text)
+            del self._notices[:-KEPT_NOTICES]
