@@ -23,6 +23,7 @@ from exdbsql.engine.query.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
 from exdbsql.engine.query.functions import CALLED_PLAINLY as _FUNCTIONS
 from exdbsql.engine.query.misspellings import keyword_hint
 from exdbsql.engine.query.names_in_tokens import with_marked_names
+from exdbsql.engine.query.negated_matches import with_negated_quantifiers
 from exdbsql.engine.query.nesting import require_depth
 from exdbsql.engine.query.string_tokens import with_plain_strings
 from exdbsql.engine.query.tokens import SPECIAL_FORMS, rewritten, without_catalog_names, without_overriding
@@ -151,6 +152,7 @@ def parse_statement(
     _refuse_what_only_sqlglot_takes(tokens, text)
     _require_verb(tokens[0], text)
     require_depth(tokens)
+    tokens = with_negated_quantifiers(tokens)
     tokens, overriding = without_overriding(without_catalog_names(tokens))
     tokens = rewritten(with_marked_names(tokens), text, functions, types)
     tokens, placeholders = _number_placeholders(tokens, text)
