@@ -5,7 +5,7 @@ keys) runs under `ISO_ONLY`, so its result depends on no session, no time zone d
 """
 
 from collections.abc import Callable
-from contextvars import ContextVar
+from contextvars import ContextVar, copy_context
 from dataclasses import dataclass
 from typing import Any, Final, TypeVar
 
@@ -34,12 +34,9 @@ class DateStyle:
 
     def run(self, work: Callable[..., T], *arguments: Any) -> T:
         """Call `work` with this style in force."""
-        before = current.get()
-        try:
-            current.set(self)
-            return work(*arguments)
-        finally:
-            current.set(before)
+        context = copy_context()  # no interrupt can leave the style behind in the caller's context
+        context.run(current.set, self)
+        return context.run(work, *arguments)
 
 
 DEFAULT: Final = DateStyle("ISO", "MDY")

@@ -12,7 +12,7 @@ from typing import Any
 
 from exdbsql.schema import date_style, sqlstate
 from exdbsql.schema.conversion import Conversions, mismatch, shortened
-from exdbsql.schema.datetime_text import BadSpelling, microseconds, read_moment, read_time
+from exdbsql.schema.datetime_text import MONTHS, WEEKDAYS, BadSpelling, microseconds, read_moment, read_time
 from exdbsql.schema.errors import DataError
 
 MAX_SECOND_DIGITS = 6
@@ -78,10 +78,7 @@ def _parse_in_style(name: str, text: str, hint: str, *, time_only: bool = False)
     style = date_style.current.get()
     order = style.order or "MDY"
     try:
-        if time_only:
-            moment = _ANY_DAY + read_time(text, order)
-        else:
-            moment = read_moment(text, order, date_only=name == "date")
+        moment = _ANY_DAY + read_time(text, order) if time_only else read_moment(text, order, date_only=name == "date")
     except BadSpelling:
         raise _bad_format(name, text, _RELATIVE_HINT if _RELATIVE.search(text) else hint) from None
     except (ValueError, OverflowError):
@@ -159,7 +156,7 @@ def date_conversions() -> Conversions:
             return date(value.year, value.month, value.day)
         raise mismatch("date", value)
 
-    return Conversions(date, "type({v}) is date", coerce, _parse_date, date.isoformat)
+    return Conversions(date, "type({v}) is date", coerce, _parse_date, format_date)
 
 
 def time_conversions(name: str, precision: int | None) -> Conversions:
@@ -242,11 +239,27 @@ def format_time(value: time) -> str:
     return text.rstrip("0") if value.microsecond else text
 
 
+def format_date(value: date) -> str:
+    """``1999-01-08``, or what the DateStyle in force asks for."""
+    style = date_style.current.get()
+    if style.output == "ISO":
+        return value.isoformat()
+    day_first = style.order == "DMY" or style.output == "German"
+    first, second = (value.day, value.month) if day_first else (value.month, value.day)
+    mark = {"SQL": "/", "German": ".", "Postgres": "-"}[style.output]
+    return f"{first:02}{mark}{second:02}{mark}{value.year:04}"
+
+
 def format_timestamp(value: datetime) -> str:
-    """``1999-01-08 04:05:06.789``."""
-    return f"{value.date().isoformat()} {format_time(value.time())}"
+    """``1999-01-08 04:05:06.789``, or what the DateStyle in force asks for."""
+    style, clock = date_style.current.get(), format_time(value.time())
+    if style.output != "Postgres":
+        return f"{format_date(value.date())} {clock}"
+    month = MONTHS[value.month - 1][:3]
+    day = f"{value.day:02} {month}" if style.order == "DMY" else f"{month} {value.day:02}"
+    return f"{WEEKDAYS[value.weekday()][:3]} {day} {clock} {value.year:04}"
 
 
 def format_timestamptz(value: datetime) -> str:
     """``1999-01-08 04:05:06.789+00``, always in UTC."""
-    return format_timestamp(_to_utc(value)) + "+00"
+    return format_timestamp(_to_utc(value)) + ("+00" if date_style.current.get().output == "ISO" else " UTC")
