@@ -2,7 +2,8 @@
 
 The rows that come first in the loops give the order: those of the table that a join streams. An index serves where its parts, behind
 those that an equality fixes, are the sort keys one after the other, all in its directions or all against them, with the NULLs at
-the same ends (or none). A unique key decides everything, so what is sorted by behind it does not matter.
+the same ends (or none). After a unique key, further sort keys of the same table do not matter.
+Sort keys of joined tables do.
 
 ``min`` and ``max`` of a column are the first rows of such an order, too.
 """
@@ -46,6 +47,7 @@ from exdbsql.engine.query.rules.candidate_indexes import (
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.engine.query.rules.estimates import estimate
 from exdbsql.engine.query.rules.index_conditions import Bounds, Conditions, is_null_value
+from exdbsql.engine.query.volatility import is_volatile
 from exdbsql.schema.types import BIGINT
 
 SORT_ROW: Final = 25.0
@@ -195,10 +197,15 @@ def _direction(
     reverse: bool | None = None
     rest = list(candidate.keys[len(fixed) :])
     for expr, key in order:
+        if is_volatile(expr):
+            return None
         if not used_rels(expr) or any(part.is_same(expr) for part in fixed):
             continue  # the same for all rows
         if not rest:
-            return reverse if candidate.unique and not any(part.expr.nullable for part in candidate.keys) else None
+            own = tuple(part.expr for part in candidate.keys)
+            if not candidate.unique or any(e.nullable for e in own) or used_rels(expr) - used_rels(own):
+                return None
+            continue
         part = rest.pop(0)
         turned = part.descending is not key.descending
         if not part.is_same(expr) or (reverse is not None and turned is not reverse):
