@@ -55,7 +55,7 @@ class ChangeCompiler:
         """
         for number, part in bound.tables:
             if isinstance(part, Plan):
-                self.frame.add(f"{self.module.common_table(number)} = {self.rows.rows(part, self.frame)}")
+                self.frame.add(f"{self.module.common_table(number)} = {self.rows.iterators.spool(part, self.frame)}")
             else:
                 result = self._change(part)
                 if part.returning is not None:

@@ -26,6 +26,7 @@ class CompiledFunction:
 def compile_statement(bound: BoundStatement, database: Catalog) -> CompiledFunction:
     """Generate and compile the function of a bound statement."""
     module = Module(database, folds=True)
+    module.pipelined.analyse(bound)
     rows = RowsCompiler(module)
     if bound.changes:
         result = ChangeCompiler(module, rows).compile(bound)

@@ -9,6 +9,7 @@ from typing import Any, Final
 from exdbsql.engine.catalog import Catalog
 from exdbsql.engine.index import Index
 from exdbsql.engine.query.codegen.namespace import Namespace
+from exdbsql.engine.query.codegen.pipelining import Pipelining
 from exdbsql.engine.table import TableStore
 
 
@@ -24,6 +25,7 @@ class Module(Namespace):
         numeric: whether it does arithmetic on numerics.
         folds: whether it may compute constants before its loops.
         scanned: the tables of relations, as far as they are compiled.
+        pipelined: the plan nodes that produce their rows on demand.
     """
 
     database: Catalog
@@ -34,6 +36,7 @@ class Module(Namespace):
     folds: bool = False
     hoisted: dict[Any, str] = field(default_factory=dict)
     scanned: dict[int, str] = field(default_factory=dict)
+    pipelined: Pipelining = field(default_factory=Pipelining)
 
     def __post_init__(self) -> None:
         self.root = Frame(self)

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from exdbsql.engine.query.codegen.aggregates import AggregateCompiler
 from exdbsql.engine.query.codegen.column_scan import ColumnScan, bare_columns, column_lists, column_scan
+from exdbsql.engine.query.codegen.iterators import IteratorCompiler, united
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.streams import StreamCompiler
 from exdbsql.engine.query.codegen.subqueries import SubqueryCompiler
@@ -37,6 +38,7 @@ class RowsCompiler:
         self.module = module
         self.subqueries = SubqueryCompiler(module, self)
         self.streams = StreamCompiler(module, self)
+        self.iterators = IteratorCompiler(module, self)
         self.aggregates = AggregateCompiler(module, self.streams)
 
     def rows(self, plan: Plan, frame: Frame) -> str:
@@ -67,7 +69,8 @@ class RowsCompiler:
             case SetOperation():
                 return self._set_operation(plan, frame)
             case With():
-                return self._with(plan, frame)
+                self.define_common_tables(plan, frame)
+                return self.rows(plan.body, frame)
             case Recursive():
                 return self._recursive(plan, frame)
         raise AssertionError(plan)
@@ -168,15 +171,22 @@ class RowsCompiler:
     def _count(self, count: Expr, clause: str, frame: Frame) -> str:
         return f"limit_count({self.streams.expressions(frame).value(count)}, {self.module.constant(clause)})"
 
-    def _limit(self, plan: Limit, frame: Frame) -> str:
+    def bounds(self, plan: Limit, frame: Frame) -> tuple[str, str]:
+        """Source of the start and the end of the slice that a limit keeps."""
         limit, offset = "None", "None"
         if plan.limit is not None:
             limit = frame.assign("limit", self._count(plan.limit, "LIMIT", frame))
         if plan.offset is not None:
             offset = frame.assign("offset", self._count(plan.offset, "OFFSET", frame))
         stop = f"None if {limit} is None else {limit} + ({offset} or 0)" if plan.offset is not None else limit
+        return offset, stop
+
+    def _limit(self, plan: Limit, frame: Frame) -> str:
+        offset, stop = self.bounds(plan, frame)
         if isinstance(plan.child, Project):
-            return self._limited_project(plan.child, frame, offset, stop)
+            return f"list(islice({self.generator(plan.child, frame)}, {offset}, {stop}))"
+        if plan.child in self.module.pipelined:
+            return f"list(islice({self.iterators.iterator(plan.child, frame)}, {offset}, {stop}))"
         if isinstance(plan.child, Sort) and plan.limit is not None:
             cut = f"[{offset}:]" if plan.offset is not None else ""
             return f"{self._first_rows(plan.child, stop, frame)}{cut}"
@@ -187,16 +197,16 @@ class RowsCompiler:
         offset = "None" if plan.offset is None else self._count(plan.offset, "OFFSET", frame)
         return f"first_with_ties({self.rows(plan.child, frame)}, {limit}, {offset}, {plan.keys!r})"
 
-    def _limited_project(self, plan: Project, frame: Frame, offset: str, stop: str) -> str:
-        clauses = self.streams.stream(plan.child, frame)
-        element = self._element(plan, frame)
-        return f"list(islice(({element} {self.streams.joined(clauses)}), {offset}, {stop}))"
+    def generator(self, plan: Project, frame: Frame) -> str:
+        """Source of a generator expression over the output tuples."""
+        clauses = self.streams.stream(plan.child, frame, once=True)
+        return f"({self._element(plan, frame)} {self.streams.joined(clauses)})"
 
     # several queries
 
     def _set_operation(self, plan: SetOperation, frame: Frame) -> str:
         if plan.op == "UNION":
-            parts = [self._listed(part, frame) for part in _united(plan)]
+            parts = [self._listed(part, frame) for part in united(plan)]
             every = f"[{', '.join('*' + part for part in parts)}]"
             return every if plan.every else f"list(dict.fromkeys({every}))"
         left, right = self.rows(plan.left, frame), self.rows(plan.right, frame)
@@ -208,14 +218,16 @@ class RowsCompiler:
         rows = self.rows(plan, frame)
         return rows if isinstance(plan, (Project, Values)) else frame.assign("part", rows)
 
-    def _with(self, plan: With, frame: Frame) -> str:
+    def define_common_tables(self, plan: With, frame: Frame) -> None:
+        """Add the lines that define the tables of a WITH clause."""
         rels = plan.table_rels or (None,) * len(plan.ctes)
         for (number, _, cte), rel in zip(plan.ctes, rels, strict=True):
             if rel is None:
-                self.module.root.add(f"{self.module.common_table(number)} = {self.rows(cte, self.module.root)}")
+                self.module.root.add(
+                    f"{self.module.common_table(number)} = {self.iterators.spool(cte, self.module.root)}"
+                )
             else:
-                frame.env[rel] = frame.assign(f"table_{number}", self.rows(cte, frame))
-        return self.rows(plan.body, frame)
+                frame.env[rel] = frame.assign(f"table_{number}", self.iterators.spool(cte, frame))
 
     def _recursive(self, plan: Recursive, frame: Frame) -> str:
         """Lines that repeat the step over the newest rows until it gives none."""
@@ -234,16 +246,6 @@ class RowsCompiler:
         frame.add(f"    {newest} = {step}")
         frame.add(f"    {every} += {newest}")
         return every
-
-
-def _united(plan: SetOperation) -> list[Plan]:
-    """The queries of a chain of UNIONs that all keep duplicates, or all drop them."""
-    parts: list[Plan] = []
-    left: Plan = plan
-    while isinstance(left, SetOperation) and left.op == "UNION" and left.every is plan.every:
-        parts.append(left.right)
-        left = left.left
-    return [left, *reversed(parts)]
 
 
 def sort_passes(keys: Sequence[OrderColumn]) -> list[str]:

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.codegen.module import Frame, Module
-from exdbsql.engine.query.expressions import Expr
+from exdbsql.engine.query.codegen.pipelining import is_series
+from exdbsql.engine.query.expressions import Call, Expr
 from exdbsql.engine.query.library.array_values import side_by_side, with_ordinality
+from exdbsql.engine.query.library.series import ITERATORS
 from exdbsql.engine.query.plan import (
     Aggregate,
     FunctionScan,
@@ -17,6 +21,7 @@ from exdbsql.engine.query.plan import (
     provided_rels,
     used_rels,
 )
+from exdbsql.engine.query.runtime.pipelines import Rescan, numbered_rows, zipped_rows
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.streams import StreamCompiler
@@ -34,18 +39,19 @@ class SetCompiler:
         """Clauses over the rows of functions in FROM."""
         outer = used_rels(plan.calls)
         place = frame if outer else self.module.root
-        code = self._rows(plan, place)
+        code = self._rows(plan, plan.widths, place)
         rows = self.streams.iterable(code, plan.calls, frame) if outer else place.assign(f"rows_{plan.alias}", code)
         return [f"for {self.streams.variable(plan.rel, plan.alias, frame)} in {rows}"]
 
-    def _rows(self, plan: FunctionScan, frame: Frame) -> str:
-        codes = [self._call(call, frame) for call in plan.calls]
-        code = codes[0]
-        if len(codes) > 1:
-            name = self.module.bind("side_by_side", side_by_side)
-            code = f"{name}({plan.widths}, {', '.join(codes)})"
-        if plan.ordinality:
-            code = f"{self.module.bind('with_ordinality', with_ordinality)}({code})"
+    def _rows(self, plan: FunctionScan | ProjectSet, widths: tuple[int, ...], frame: Frame) -> str:
+        pipelined = plan in self.module.pipelined
+        code = ", ".join(self._call(_on_demand(call) if pipelined else call, frame) for call in plan.calls)
+        if len(plan.calls) > 1:
+            name = self.module.bind("side_by_side", partial(Rescan, zipped_rows) if pipelined else side_by_side)
+            code = f"{name}({widths}, {code})"
+        if isinstance(plan, FunctionScan) and plan.ordinality:
+            name = self.module.bind("with_ordinality", partial(Rescan, numbered_rows) if pipelined else with_ordinality)
+            code = f"{name}({code})"
         return code
 
     def _call(self, call: Expr, frame: Frame) -> str:
@@ -55,9 +61,7 @@ class SetCompiler:
     def project(self, plan: ProjectSet, frame: Frame) -> list[str]:
         """Clauses of set-returning functions in a select list: they advance side by side."""
         clauses = self.streams.stream(plan.child, frame)
-        codes = [self._call(call, frame) for call in plan.calls]
-        name = self.module.bind("side_by_side", side_by_side)
-        code = codes[0] if len(codes) == 1 else f"{name}({(1,) * len(codes)}, {', '.join(codes)})"
+        code = self._rows(plan, (1,) * len(plan.calls), frame)
         rows = self.streams.iterable(code, plan.calls, frame)
         return [*clauses, f"for {self.streams.variable(plan.rel, 'item', frame)} in {rows}"]
 
@@ -93,3 +97,10 @@ class SetCompiler:
     def gathered_rows(self, plan: Gathered) -> list[str]:
         """Clauses over rows that were gathered before."""
         return self.gathered[plan.child]
+
+
+def _on_demand(call: Expr) -> Expr:
+    """A call of ``generate_series`` that produces its rows on demand; any other call is returned unchanged."""
+    if not isinstance(call, Call) or not is_series(call):
+        return call
+    return replace(call, names=tuple((name, partial(Rescan, ITERATORS[name])) for name, _ in call.names))

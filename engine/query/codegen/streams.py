@@ -35,7 +35,7 @@ from exdbsql.engine.query.plan import (
     relation_widths,
     used_rels,
 )
-from exdbsql.schema.errors import NotSupportedError
+from exdbsql.engine.query.runtime.pipelines import Spool
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.rows import RowsCompiler
@@ -55,25 +55,27 @@ class StreamCompiler:
         """A compiler of expressions that see the relations of `frame`."""
         return ExpressionCompiler(frame, self.rows.subqueries)
 
-    def stream(self, plan: Plan, frame: Frame) -> list[str]:
-        """The clauses of a stream node."""
+    def stream(self, plan: Plan, frame: Frame, *, once: bool = False) -> list[str]:
+        """The clauses of a stream node; `once` promises that they run once for each run of the lines of `frame`."""
         match plan:
             case Scan():
                 return self.scans.clauses(plan, frame)
             case OneRow():
                 return []
             case Filter():
-                clauses = self.stream(plan.child, frame)
+                clauses = self.stream(plan.child, frame, once=once)
                 return clauses + self.conditions(plan.conditions, frame)
             case Join():
-                return self._join(plan, frame)
+                return self._join(plan, frame, once)
             case Aggregate():
                 rows = self.rows.aggregates.rows(plan, frame)
                 return [f"for {self.variable(plan.rel, 'group', frame)} in {rows}"]
             case Derived():
-                return self._derived(plan, frame)
+                return self._derived(plan, frame, once)
             case CteScan():
                 table = self.module.common_table(plan.cte) if plan.table_rel is None else frame.env[plan.table_rel]
+                if self.module.pipelined.reads_spool(plan) and plan not in self.module.pipelined:
+                    table += ".all()"
                 return [f"for {self.variable(plan.rel, plan.alias, frame)} in {table}"]
             case FunctionScan():
                 return self.sets.scan(plan, frame)
@@ -129,13 +131,13 @@ class StreamCompiler:
         frame.add(f"{table} = defaultdict(list)")
         frame.lines += append_to_lists(self.module, clauses, table, key, value)
 
-    def _derived(self, plan: Derived, frame: Frame) -> list[str]:
+    def _derived(self, plan: Derived, frame: Frame, once: bool) -> list[str]:
         if plan.lateral:
             rows = self.rows.subqueries.call(plan.plan, frame, "lateral_query", "{0}")
-        elif used_rels(plan.plan):
-            rows = self._named(plan.alias, self.rows.rows(plan.plan, frame), frame)
         else:
-            rows = self._named(plan.alias, self.rows.rows(plan.plan, self.module.root), self.module.root)
+            place = frame if used_rels(plan.plan) else self.module.root
+            source = self.rows.iterators.iterator if once and place is frame else self.rows.iterators.spool
+            rows = self._named(plan.alias, source(plan.plan, place), place)
         return [f"for {self.variable(plan.rel, plan.alias, frame)} in {rows}"]
 
     def _named(self, alias: str, rows: str, frame: Frame) -> str:
@@ -143,13 +145,13 @@ class StreamCompiler:
 
     # joins
 
-    def _join(self, plan: Join, frame: Frame) -> list[str]:
+    def _join(self, plan: Join, frame: Frame, once: bool) -> list[str]:
         if plan.kind == "full":
             return self._full_join(plan, frame)
-        left = self.stream(plan.left, frame)
+        left = self.stream(plan.left, frame, once=once)
         if plan.kind == "inner" and (not left or _depends(plan.right, provided_rels(plan.left))):
             keys = self._key_conditions(plan)
-            right = self.stream(plan.right, frame)
+            right = self._inner_loops(plan.right, frame)
             return left + right + self.conditions((*keys, *plan.conditions), frame)
         if _depends(plan.right, provided_rels(plan.left)):
             return left + self._dependent_left(plan, frame)
@@ -177,6 +179,23 @@ class StreamCompiler:
         )
         return [*left, f"for {pattern} in {self.iterable(code, parts, left_frame)}"]
 
+    def _inner_loops(self, plan: Plan, frame: Frame) -> list[str]:
+        """The clauses of the right side of a join, which may use the current row of the left side.
+
+        A nested join can need hash tables that depend on that row. It then becomes a function of the row.
+        """
+        if len(provided_rels(plan)) < 2:
+            return self.stream(plan, frame)
+        body = Frame(self.module, [], dict(frame.env))
+        clauses = self.stream(plan, body)
+        frame.env.update(body.env)
+        if not body.lines:
+            return clauses
+        name, pattern = self.module.name("lateral_join"), self.pattern(plan, body)
+        arguments = [frame.env[rel] for rel in sorted(used_rels(plan))]
+        frame.define(name, arguments, body, f"({_tuple(pattern)} {self.joined(clauses)})")
+        return [f"for {pattern} in {name}({', '.join(arguments)})"]
+
     def _key_conditions(self, plan: Join) -> list[Expr]:
         from exdbsql.engine.query.rules.join_keys import keys_as_conditions
 
@@ -184,7 +203,7 @@ class StreamCompiler:
 
     def _dependent_left(self, plan: Join, frame: Frame) -> list[str]:
         outer = dict(frame.env)
-        right = self.stream(plan.right, frame)
+        right = self._inner_loops(plan.right, frame)
         conditions = self.conditions((*self._key_conditions(plan), *plan.conditions), frame)
         pattern = self.pattern(plan.right, frame)
         code = f"[{_tuple(pattern)} {' '.join([*right, *conditions])}] or {self._nulls(plan.right)}"
@@ -206,7 +225,11 @@ class StreamCompiler:
             found = _only_loop(clauses, pattern)
             if found is None:
                 found = self.module.name("rows_right")
-                place.add(f"{found} = [{_tuple(pattern)} {self.joined(clauses)}]")
+                rows = f"{_tuple(pattern)} {self.joined(clauses)}"
+                if plan.right in self.module.pipelined:
+                    place.add(f"{found} = {self.module.bind('Spool', Spool)}({rows})")
+                else:
+                    place.add(f"{found} = [{rows}]")
         elif _matches_one(plan):
             table = self.module.name("hash_" + self.module.label(pattern.split(",")[0]))
             key = self._key(plan.right_keys, compiler)
@@ -241,9 +264,6 @@ class StreamCompiler:
         return self.module.bind("NULLS_" + "_".join(str(len(r)) for r in rows), value)
 
     def _full_join(self, plan: Join, frame: Frame) -> list[str]:
-        own = provided_rels(plan)
-        if used_rels((plan.conditions, plan.left_keys, plan.right_keys)) - own:
-            raise NotSupportedError("FULL JOIN on a condition that uses an outer query is not supported")
         sides, lambdas = [], []
         for side, keys in ((plan.left, plan.left_keys), (plan.right, plan.right_keys)):
             clauses = self.stream(side, frame)
@@ -255,7 +275,7 @@ class StreamCompiler:
         if plan.conditions:
             compiler = self.expressions(frame)
             test = " and ".join(compiler.true(c) for c in plan.conditions)
-            condition = self._function([sides[0][1], sides[1][1]], test)
+            condition = self._function([sides[0][1], sides[1][1]], test, frame)
         nulls = ", ".join(f"{self._nulls(side)}[0]" for side in (plan.left, plan.right))
         pairs = self.module.name("pairs")
         arguments = [sides[0][0], sides[1][0], *lambdas, condition, f"({nulls})"]
@@ -269,14 +289,14 @@ class StreamCompiler:
         compiler = self.expressions(frame)
         code = self._key(keys, compiler)
         tests = [f"{compiler.value(k)} is None" for k in keys if k.nullable] if len(keys) > 1 else []
-        return self._function([pattern], f"None if {' or '.join(tests)} else {code}" if tests else code)
+        return self._function([pattern], f"None if {' or '.join(tests)} else {code}" if tests else code, frame)
 
-    def _function(self, patterns: list[str], code: str) -> str:
+    def _function(self, patterns: list[str], code: str, frame: Frame) -> str:
         """A function of one argument for each pattern, which may be a tuple of variables."""
         name = self.module.name("function")
         arguments = [f"argument{i}" if "," in p else p for i, p in enumerate(patterns)]
         body = Frame(self.module, [f"{p} = argument{i}" for i, p in enumerate(patterns) if "," in p])
-        self.module.root.define(name, arguments, body, code)
+        frame.define(name, arguments, body, code)
         return name
 
 

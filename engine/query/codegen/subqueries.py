@@ -34,13 +34,13 @@ class SubqueryCompiler:
         if not outer:
             key = (plan, wrapper)
             if key not in self.module.hoisted:
-                code = wrapper.format(self.rows.rows(plan, self.module.root))
+                code = wrapper.format(self.rows.iterators.spool(plan, self.module.root))
                 self.module.hoisted[key] = self.module.root.assign(wish, code)
             return self.module.hoisted[key]
         name = self.module.name(wish)
         arguments = [frame.env[rel] for rel in outer]
         body = frame.child(outer)
-        result = wrapper.format(self.rows.rows(plan, body))
+        result = wrapper.format(self.rows.iterators.iterator(plan, body))
         if wish != "lateral_query":
             result = remembered(self.module, plan, body, result, frame)
         self.module.root.define(name, arguments, body, result)
@@ -57,10 +57,11 @@ class SubqueryCompiler:
         """Whether a subquery has rows."""
         plan = expr.plan
         if not isinstance(plan, Project):
-            return self.call(plan, frame, "exists_query", "bool({0})")
+            test = "(next(iter({0}), None) is not None)" if plan in self.module.pipelined else "bool({0})"
+            return self.call(plan, frame, "exists_query", test)
         outer = sorted(used_rels(plan))
         body = frame.child(outer) if outer else self.module.root
-        clauses = self.rows.streams.stream(plan.child, body)
+        clauses = self.rows.streams.stream(plan.child, body, once=True)
         code = f"any(True {self.rows.streams.joined(clauses)})"
         if not outer:
             return self.module.root.assign("exists_query", code)

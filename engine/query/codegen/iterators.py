@@ -1,0 +1,83 @@
+"""Source of pipelined rows nodes (see `pipelining`). Each gives an iterator that is read once."""
+
+from __future__ import annotations
+
+from itertools import chain
+from typing import TYPE_CHECKING
+
+from exdbsql.engine.query.codegen.module import Frame, Module, indented
+from exdbsql.engine.query.plan import Cut, Distinct, Limit, Plan, Project, Recursive, SetOperation, With
+from exdbsql.engine.query.runtime.pipelines import Spool, distinct_rows
+
+if TYPE_CHECKING:
+    from exdbsql.engine.query.codegen.rows import RowsCompiler
+
+
+class IteratorCompiler:
+    """Compiles the pipelined rows nodes of one module."""
+
+    def __init__(self, module: Module, rows: RowsCompiler) -> None:
+        self.module = module
+        self.rows = rows
+
+    def iterator(self, plan: Plan, frame: Frame) -> str:
+        """Source of an iterator over the output tuples, or of their list if the node is not pipelined."""
+        if plan not in self.module.pipelined:
+            return self.rows.rows(plan, frame)
+        match plan:
+            case Project():
+                return self.rows.generator(plan, frame)
+            case Cut():
+                return f"(row[:{plan.visible}] for row in {self._named(plan.child, frame)})"
+            case Distinct():
+                return self._distinct(self.iterator(plan.child, frame))
+            case Limit():
+                offset, stop = self.rows.bounds(plan, frame)
+                return f"islice({self.iterator(plan.child, frame)}, {offset}, {stop})"
+            case SetOperation():
+                parts = ", ".join(self._named(part, frame) for part in united(plan))
+                rows = f"{self.module.bind('chain', chain)}({parts})"
+                return rows if plan.every else self._distinct(rows)
+            case With():
+                self.rows.define_common_tables(plan, frame)
+                return self.iterator(plan.body, frame)
+            case Recursive():
+                return self._recursive(plan, frame)
+        raise AssertionError(plan)
+
+    def spool(self, plan: Plan, frame: Frame) -> str:
+        """Source of rows that can be read repeatedly: a `Spool` if the node is pipelined, else a list."""
+        rows = self.iterator(plan, frame)
+        return f"{self.module.bind('Spool', Spool)}({rows})" if plan in self.module.pipelined else rows
+
+    def _named(self, plan: Plan, frame: Frame) -> str:
+        return frame.assign("part", self.iterator(plan, frame))
+
+    def _distinct(self, rows: str) -> str:
+        return f"{self.module.bind('distinct_rows', distinct_rows)}({rows})"
+
+    def _recursive(self, plan: Recursive, frame: Frame) -> str:
+        """A generator that runs the recursive term only after the rows of the previous iteration have been read."""
+        base = self.rows.rows(plan.base, frame)
+        function, newest = self.module.name("recursion"), self.module.name("newest")
+        body, loop = Frame(self.module), Frame(self.module, [], {**frame.env, plan.table_rel: newest})
+        loop.add(f"yield from {newest}")
+        loop.add(f"{newest} = {self.rows.rows(plan.step, loop)}")
+        if plan.distinct:
+            body.add(f"{newest} = list(dict.fromkeys({newest}))")
+            seen = body.assign("seen", f"set({newest})")
+            loop.add(f"{newest} = [row for row in dict.fromkeys({newest}) if row not in {seen}]")
+            loop.add(f"{seen}.update({newest})")
+        body.lines += [f"while {newest}:", *indented(loop.lines)]
+        frame.define(function, [newest], body, "None")
+        return f"{function}({base})"
+
+
+def united(plan: SetOperation) -> list[Plan]:
+    """The queries of a chain of UNIONs that all keep duplicates, or all drop them."""
+    parts: list[Plan] = []
+    left: Plan = plan
+    while isinstance(left, SetOperation) and left.op == "UNION" and left.every is plan.every:
+        parts.append(left.right)
+        left = left.left
+    return [left, *reversed(parts)]

@@ -1,0 +1,105 @@
+"""Finds the plan nodes that produce their rows on demand instead of as a list.
+
+A series or a recursive query can be far larger than memory, and LIMIT and EXISTS stop reading early. Every node on the
+path between the two is pipelined, unless a node on that path needs its whole input: a sort, an aggregate, a window,
+INTERSECT, EXCEPT, a full join or the build side of a hash join. Other nodes build lists, which is faster.
+"""
+
+from __future__ import annotations
+
+from exdbsql.engine.query.expressions import Call, Exists, Expr
+from exdbsql.engine.query.library.series import ITERATORS
+from exdbsql.engine.query.plan import (
+    CteScan,
+    Cut,
+    Derived,
+    Distinct,
+    Filter,
+    FunctionScan,
+    Join,
+    Limit,
+    Plan,
+    Project,
+    ProjectSet,
+    Recursive,
+    SetOperation,
+    With,
+    walk,
+)
+from exdbsql.engine.query.statements import BoundStatement, Update
+
+
+class Pipelining:
+    """The pipelined nodes of one statement; ``node in pipelining`` tests a node.
+
+    Attributes:
+        spooled: the numbers of the common table expressions that are pipelined.
+    """
+
+    def __init__(self) -> None:
+        self.spooled: set[int] = set()
+        self._ctes: dict[int, Plan] = {}
+        self._decided: dict[int, bool] = {}
+
+    def __contains__(self, plan: Plan) -> bool:
+        return self._decided.get(id(plan), False)
+
+    def analyse(self, bound: BoundStatement) -> None:
+        """Find the nodes of a statement. They are remembered by identity, so the statement must stay alive."""
+        self._ctes = {number: part for number, part in bound.tables if isinstance(part, Plan)}
+        parts: list[object] = [bound.query, *self._ctes.values()]
+        for change in bound.changes:
+            parts += [change.source, change.new_row if isinstance(change, Update) else None]
+        for node in walk(tuple(parts)):
+            if isinstance(node, With):
+                self._define(node)
+            elif isinstance(node, Limit) and node.limit is not None:
+                self._visit(node.child)
+            elif isinstance(node, Exists):
+                self._visit(node.plan)
+
+    def _define(self, plan: With) -> None:
+        self._ctes.update((number, cte) for number, _, cte in plan.ctes)
+
+    def _visit(self, plan: Plan) -> bool:
+        if id(plan) not in self._decided:
+            self._decided[id(plan)] = self._reaches_source(plan)
+        return plan in self
+
+    def _reaches_source(self, plan: Plan) -> bool:
+        match plan:
+            case Recursive():
+                return True
+            case FunctionScan():
+                return any(map(is_series, plan.calls))
+            case ProjectSet():
+                return self._visit(plan.child) or any(map(is_series, plan.calls))
+            case Project() | Filter() | Cut() | Limit() | Distinct(on=None):
+                return self._visit(plan.child)
+            case Derived():
+                return self._visit(plan.plan)
+            case Join(kind="inner", right_keys=()) | SetOperation(op="UNION"):
+                return self._visit(plan.left) | self._visit(plan.right)
+            case Join(kind="inner" | "left"):
+                return self._visit(plan.left)
+            case With():
+                self._define(plan)
+                return self._visit(plan.body)
+            case CteScan() if plan.cte in self._ctes and not self._reads_working_table(plan):
+                if self._visit(self._ctes[plan.cte]):
+                    self.spooled.add(plan.cte)
+                    return True
+        return False
+
+    def reads_spool(self, scan: CteScan) -> bool:
+        """Whether the variable that a scan reads holds a `Spool` instead of a list."""
+        return scan.cte in self.spooled and not self._reads_working_table(scan)
+
+    def _reads_working_table(self, scan: CteScan) -> bool:
+        cte = self._ctes[scan.cte]
+        return isinstance(cte, Recursive) and cte.table_rel == scan.table_rel
+
+
+def is_series(call: Expr) -> bool:
+    """Whether an expression is a call of ``generate_series``."""
+    return isinstance(call, Call) and any(name in ITERATORS for name, _ in call.names)

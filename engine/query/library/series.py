@@ -1,0 +1,73 @@
+"""``generate_series`` of integers, numerics and timestamps."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from datetime import datetime
+from decimal import Decimal
+from typing import Any, Final
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import DataError
+from exdbsql.schema.interval import Interval
+from exdbsql.schema.interval_arithmetic import add_interval
+
+_BATCH: Final = 250
+"""Rows built by one call into C. The statement can be cancelled between calls. The number is below the threshold of the
+garbage collector, whose callbacks swallow an exception that arrives while they run."""
+
+
+def series_of_numbers(start: int, stop: int, step: int = 1) -> list[tuple[int]]:
+    """All rows of a series of integers."""
+    remaining = _range(start, stop, step)
+    rows: list[tuple[int]] = []
+    while remaining:
+        rows += zip(remaining[:_BATCH])
+        remaining = remaining[_BATCH:]
+    return rows
+
+
+def series_of_numerics(start: Decimal, stop: Decimal, step: Decimal = Decimal(1)) -> list[tuple[Decimal]]:
+    """All rows of a series of numerics."""
+    return list(_numerics(start, stop, step))
+
+
+def series_of_moments(start: datetime, stop: datetime, step: Interval) -> list[tuple[datetime]]:
+    """All rows of a series of timestamps."""
+    return list(_moments(start, stop, step))
+
+
+def _ascends(step: int | Decimal) -> bool:
+    if step == 0:
+        raise DataError("step size cannot equal zero", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+    return step > 0
+
+
+def _range(start: int, stop: int, step: int) -> range:
+    return range(start, stop + (1 if _ascends(step) else -1), step)
+
+
+def _integers(start: int, stop: int, step: int = 1) -> Iterator[tuple[int]]:
+    return zip(_range(start, stop, step))
+
+
+def _numerics(start: Decimal, stop: Decimal, step: Decimal = Decimal(1)) -> Iterator[tuple[Decimal]]:
+    value, ascends = Decimal(start), _ascends(step)
+    while value <= stop if ascends else value >= stop:
+        yield (value,)
+        value += step
+
+
+def _moments(value: datetime, stop: datetime, step: Interval) -> Iterator[tuple[datetime]]:
+    ascends = _ascends(step.span)
+    while value <= stop if ascends else value >= stop:
+        yield (value,)
+        value = add_interval(value, step)
+
+
+ITERATORS: Final[dict[str, Callable[..., Iterator[tuple[Any]]]]] = {
+    series_of_numbers.__name__: _integers,
+    series_of_numerics.__name__: _numerics,
+    series_of_moments.__name__: _moments,
+}
+"""For each function that builds a whole series, the function that produces the same rows on demand."""

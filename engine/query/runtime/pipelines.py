@@ -1,0 +1,66 @@
+"""Row sources that compute a row only when it is read."""
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import zip_longest
+from typing import Any
+
+from exdbsql.engine.versions import Row
+
+
+class Spool:
+    """Stores the rows of an iterator as they are read, so that several scans see the same rows."""
+
+    __slots__ = ("_rows", "_source")
+
+    def __init__(self, source: Iterable[Row]) -> None:
+        self._source = iter(source)
+        self._rows: list[Row] = []
+
+    def __iter__(self) -> Iterator[Row]:
+        rows, position = self._rows, 0
+        while True:
+            if position == len(rows):
+                row = next(self._source, None)
+                if row is None:
+                    return
+                rows.append(row)
+            yield rows[position]
+            position += 1
+
+    def all(self) -> list[Row]:
+        """All rows. The caller must not change the list."""
+        self._rows.extend(self._source)
+        return self._rows
+
+
+class Rescan:
+    """The rows of ``function(*arguments)``, computed again for each scan."""
+
+    __slots__ = ("_arguments", "_function")
+
+    def __init__(self, function: Callable[..., Iterator[Row]], *arguments: Any) -> None:
+        self._function = function
+        self._arguments = arguments
+
+    def __iter__(self) -> Iterator[Row]:
+        return self._function(*self._arguments)
+
+
+def zipped_rows(widths: Sequence[int], *sources: Iterable[Row]) -> Iterator[Row]:
+    """The rows of several functions side by side. Shorter results are padded with NULLs."""
+    for rows in zip_longest(*sources):
+        yield sum(((None,) * width if row is None else row for width, row in zip(widths, rows, strict=True)), ())
+
+
+def numbered_rows(rows: Iterable[Row]) -> Iterator[Row]:
+    """Each row followed by its number, from 1."""
+    return ((*row, number) for number, row in enumerate(rows, 1))
+
+
+def distinct_rows(rows: Iterable[Row]) -> Iterator[Row]:
+    """The first occurrence of each row."""
+    seen = set()
+    for row in rows:
+        if row not in seen:
+            seen.add(row)
+            yield row
