@@ -42,7 +42,7 @@ from exdbsql.engine.snapshots import SnapshotRegistry
 from exdbsql.engine.table import TableStore
 from exdbsql.engine.transaction import READ_COMMITTED, REPEATABLE_READ, Transaction
 from exdbsql.engine.write_set import TableWrites, WriteSet, write_set_of
-from exdbsql.schema.ddl_statements import DdlStatement
+from exdbsql.schema.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error, InterfaceError, InternalError, NotSupportedError, ProgrammingError
 from exdbsql.schema.sqlstate import UNDEFINED_TABLE
@@ -421,8 +421,31 @@ class Database:
         """Raise OperationalError 53200 where these writes, at most `bound` bytes, would pass the limit."""
         self.check_growth([(overlay.store, overlay.writes) for overlay in overlays], bound)
 
-    def check_growth(self, changes: Changes, bound: int) -> None:
-        """Raise OperationalError 53200 where these changes, at most `bound` bytes, would pass the limit."""
+    def check_rewrite(self, before: Iterable[TableStore], after: Iterable[TableStore], changes: Changes) -> None:
+        """Raise OperationalError 53200 if replacing the tables `before` by `after`, with `changes`, would pass the limit."""
+        if self.memory_limit is None:
+            return
+        old, new = set(before), set(after)
+        growth = 0
+        for store in old ^ new:
+            if store.size_of is not None:
+                size = sum(map(store.size_of, store.rows.values()))
+                growth += size if store in new else -size
+        self.check_growth(changes, self.memory_limit + 1, growth)
+
+    def check_ddl_growth(self, statement: DdlStatement) -> None:
+        """Check the memory limit before DDL enters the cluster's log, where the verdict may not depend on it."""
+        if self.memory_limit is None or not isinstance(statement, AlterTable):
+            return
+        with self.commit_lock:
+            try:
+                adoption = work_out(self, [statement], in_log=True)
+            except Error:
+                return  # this node may be behind, so the log decides
+            self.check_rewrite(self.tables.values(), adoption.stores.values(), [])
+
+    def check_growth(self, changes: Changes, bound: int, growth: int = 0) -> None:
+        """Raise OperationalError 53200 if `changes` and `growth` more bytes, at most `bound` in all, would pass the limit."""
         limit = self.memory_limit
         if limit is None:
             return
@@ -430,7 +453,6 @@ class Database:
             self.forget_scans()
         if self.memory_used + bound <= limit:
             return
-        growth = 0
         for store, writes in changes:
             assert store.size_of is not None
             for key, row in writes.items():
@@ -493,6 +515,7 @@ class Database:
         """
         with self.commit_lock:
             adoption = work_out(self, [statement])
+            self.check_rewrite(self.tables.values(), adoption.stores.values(), [])
             if adoption.made is not self.dictionary:
                 is_written = self.redo is None
                 try:

@@ -49,6 +49,9 @@ class TemporaryTables:
         _before_commit(transaction)
         before, after = self.catalog, transaction.temporary
         copied = _sizes(_beside(after, before))
+        if after is not before:
+            changes = [(overlay.store, overlay.writes) for overlay in transaction.overlays]
+            self._engine.check_rewrite(_beside(before, after), _beside(after, before), changes)
         commit(transaction)
         self.catalog = None if after is None or is_empty(after) else after
         self._release(_beside(before, after), copied)

@@ -1,15 +1,32 @@
-"""How large values are, roughly: for who has to know whether packing them takes long."""
+"""Estimates of the size of values, in memory and in serialized form."""
 
 from collections.abc import Iterable
 from datetime import date, datetime
 from decimal import Decimal
+from sys import getsizeof
 from typing import Any, Final
 
 from exdbsql.schema.array import Array
+from exdbsql.schema.json_text import MAX_DEPTH, too_deep
 from exdbsql.schema.jsonb import Jsonb
+from exdbsql.schema.size_limits import (
+    MAX_JSONB_BYTES,
+    MAX_VALUE_BYTES,
+    OBJECT_BYTES,
+    POINTER_BYTES,
+    SMALL,
+    byte_length,
+    check_size,
+)
 
 _SMALL: Final = frozenset((type(None), bool, int, float, Decimal, date, datetime))
 """What most values are, so that those are soon passed over."""
+
+_SCALAR_BYTES: Final = 32
+_DICT_BYTES: Final = 160
+_MEMBER_BYTES: Final = 24
+_MEMOIZED_BYTES: Final = 1024
+_FIXED_WIDTH: Final = frozenset((type(None), bool, int, float, date, datetime))
 
 
 def room_behind(values: Iterable[Any], room: int) -> int:
@@ -31,3 +48,79 @@ def room_behind(values: Iterable[Any], room: int) -> int:
         if room < 0:
             break
     return room
+
+
+def memory_size(value: Any) -> int:
+    """The approximate bytes that a value occupies with all its contents. Shared parts count each time they occur."""
+    size = 0
+    pending: list[Iterable[Any]] = [(value,)]
+    while pending:
+        for part in pending.pop():
+            if isinstance(part, (str, bytes)):
+                size += OBJECT_BYTES + byte_length(part)
+            elif part is None or isinstance(part, bool):
+                continue
+            elif isinstance(part, (int, Decimal)):
+                size += getsizeof(part)
+            elif isinstance(part, dict):
+                size += _DICT_BYTES + _MEMBER_BYTES * len(part)
+                pending += (part, part.values())
+            elif isinstance(part, Jsonb):
+                pending.append((part.root,))
+            elif isinstance(part, (list, Array)):
+                size += OBJECT_BYTES + POINTER_BYTES * len(part)
+                pending.append(part)
+            else:
+                size += _SCALAR_BYTES
+    return size
+
+
+def serialized_size(value: Any) -> int:
+    """The approximate bytes of a value when it is stored or sent. Shared parts make it exceed the size in memory."""
+    return _serialized_size((value,), None, {})
+
+
+def checked_array(elements: tuple[Any, ...]) -> Array:
+    """An array of `elements`. Raises DataError 54000 if its serialized form is too large."""
+    if _FIXED_WIDTH.issuperset(map(type, elements)):
+        check_size(POINTER_BYTES * len(elements))
+        return Array.of_scalars(elements)
+    check_size(_serialized_size(elements, None, {}))
+    return Array.of_elements(elements)
+
+
+def checked_document(root: Any, level: int = 0) -> Jsonb:
+    """A document of `root`, which must fit `level` levels deep into another. Raises DataError 54000 or 54001."""
+    size = _serialized_size((root,), level, {})
+    if size > SMALL:
+        check_size(size, MAX_JSONB_BYTES)
+    return Jsonb.of_root(root)
+
+
+def _serialized_size(values: Iterable[Any], level: int | None, known: dict[tuple[int, int | None], int]) -> int:
+    """`level` is the depth in a document, or None for no check of the depth. `known` memoizes large containers."""
+    size = 0
+    for value in values:
+        size += POINTER_BYTES
+        kind = type(value)
+        if kind in _FIXED_WIDTH:
+            continue
+        if isinstance(value, (str, bytes)):
+            size += len(value)
+        elif kind is Decimal:
+            size += len(str(value))
+        elif kind is Jsonb:
+            size += _serialized_size((value.root,), level, known)
+        elif kind in (dict, list, Array):
+            if level is not None and level >= MAX_DEPTH:
+                raise too_deep()
+            inner = known.get((id(value), level)) if known else None
+            if inner is None:
+                parts = (*value, *value.values()) if kind is dict else value
+                inner = _serialized_size(parts, None if level is None else level + 1, known)
+                if inner > _MEMOIZED_BYTES:
+                    known[id(value), level] = inner
+            size += inner
+        if size > MAX_VALUE_BYTES:
+            break
+    return size
