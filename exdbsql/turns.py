@@ -5,6 +5,7 @@ which also tells `cancel` whom to stop.
 """
 
 from collections.abc import Callable
+from decimal import Overflow
 from threading import get_ident
 from typing import Any
 
@@ -13,6 +14,7 @@ from exdbsql.cluster import callbacks
 from exdbsql.forking import hint_after_fork
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, InterfaceError, InternalError, OperationalError
+from exdbsql.schema.number_types import numeric_overflow
 from exdbsql.transaction_block import TransactionBlock
 
 
@@ -100,6 +102,8 @@ def as_error(problem: BaseException) -> Error:
     match problem:
         case StatementCancelled():
             return OperationalError(problem.message, sqlstate=problem.sqlstate)
+        case Overflow():
+            return numeric_overflow()
         case MemoryError():
             return OperationalError("out of memory", sqlstate=states.OUT_OF_MEMORY)
         case RecursionError():

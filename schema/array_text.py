@@ -13,6 +13,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.array import MAX_DIMENSIONS, Array, too_many_dimensions
 from exdbsql.schema.conversion import shortened
 from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.size_limits import checked_join
 
 _BLANKS: Final = " \t\n\r\v\f"
 _TOKEN = re.compile(
@@ -29,7 +30,6 @@ _BOUNDS = re.compile(r"\s*((?:\[\s*(?:[+-]?\d+\s*:)?\s*[+-]?\d+\s*\]\s*)+)=", re
 _BOUND = re.compile(r"\[\s*(?:([+-]?\d+)\s*:)?\s*([+-]?\d+)\s*\]")
 _ESCAPED = re.compile(r"\\(.)", re.DOTALL)
 _MUST_QUOTE = re.compile(r'[{},"\\ \t\n\r\v\f]|\Anull\Z|\A\Z', re.IGNORECASE)
-_TO_ESCAPE = re.compile(r'(["\\])')
 
 
 def parse_array(text: str, parse_element: Callable[[str], Any]) -> Array:
@@ -133,7 +133,7 @@ def _trimmed(plain: str) -> str:
 
 def format_array(array: Array, format_element: Callable[[Any], str]) -> str:
     """PostgreSQL's text of an array."""
-    return "{" + ",".join([_format(element, format_element) for element in array.elements]) + "}"
+    return "{" + checked_join(",", (_format(element, format_element) for element in array.elements)) + "}"
 
 
 def _format(element: Any, format_element: Callable[[Any], str]) -> str:
@@ -142,4 +142,4 @@ def _format(element: Any, format_element: Callable[[Any], str]) -> str:
     if isinstance(element, Array):
         return format_array(element, format_element)
     text = format_element(element)
-    return '"' + _TO_ESCAPE.sub(r"\\\1", text) + '"' if _MUST_QUOTE.search(text) else text
+    return '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"' if _MUST_QUOTE.search(text) else text

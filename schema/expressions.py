@@ -19,6 +19,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.canonical import called_name, canonical_text, shadow, types_before_strings, without_disguise
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.identifiers import did_you_mean, fold, quote_name, quote_text
+from exdbsql.schema.number_types import read_numeric
 from exdbsql.schema.tokens import TokenKind, tokenize
 from exdbsql.schema.types import SqlType
 
@@ -146,7 +147,8 @@ def literal_value(node: exp.Expr) -> tuple[bool, Any]:
 
 
 def _number(text: str) -> int | Decimal:
-    return int(text) if text.isdecimal() else Decimal(text)
+    number = read_numeric(text)
+    return int(number) if text.isdecimal() else number
 
 
 def _parse(text: str) -> exp.Expr:

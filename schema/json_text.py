@@ -14,6 +14,14 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.conversion import shortened
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.number_types import format_numeric, parse_json_number
+from exdbsql.schema.size_limits import (
+    OBJECT_BYTES,
+    POINTER_BYTES,
+    SMALL,
+    check_memory,
+    check_size,
+    checked_join,
+)
 
 MAX_DEPTH: Final = 256
 """Arrays and objects within each other in one document, at most."""
@@ -36,10 +44,12 @@ def _member_order(member: tuple[str, Any]) -> tuple[int, bytes]:
 
 def write(node: Any) -> str:
     """A root as text, with PostgreSQL's blanks."""
+    if type(node) is str and len(node) > SMALL:
+        check_size(sum(len(_quoted(node[at : at + SMALL])) for at in range(0, len(node), SMALL)))
     try:
         return _ENCODER.encode(node)
     except (TypeError, ValueError):  # a Decimal, or an int of very many digits
-        return "".join(_pieces(node))
+        return checked_join("", _pieces(node))
 
 
 def _pieces(node: Any) -> Iterator[str]:
@@ -77,13 +87,14 @@ def number_of(text: str) -> int | Decimal:
     return number
 
 
-def _integer(text: str) -> int | Decimal:
+def whole_number(text: str) -> int | Decimal:
+    """The node for an integer in decimal digits."""
     return int(text) if len(text) < _MAX_PLAIN_DIGITS else parse_json_number(text)
 
 
 _ENCODER: Final = json.JSONEncoder(ensure_ascii=False, check_circular=False)
 _DECODER: Final = json.JSONDecoder(
-    object_pairs_hook=ordered, parse_float=number_of, parse_int=_integer, parse_constant=_refuse_constant
+    object_pairs_hook=ordered, parse_float=number_of, parse_int=whole_number, parse_constant=_refuse_constant
 )
 # The type json keeps the text: what its numbers and keys mean does not matter.
 _SYNTAX: Final = json.JSONDecoder(parse_float=str, parse_int=str, parse_constant=_refuse_constant)
@@ -95,6 +106,9 @@ def check_syntax(text: str) -> None:
 
 
 def _load(text: str, decoder: json.JSONDecoder) -> Any:
+    if len(text) > SMALL:
+        objects = text.count("[") + text.count("{") + text.count('"') // 2
+        check_memory(len(text) + OBJECT_BYTES * objects + POINTER_BYTES * text.count(","))
     try:
         return decoder.decode(text)
     except RecursionError:

@@ -31,7 +31,10 @@ from exdbsql.schema.json_text import (
     too_deep,
     write,
 )
-from exdbsql.schema.number_types import format_double
+from exdbsql.schema.number_types import format_double, integer_to_numeric
+
+_MAX_INT_BITS = 65_536
+"""Longer integers are kept as Decimal, whose conversion to text takes linear time."""
 
 
 @total_ordering
@@ -189,7 +192,7 @@ def _normal(value: object, depth: int) -> Any:
     if isinstance(value, str):
         return check_text(str.__str__(value))
     if isinstance(value, int):
-        return int(value)
+        return int(value) if value.bit_length() <= _MAX_INT_BITS else integer_to_numeric(value)
     if isinstance(value, (float, Decimal)):
         text = format_double(value) if isinstance(value, float) else str(value)
         if not Decimal(value).is_finite():

@@ -11,11 +11,12 @@ import math
 import operator
 import re
 import struct
-from decimal import ROUND_HALF_EVEN, ROUND_HALF_UP, Context, Decimal, InvalidOperation
+from decimal import ROUND_HALF_EVEN, ROUND_HALF_UP, Decimal, InvalidOperation
 from typing import Any
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.conversion import Conversions, mismatch, out_of_range, unreadable
+from exdbsql.schema.decimal_context import new_context
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.special_numbers import DECIMAL_NAN, NAN, special
 
@@ -25,7 +26,9 @@ NUMERIC_MAX_SCALE = 1000
 # PostgreSQL: up to 131072 digits before the decimal point, up to 16383 after it.
 NUMERIC_MAX_EXPONENT = 131_071
 NUMERIC_MIN_EXPONENT = -16_383
+_NUMERIC_MAX_BITS = math.ceil((NUMERIC_MAX_EXPONENT + 1) * math.log2(10))
 
+_CONTEXT = new_context()
 _INTEGER_TEXT = re.compile(
     r"\s*([+-]?)(?:(\d+(?:_\d+)*)|(0[xX](?:_?[0-9a-fA-F])+|0[oO](?:_?[0-7])+|0[bB](?:_?[01])+))\s*"
 )
@@ -98,9 +101,9 @@ def numeric_conversions(precision: int | None, scale: int | None) -> Conversions
         guard = f"type({{v}}) is Decimal and {{v}}.is_finite() and {NUMERIC_MIN_EXPONENT} <= {{v}}.adjusted() <= {NUMERIC_MAX_EXPONENT}"
         return Conversions(Decimal, guard, _coerce_numeric, _parse_numeric, format_numeric)
     places = scale or 0
-    step = Decimal(1).scaleb(-places)
+    step = Decimal((0, (1,), -places))
     name = f"numeric({precision},{places})"
-    context = Context(prec=precision, rounding=ROUND_HALF_UP, traps=[InvalidOperation])
+    context = new_context(prec=precision, rounding=ROUND_HALF_UP, traps=[InvalidOperation])
 
     def fit(value: Decimal) -> Decimal:
         try:
@@ -131,7 +134,7 @@ def numeric_conversions(precision: int | None, scale: int | None) -> Conversions
 
 def _coerce_numeric(value: Any) -> Decimal | None:
     if type(value) is int:
-        return _bounded_numeric(Decimal(value))
+        return integer_to_numeric(value)
     if isinstance(value, Decimal):
         return _bounded_numeric(value)
     if value is None:
@@ -144,7 +147,7 @@ def _coerce_numeric(value: Any) -> Decimal | None:
     if isinstance(value, bool):
         raise mismatch("numeric", value)
     try:
-        return _bounded_numeric(Decimal(operator.index(value)))
+        return integer_to_numeric(operator.index(value))
     except TypeError:
         raise mismatch("numeric", value) from None
 
@@ -153,18 +156,39 @@ def _bounded_numeric(value: Decimal) -> Decimal:
     if not value.is_finite():
         return special(value)
     if not value:
+        if value.adjusted() < NUMERIC_MIN_EXPONENT:
+            return Decimal((0, (0,), NUMERIC_MIN_EXPONENT))
         return value.copy_abs() if value.adjusted() <= 0 else Decimal(0)
     if NUMERIC_MIN_EXPONENT <= value.adjusted() <= NUMERIC_MAX_EXPONENT:
         return value
-    raise DataError("value overflows numeric format", sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE)
+    raise numeric_overflow()
+
+
+def numeric_overflow() -> DataError:
+    """The error for a number with more digits than numeric holds."""
+    return DataError("value overflows numeric format", sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE)
+
+
+def integer_to_numeric(value: int) -> Decimal:
+    """`value` as a numeric. The size is checked first, because the conversion takes quadratic time."""
+    if value.bit_length() > _NUMERIC_MAX_BITS:
+        raise numeric_overflow()
+    return _bounded_numeric(Decimal(value))
+
+
+def read_numeric(text: str) -> Decimal:
+    """The value of a well-formed decimal literal. Raises DataError 22003 beyond the limits of numeric."""
+    value = parse_json_number(text)
+    if value.adjusted() - len(text) < NUMERIC_MIN_EXPONENT:
+        mantissa, _, exponent = text.lower().partition("e")
+        if Decimal(exponent or 0) < NUMERIC_MIN_EXPONENT + len(mantissa.partition(".")[2]):
+            raise numeric_overflow()
+    return value
 
 
 def _parse_numeric(text: str) -> Decimal:
     if _DECIMAL_TEXT.fullmatch(text):
-        try:
-            return _bounded_numeric(Decimal(text.strip().replace("_", "")))
-        except InvalidOperation:
-            raise out_of_range("numeric", text) from None
+        return read_numeric(text.strip().replace("_", ""))
     found_special = _SPECIAL_TEXT.fullmatch(text)
     if found_special:
         return DECIMAL_NAN if found_special[1] else special(Decimal(f"{found_special[2]}Infinity"))
@@ -255,7 +279,7 @@ def _format_float(value: float, shortest: str, plain_digits: int) -> str:
         return "Infinity" if value > 0 else "-Infinity"
     if value == 0:
         return "-0" if math.copysign(1, value) < 0 else "0"
-    number = Decimal(shortest).normalize(Context(prec=20, rounding=ROUND_HALF_EVEN))
+    number = Decimal(shortest).normalize(new_context(prec=20, rounding=ROUND_HALF_EVEN))
     exponent = number.adjusted()
     if -4 <= exponent < plain_digits:
         return format(number, "f")
@@ -267,4 +291,7 @@ def _format_float(value: float, shortest: str, plain_digits: int) -> str:
 
 def parse_json_number(text: str) -> Decimal:
     """A number as JSON writes it, within the bounds of numeric; DataError 22003 beyond them."""
-    return _bounded_numeric(Decimal(text))
+    try:
+        return _bounded_numeric(Decimal(text, _CONTEXT))
+    except InvalidOperation:
+        raise numeric_overflow() from None

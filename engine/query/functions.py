@@ -98,7 +98,7 @@ def _texts() -> Iterator[Function]:
         yield Function(f"{side[0]}pad", (TEXT, INTEGER, TEXT), TEXT, f"pad_{side}({{0}}, {{1}}, {{2}})")
     for name, method in (("btrim", "strip"), ("ltrim", "lstrip"), ("rtrim", "rstrip")):
         yield Function(name, (TEXT,), TEXT, f"{{0}}.{method}(' ')")
-        yield Function(name, (TEXT, TEXT), TEXT, f"{{0}}.{method}({{1}})")
+        yield Function(name, (TEXT, TEXT), TEXT, f"trimmed({{0}}, {{1}}, {name != 'rtrim'}, {name != 'ltrim'})")
     yield Function("substring", (TEXT, INTEGER), TEXT, "substring({0}, {1})")
     yield Function("substring", (TEXT, INTEGER, INTEGER), TEXT, "substring({0}, {1}, {2})")
     yield Function("strpos", (TEXT, TEXT), INTEGER, "({0}.find({1}) + 1)")

@@ -7,14 +7,16 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import zip_longest
+from math import prod
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.array import Array
 from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.size_limits import MAX_ELEMENTS, OBJECT_BYTES, SMALL, check_elements, check_size, checked_join
 from exdbsql.schema.text_types import value_to_text
+from exdbsql.schema.value_size import checked_array, serialized_size
 
-_MAX_ELEMENTS: Final = 134_217_727
 _DEFAULT_BOUNDS: Final = Array()
 
 
@@ -30,12 +32,12 @@ def array_of(*elements: Any) -> Array:
             "multidimensional arrays must have array expressions with matching dimensions",
             sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR,
         )
-    return Array.of_elements(elements)
+    return checked_array(elements)
 
 
 def array_of_rows(rows: Sequence[tuple[Any, ...]]) -> Array:
     """``ARRAY(SELECT ...)``."""
-    return Array.of_elements(tuple([row[0] for row in rows]))
+    return checked_array(tuple([row[0] for row in rows]))
 
 
 def element_at(array: Array, *indexes: int | None) -> Any:
@@ -81,11 +83,12 @@ def assigned_element(array: Array | None, index: int | None, value: Any) -> Arra
     if array is not None and len(array.dimensions) > 1:
         raise DataError("wrong number of array subscripts", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
     elements = list(array.elements) if array is not None else []
-    if index < 1 or index > _MAX_ELEMENTS:
+    if index < 1 or index > MAX_ELEMENTS:
         raise DataError("array subscript out of range", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR, hint="the first is 1")
+    check_elements(index)
     elements += [None] * (index - len(elements))
     elements[index - 1] = value
-    return Array.of_elements(tuple(elements))
+    return checked_array(tuple(elements))
 
 
 def assigned_slice(array: Array | None, low: int | None, high: int | None, values: Array | None) -> Array | None:
@@ -98,16 +101,17 @@ def assigned_slice(array: Array | None, low: int | None, high: int | None, value
         raise NotSupportedError("SET of a slice of an array of several dimensions is not supported")
     elements = list(array.elements) if array is not None else []
     start, stop = 1 if low == -1 else low, len(elements) if high == -1 else high
-    if start < 1 or stop > _MAX_ELEMENTS or start > stop:
+    if start < 1 or stop > MAX_ELEMENTS or start > stop:
         raise DataError(
             "upper bound cannot be less than lower bound" if start > stop else "array subscript out of range",
             sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR,
         )
     if stop - start + 1 > len(values):
         raise DataError("source array too small", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
+    check_elements(stop)
     elements += [None] * (stop - len(elements))
     elements[start - 1 : stop] = values.elements[: stop - start + 1]
-    return Array.of_elements(tuple(elements))
+    return checked_array(tuple(elements))
 
 
 def array_contains(left: Array, right: Array) -> bool:
@@ -127,23 +131,24 @@ def array_cat(left: Array | None, right: Array | None) -> Array | None:
     a, b = left.dimensions, right.dimensions
     if not a or not b:
         return right if not a else left
+    check_elements(prod(a) + prod(b))
     if len(a) == len(b) + 1:
-        return Array.of_elements((*left.elements, right))
+        return checked_array((*left.elements, right))
     if len(b) == len(a) + 1:
-        return Array.of_elements((left, *right.elements))
+        return checked_array((left, *right.elements))
     if len(a) != len(b):
         raise DataError("cannot concatenate incompatible arrays", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
-    return Array.of_elements((*left.elements, *right.elements))
+    return checked_array((*left.elements, *right.elements))
 
 
 def array_append(array: Array | None, element: Any) -> Array:
     """``array_append``."""
-    return Array.of_elements((*(_one_dimension(array) if array is not None else ()), element))
+    return checked_array((*(_one_dimension(array) if array is not None else ()), element))
 
 
 def array_prepend(element: Any, array: Array | None) -> Array:
     """``array_prepend``."""
-    return Array.of_elements((element, *(_one_dimension(array) if array is not None else ())))
+    return checked_array((element, *(_one_dimension(array) if array is not None else ())))
 
 
 def _one_dimension(array: Array) -> tuple[Any, ...]:
@@ -219,7 +224,7 @@ def array_replace(array: Array | None, old: Any, new: Any) -> Array | None:
     if array is None:
         return None
     elements = [array_replace(e, old, new) if isinstance(e, Array) else new if e == old else e for e in array]
-    return Array.of_elements(tuple(elements))
+    return checked_array(tuple(elements))
 
 
 def array_fill(value: Any, lengths: Array | None, bounds: Array | None = _DEFAULT_BOUNDS) -> Array:
@@ -241,8 +246,9 @@ def array_fill(value: Any, lengths: Array | None, bounds: Array | None = _DEFAUL
     total = 1
     for n in reversed(lengths.elements):
         total *= n
-        if n < 0 or total > _MAX_ELEMENTS:
-            raise DataError("array size exceeds the maximum allowed", sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED)
+        check_elements(n)
+        check_elements(total)
+        check_size(total * serialized_size(value))
         made = Array.of_elements((made,) * n)
     return made if isinstance(made, Array) else Array()
 
@@ -260,8 +266,8 @@ def array_to_string(array: Array | None, separator: str | None, null: str | None
     """``array_to_string``."""
     if array is None or separator is None:
         return None
-    shown = [null if e is None else "t" if e is True else "f" if e is False else _text(e) for e in array.flat()]
-    return separator.join([e for e in shown if e is not None])
+    shown = (null if e is None else "t" if e is True else "f" if e is False else _text(e) for e in array.flat())
+    return checked_join(separator, (e for e in shown if e is not None))
 
 
 def _text(value: Any) -> str:
@@ -274,6 +280,8 @@ def string_to_array(text: str | None, separator: str | None, null: str | None = 
         return None
     if not text:
         return Array()
+    if len(text) > SMALL and separator != "":
+        check_elements(len(text) if separator is None else text.count(separator) + 1, OBJECT_BYTES)
     parts: list[str] = list(text) if separator is None else [text] if not separator else text.split(separator)
     return Array.of_elements(tuple(None if p == null else p for p in parts) if null is not None else tuple(parts))
 

@@ -6,10 +6,13 @@ import base64
 import binascii
 import hashlib
 import re
+import string
 from typing import Final
 
+from exdbsql.engine.query.runtime.text import concatenated, trimmed
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.size_limits import check_size
 
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 
@@ -18,8 +21,10 @@ def encode(data: bytes, form: str) -> str:
     """``encode(bytes, 'hex' | 'base64' | 'escape')``."""
     match form.lower():
         case "hex":
+            check_size(2 * len(data))
             return data.hex()
         case "base64":
+            check_size(4 * len(data) // 3)
             whole = base64.b64encode(data).decode()
             return "\n".join(whole[i : i + 76] for i in range(0, len(whole), 76))
         case "escape":
@@ -34,7 +39,7 @@ def decode(text: str, form: str) -> bytes:
             case "hex":
                 return bytes.fromhex(text)
             case "base64":
-                return base64.b64decode("".join(text.split()), validate=True)
+                return base64.b64decode(text.encode().translate(None, string.whitespace.encode()), validate=True)
             case "escape":
                 return re.sub(
                     rb"\\(\\|[0-3][0-7]{2})",
@@ -114,17 +119,17 @@ def bit_count(data: bytes) -> int:
 
 def trim_bytes(data: bytes, what: bytes) -> bytes:
     """``btrim``."""
-    return data.strip(what)
+    return trimmed(data, what)
 
 
 def trim_bytes_left(data: bytes, what: bytes) -> bytes:
     """``ltrim``."""
-    return data.lstrip(what)
+    return trimmed(data, what, right=False)
 
 
 def trim_bytes_right(data: bytes, what: bytes) -> bytes:
     """``rtrim``."""
-    return data.rstrip(what)
+    return trimmed(data, what, left=False)
 
 
 def overlay_bytes(data: bytes, new: bytes, start: int, length: int | None = None) -> bytes:
@@ -132,4 +137,4 @@ def overlay_bytes(data: bytes, new: bytes, start: int, length: int | None = None
     if start <= 0:
         raise DataError("negative substring length not allowed", sqlstate="22011")
     end = start - 1 + (len(new) if length is None else length)
-    return data[: start - 1] + new + data[max(end, 0) :]
+    return concatenated(concatenated(data[: start - 1], new), data[max(end, 0) :])

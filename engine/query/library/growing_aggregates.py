@@ -20,6 +20,8 @@ from exdbsql.schema.array import Array
 from exdbsql.schema.interval import Interval
 from exdbsql.schema.json_text import ordered
 from exdbsql.schema.jsonb import Jsonb
+from exdbsql.schema.size_limits import check_size, checked_join
+from exdbsql.schema.value_size import checked_array
 
 Frames = Sequence[tuple[int, int]]
 Growth = Callable[[list[Any], list[int]], Iterable[Any]]
@@ -67,6 +69,8 @@ def _pieces(values: Sequence[Any], counts: Sequence[int]) -> Iterator[Sequence[A
 
 def _texts(pairs: list[Any], counts: list[int]) -> Iterator[str]:
     text = ""
+    pairs = pairs[: max(counts, default=0)]
+    check_size(sum(len(value) + len(separator or "") for value, separator in pairs))
     parts = [pairs[0][0], *[(separator or "") + value for value, separator in pairs[1:]]] if pairs else []
     for piece in _pieces(parts, counts):
         text += "".join(piece)
@@ -80,7 +84,7 @@ def _documents(first: str, last: str, part: Callable[[Any], str], head: Callable
         text = first
         for n, piece in enumerate(_pieces(values, counts)):
             parts = [part(v) for v in piece]
-            text += ", ".join(parts) if n else ", ".join([head(parts[0]), *parts[1:]])
+            text += checked_join(", ", parts if n else [head(parts[0]), *parts[1:]])
             yield text + last
             text += ", "
 
@@ -90,13 +94,14 @@ def _documents(first: str, last: str, part: Callable[[Any], str], head: Callable
 def _arrays(values: list[Any], counts: list[int]) -> Iterator[Array | None]:
     if any(isinstance(v, Array) for v in values):
         return (array_agg(values[:n]) for n in counts)  # each is an array of more dimensions
+    checked_array(tuple(values[: max(counts, default=0)]))
     return (Array.of_scalars(tuple(values[:n])) for n in counts)
 
 
 def _nodes(values: list[Any], counts: list[int]) -> Iterator[Jsonb]:
     nodes: list[Any] = []
     for piece in _pieces(values, counts):
-        nodes += map(json.node_of, piece)
+        nodes += json.jsonb_build_array(*piece).root
         yield Jsonb.of_root(list(nodes))
 
 

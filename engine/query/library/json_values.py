@@ -12,7 +12,9 @@ from exdbsql.schema.array import Array
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.json_text import ordered, write
 from exdbsql.schema.jsonb import Jsonb
+from exdbsql.schema.size_limits import checked_join
 from exdbsql.schema.text_types import value_to_text
+from exdbsql.schema.value_size import checked_document
 
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 
@@ -81,7 +83,7 @@ def scalar_text(value: Any) -> str:
 
 def to_jsonb(value: Any) -> Jsonb:
     """``to_jsonb(value)``."""
-    return value if isinstance(value, Jsonb) else Jsonb.of_root(node_of(value))
+    return value if isinstance(value, Jsonb) else checked_document(node_of(value))
 
 
 def json_text(value: Any) -> str:
@@ -91,9 +93,13 @@ def json_text(value: Any) -> str:
     if isinstance(value, Jsonb):
         return str(value)
     if isinstance(value, Array):
-        return "[" + ",".join(map(json_text, value)) + "]"
+        return "[" + checked_join(",", map(json_text, value)) + "]"
     if isinstance(value, Record):
-        return "{" + ",".join(f"{quoted(n)}:{json_text(v)}" for n, v in zip(value.names, value, strict=True)) + "}"
+        return (
+            "{"
+            + checked_join(",", (f"{quoted(n)}:{json_text(v)}" for n, v in zip(value.names, value, strict=True)))
+            + "}"
+        )
     return write(node_of(value))
 
 
@@ -104,12 +110,12 @@ def quoted(text: str) -> str:
 
 def json_build_array(*values: Any) -> str:
     """``json_build_array(...)``."""
-    return "[" + ", ".join(map(json_text, values)) + "]"
+    return "[" + checked_join(", ", map(json_text, values)) + "]"
 
 
 def jsonb_build_array(*values: Any) -> Jsonb:
     """``jsonb_build_array(...)``."""
-    return Jsonb.of_root([node_of(v) for v in values])
+    return checked_document([node_of(v) for v in values])
 
 
 def _members(values: Sequence[Any]) -> Iterator[tuple[str, Any]]:
@@ -133,12 +139,12 @@ def _key(value: Any) -> str:
 
 def json_build_object(*values: Any) -> str:
     """``json_build_object(...)``."""
-    return "{" + ", ".join(f"{quoted(k)} : {json_text(v)}" for k, v in _members(values)) + "}"
+    return "{" + checked_join(", ", (f"{quoted(k)} : {json_text(v)}" for k, v in _members(values))) + "}"
 
 
 def jsonb_build_object(*values: Any) -> Jsonb:
     """``jsonb_build_object(...)``."""
-    return Jsonb.of_root(ordered((k, node_of(v)) for k, v in _members(values)))
+    return checked_document(ordered((k, node_of(v)) for k, v in _members(values)))
 
 
 def json_object_of(*arrays: Array) -> list[tuple[str, Any]]:
@@ -162,20 +168,19 @@ def json_object_of(*arrays: Array) -> list[tuple[str, Any]]:
 
 def json_object(*arrays: Array) -> str:
     """``json_object(...)``."""
-    return "{" + ", ".join(f"{quoted(k)} : {json_text(v)}" for k, v in json_object_of(*arrays)) + "}"
+    return "{" + checked_join(", ", (f"{quoted(k)} : {json_text(v)}" for k, v in json_object_of(*arrays))) + "}"
 
 
 def jsonb_object(*arrays: Array) -> Jsonb:
     """``jsonb_object(...)``."""
-    return Jsonb.of_root(ordered(json_object_of(*arrays)))
+    return checked_document(ordered(json_object_of(*arrays)))
 
 
 def json_agg(values: Sequence[Any]) -> str | None:
     """``json_agg``."""
     if not values:
         return None
-    parts = list(map(json_element, values))
-    return f"[{', '.join([parts[0].removeprefix(chr(10) + ' '), *parts[1:]])}]"
+    return "[" + checked_join(", ", map(json_element, values)).removeprefix("\n ") + "]"
 
 
 def json_element(value: Any) -> str:
@@ -192,7 +197,7 @@ def json_object_agg(pairs: Sequence[tuple[Any, Any]]) -> str | None:
     """``json_object_agg``."""
     if not pairs:
         return None
-    return "{ " + ", ".join(map(json_member, pairs)) + " }"
+    return "{ " + checked_join(", ", map(json_member, pairs)) + " }"
 
 
 def json_member(pair: tuple[Any, Any]) -> str:
@@ -203,7 +208,7 @@ def json_member(pair: tuple[Any, Any]) -> str:
 
 def jsonb_object_agg(pairs: Sequence[tuple[Any, Any]]) -> Jsonb | None:
     """``jsonb_object_agg``."""
-    return Jsonb.of_root(ordered(map(member_node, pairs))) if pairs else None
+    return checked_document(ordered(map(member_node, pairs))) if pairs else None
 
 
 def member_node(pair: tuple[Any, Any]) -> tuple[str, Any]:

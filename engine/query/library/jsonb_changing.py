@@ -10,6 +10,8 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.json_text import ordered, write
 from exdbsql.schema.jsonb import Jsonb
+from exdbsql.schema.size_limits import checked_join
+from exdbsql.schema.value_size import checked_document
 
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 
@@ -19,7 +21,7 @@ def jsonb_concat(left: Jsonb, right: Jsonb) -> Jsonb:
     a, b = left.root, right.root
     if isinstance(a, dict) and isinstance(b, dict):
         return Jsonb.of_root(ordered([*a.items(), *b.items()]))
-    return Jsonb.of_root([*(a if isinstance(a, list) else [a]), *(b if isinstance(b, list) else [b])])
+    return checked_document([*(a if isinstance(a, list) else [a]), *(b if isinstance(b, list) else [b])])
 
 
 def jsonb_delete_key(document: Jsonb, key: str) -> Jsonb:
@@ -63,6 +65,7 @@ def jsonb_set(document: Jsonb, path: Sequence[str | None], value: Jsonb, create:
         raise DataError("cannot set path in scalar", sqlstate=_INVALID)
     if not path:
         return document
+    checked_document(value.root, len(path))
     return Jsonb.of_root(_changed(document.root, _path(path), 0, _Setting(value.root, create)))
 
 
@@ -99,6 +102,7 @@ def jsonb_insert(document: Jsonb, path: Sequence[str | None], value: Jsonb, afte
         raise DataError("cannot set path in scalar", sqlstate=_INVALID)
     if not path:
         return document
+    checked_document(value.root, len(path))
     return Jsonb.of_root(_changed(document.root, _path(path), 0, _Insertion(value.root, after)))
 
 
@@ -196,9 +200,9 @@ def _pretty(node: Any, level: int) -> str:
         if not node:
             return "{\n" + outer + "}"
         members = [f"{inner}{quoted(k)}: {_pretty(v, level + 1)}" for k, v in node.items()]
-        return "{\n" + ",\n".join(members) + "\n" + outer + "}"
+        return "{\n" + checked_join(",\n", members) + "\n" + outer + "}"
     if isinstance(node, list):
         if not node:
             return "[\n" + outer + "]"
-        return "[\n" + ",\n".join(inner + _pretty(n, level + 1) for n in node) + "\n" + outer + "]"
+        return "[\n" + checked_join(",\n", (inner + _pretty(n, level + 1) for n in node)) + "\n" + outer + "]"
     return write(node)

@@ -17,7 +17,9 @@ from exdbsql.engine.query.library.jsonpath_syntax import Node, is_predicate, par
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT, numeric_divide, numeric_modulo
 from exdbsql.engine.query.runtime.regular_expressions import Expression, compiled, regular_expression
 from exdbsql.schema.errors import DataError, Error, NotSupportedError
+from exdbsql.schema.json_text import whole_number
 from exdbsql.schema.jsonb import Jsonb, kind
+from exdbsql.schema.number_types import format_numeric
 
 _MEMBER_NOT_FOUND: Final = "2203A"
 _NUMBER_NOT_FOUND: Final = "2203B"
@@ -132,6 +134,8 @@ class _Run:
         found = list(self.items(node, current))
         if len(found) != 1 or not _is_number(found[0]):
             raise _error("jsonpath array subscript is not a single numeric value", _BAD_SUBSCRIPT)
+        if not -(2**31) <= found[0] < 2**31:
+            raise _error("jsonpath array subscript is out of integer range", _BAD_SUBSCRIPT)
         return int(found[0])
 
     def _everything(self, node: Node, current: Any) -> Iterator[Any]:
@@ -284,7 +288,7 @@ def _double(item: Any) -> Any:
                 _NON_NUMERIC,
             )
     elif _is_number(item):
-        number = float(item)
+        number = float(Decimal(item))
     else:
         raise _error("jsonpath item method .double() can only be applied to a string or numeric value", _NON_NUMERIC)
     return Jsonb(number).root
@@ -296,7 +300,7 @@ def _rounded(item: Any, name: str) -> Any:
     if name == "abs":
         return abs(item)
     rounding = ROUND_FLOOR if name == "floor" else ROUND_CEILING
-    return item if isinstance(item, int) else int(item.to_integral_value(rounding))
+    return item if isinstance(item, int) else whole_number(format_numeric(item.to_integral_value(rounding)))
 
 
 def _calculated(op: str, a: Any, b: Any) -> Any:

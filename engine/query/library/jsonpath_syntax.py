@@ -9,12 +9,13 @@ from __future__ import annotations
 
 import json
 import re
-from decimal import Decimal
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.json_text import whole_number
+from exdbsql.schema.number_types import read_numeric
 
 Node = tuple[Any, ...]
 
@@ -223,8 +224,7 @@ class _Parser:
         kind, text = self.tokens[self.at]
         self.at += 1
         if kind == "number":
-            number = Decimal(text)
-            return int(number) if text.isdigit() else number
+            return whole_number(text) if text.isdigit() else read_numeric(text)
         try:
             return json.loads(text, strict=False)
         except ValueError:

@@ -10,12 +10,13 @@ from __future__ import annotations
 import math
 import re
 from dataclasses import dataclass, field
-from decimal import ROUND_HALF_UP, Context, Decimal
+from decimal import ROUND_HALF_UP, Decimal
 from functools import lru_cache
 from typing import Any, Final
 
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT, numeric_round
 from exdbsql.schema import sqlstate
+from exdbsql.schema.decimal_context import new_context
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.number_types import format_numeric
 
@@ -176,7 +177,7 @@ def _scientific(value: Any, pattern: Pattern) -> str:
         number = Decimal(value)
         shown = ""
         if number.is_finite():
-            context = Context(prec=pattern.after + 1, rounding=ROUND_HALF_UP)
+            context = new_context(prec=pattern.after + 1, rounding=ROUND_HALF_UP)
             rounded = context.plus(number)
             exponent = rounded.adjusted() if rounded else 0
             mantissa = rounded.scaleb(-exponent) if rounded else Decimal(0)

@@ -22,6 +22,7 @@ from exdbsql.schema.errors import DataError
 from exdbsql.schema.special_numbers import DECIMAL_NAN
 
 _OUT_OF_RANGE: Final = sqlstate.NUMERIC_VALUE_OUT_OF_RANGE
+_FACTORS: Final = 500
 _generators: Final = threading.local()
 
 
@@ -93,7 +94,10 @@ def factorial(n: int) -> Decimal:
         raise DataError("factorial of a negative number is undefined", sqlstate=_OUT_OF_RANGE)
     if n > 32177:
         raise DataError("value overflows numeric format", sqlstate=_OUT_OF_RANGE)
-    return Decimal(math.factorial(n))
+    product = Decimal(1)
+    for start in range(1, n + 1, _FACTORS):  # converting one large integer would take quadratic time in C
+        product = NUMERIC_CONTEXT.multiply(product, math.prod(range(start, min(start + _FACTORS, n + 1))))
+    return product
 
 
 def numeric_div(x: Decimal, y: Decimal) -> Decimal:
@@ -116,7 +120,7 @@ def least_common_multiple(a: int, b: int) -> int:
 def trim_scale(x: Decimal) -> Decimal:
     """``trim_scale``: without zeros at the end."""
     if not x.is_finite() or x == x.to_integral_value():
-        return x if not x.is_finite() else x.quantize(Decimal(1))
+        return x if not x.is_finite() else x.quantize(Decimal(1), context=NUMERIC_CONTEXT)
     with localcontext(NUMERIC_CONTEXT):
         return x.normalize()
 
@@ -130,10 +134,14 @@ def width_bucket(x: Any, low: Any, high: Any, count: int) -> int:
     if low < high:
         if x < low:
             return 0
-        return count + 1 if x >= high else int((x - low) * count / (high - low)) + 1
+        return count + 1 if x >= high else _quotient((x - low) * count, high - low) + 1
     if x > low:
         return 0
-    return count + 1 if x <= high else int((low - x) * count / (low - high)) + 1
+    return count + 1 if x <= high else _quotient((low - x) * count, low - high) + 1
+
+
+def _quotient(dividend: Any, divisor: Any) -> int:
+    return int(dividend // divisor if type(dividend) is type(divisor) is Decimal else dividend / divisor)
 
 
 def width_bucket_of(x: Any, thresholds: Array) -> int:

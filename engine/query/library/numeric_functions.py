@@ -5,26 +5,25 @@ The values come from `decimal` with digits to spare; what has to be like Postgre
 """
 
 import math
-from decimal import ROUND_HALF_UP, Context, Decimal, localcontext
+from decimal import ROUND_HALF_UP, Context, Decimal, getcontext, localcontext
 from typing import Final
 
-from exdbsql.engine.query.runtime.arithmetic import MAX_SCALE, NUMERIC_CONTEXT, division_by_zero, scale_of
+from exdbsql.engine.query.runtime.arithmetic import MAX_SCALE, NUMERIC_CONTEXT, WIDE_CONTEXT, division_by_zero, scale_of
 from exdbsql.schema import sqlstate
+from exdbsql.schema.decimal_context import new_context
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.number_types import numeric_overflow
 from exdbsql.schema.special_numbers import DECIMAL_INFINITY, DECIMAL_NAN
 
 _SIGNIFICANT_DIGITS: Final = 16
 _LOG10_E: Final = 0.434294481903252
+_LN_10: Final = Decimal("2.302585092994045684017991454684364207601")
 _MOST_DIGITS: Final = 2 * MAX_SCALE
 _INTEGER_POWER: Final = 2**31
 
 
-def _overflow() -> DataError:
-    return DataError("value overflows numeric format", sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE)
-
-
 def _scaled(x: Decimal, scale: int) -> Decimal:
-    with localcontext(Context(prec=max(60, x.adjusted() + scale + 10), Emax=400_000, Emin=-400_000)):
+    with localcontext(new_context(prec=max(60, x.adjusted() + scale + 10), Emax=400_000, Emin=-400_000)):
         return x.quantize(Decimal(1).scaleb(-scale), ROUND_HALF_UP)
 
 
@@ -33,7 +32,7 @@ def _bounded(scale: int, *args: Decimal) -> int:
 
 
 def _digits(scale: int, weight: int) -> Context:
-    return Context(prec=max(40, scale + max(weight, 0) + 20), Emax=400_000, Emin=-400_000)
+    return new_context(prec=max(40, scale + max(weight, 0) + 20), Emax=400_000, Emin=-400_000)
 
 
 def numeric_exponential(x: Decimal) -> Decimal:
@@ -44,7 +43,7 @@ def numeric_exponential(x: Decimal) -> Decimal:
     scale = _bounded(_SIGNIFICANT_DIGITS - weight, x)
     if abs(x) > 3 * _MOST_DIGITS - 1:
         if x > 0:
-            raise _overflow()
+            raise numeric_overflow()
         return _scaled(Decimal(0), scale)
     with localcontext(_digits(scale, weight)):
         found = Decimal(x).exp()
@@ -57,12 +56,28 @@ def _positive(x: Decimal) -> None:
         raise DataError(f"cannot take logarithm of {what}", sqlstate="2201E")
 
 
+def _ln(x: Decimal) -> Decimal:
+    """The natural logarithm in the current context.
+
+    `Decimal.ln` raises its precision by the number of zeros in ``x - 1``, which can take minutes. Near 1 the power
+    series needs few terms.
+    """
+    offset = x - Decimal(1)
+    if not offset or offset.adjusted() > -_SIGNIFICANT_DIGITS:
+        return new_context(prec=getcontext().prec + 2 * _SIGNIFICANT_DIGITS).plus(x).ln()
+    total, power = Decimal(0), offset
+    for n in range(1, getcontext().prec // (-offset.adjusted() - 1) + 3):
+        total += power / n
+        power *= -offset
+    return total
+
+
 def _logarithm_weight(x: Decimal) -> int:
     """About the decimal weight of the natural logarithm."""
     if Decimal("0.9") <= x <= Decimal("1.1"):
         return (x - 1).adjusted() if x != 1 else 0
     with localcontext(prec=20):
-        estimate = float(Decimal(x).ln())
+        estimate = float(_ln(x))
     return int(math.log10(abs(estimate)))
 
 
@@ -76,7 +91,7 @@ def numeric_ln(x: Decimal) -> Decimal:
     weight = _logarithm_weight(x)
     scale = _bounded(_SIGNIFICANT_DIGITS - weight, x)
     with localcontext(_digits(scale, weight)):
-        found = Decimal(x).ln()
+        found = _ln(x)
     return _scaled(found, scale)
 
 
@@ -94,8 +109,10 @@ def numeric_log(base: Decimal, x: Decimal) -> Decimal:
         division_by_zero()
     weight = _logarithm_weight(x) - _logarithm_weight(base)
     scale = _bounded(_SIGNIFICANT_DIGITS - weight, base, x)
+    if weight > _MOST_DIGITS:
+        raise DataError("the base of the logarithm is too close to 1", sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED)
     with localcontext(_digits(scale, weight)):
-        found = Decimal(x).ln() / Decimal(base).ln()
+        found = _ln(x) / _ln(base)
     return _scaled(found, scale)
 
 
@@ -119,15 +136,15 @@ def numeric_power(x: Decimal, y: Decimal) -> Decimal:
         return _scaled(Decimal(0), _SIGNIFICANT_DIGITS)
     sign = -1 if x < 0 and y % 2 else 1
     with localcontext(prec=60):
-        exponent = abs(x).ln() * y
+        exponent = _ln(x.copy_abs()) * y
     if abs(exponent) > _MOST_DIGITS * 3.01:
         if exponent > 0:
-            raise _overflow()
+            raise numeric_overflow()
         return _scaled(Decimal(0), MAX_SCALE)
     weight = int(float(exponent) * _LOG10_E)
     scale = _bounded(_SIGNIFICANT_DIGITS - weight, x, y)
     with localcontext(_digits(scale, weight)):
-        found = abs(x).ln() * y
+        found = _ln(x.copy_abs()) * y
         found = found.exp() * sign
     return _scaled(found, scale)
 
@@ -137,9 +154,9 @@ def _raised_to_integer(x: Decimal, y: int) -> Decimal:
     if not x:
         return _scaled(Decimal(0 if y else 1), scale)
     with localcontext(prec=30):
-        weight = float(abs(x).log10() * y)
-    if weight > 131_072:
-        raise _overflow()
+        weight = float(_ln(x.copy_abs()) * y / _LN_10)
+    if weight >= 131_072:
+        raise numeric_overflow()
     if weight < -scale - 10:
         return _scaled(Decimal(0), scale)
     with localcontext(_digits(scale, int(weight))):
@@ -170,9 +187,9 @@ def numeric_gcd(a: Decimal, b: Decimal) -> Decimal:
     if not (a.is_finite() and b.is_finite()):
         return DECIMAL_NAN
     scale = max(scale_of(a), scale_of(b))
-    with localcontext(NUMERIC_CONTEXT):
-        whole = math.gcd(int(a.scaleb(scale)), int(b.scaleb(scale)))
-        return Decimal(whole).scaleb(-scale)
+    while b:
+        a, b = b, WIDE_CONTEXT.remainder(a, b)
+    return _scaled(a.copy_abs(), scale)
 
 
 def numeric_lcm(a: Decimal, b: Decimal) -> Decimal:
@@ -180,6 +197,5 @@ def numeric_lcm(a: Decimal, b: Decimal) -> Decimal:
     if not (a.is_finite() and b.is_finite()):
         return DECIMAL_NAN
     scale = max(scale_of(a), scale_of(b))
-    with localcontext(NUMERIC_CONTEXT):
-        whole = math.lcm(int(a.scaleb(scale)), int(b.scaleb(scale)))
-        return Decimal(whole).scaleb(-scale)
+    factor = WIDE_CONTEXT.divide_int(a, numeric_gcd(a, b)) if a else a
+    return _scaled(NUMERIC_CONTEXT.multiply(factor, b).copy_abs(), scale)

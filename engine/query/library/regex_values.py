@@ -11,6 +11,7 @@ from exdbsql.engine.query.runtime.regular_expressions import Expression, Match, 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.array import Array
 from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.size_limits import SMALL, check_size, checked_join
 
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 
@@ -55,9 +56,17 @@ def regexp_replace(text: str, pattern: str, new: str, flags: str = "") -> str:
     """``regexp_replace``: the first match, or all with flag g."""
 
     def replaced(found: Match) -> str:
-        return _REPLACED.sub(lambda m: _back(found, m.group(1)), new)
+        return _expanded(new, found)
 
     return expression(pattern, flags).replaced(text, replaced, limit=None if "g" in flags else 1)
+
+
+def _expanded(replacement: str, found: Match) -> str:
+    """The replacement with its back references filled in."""
+    if "\\" not in replacement:
+        return replacement
+    parts = enumerate(_REPLACED.split(replacement))
+    return checked_join("", (_back(found, part) if at % 2 else part for at, part in parts))
 
 
 def _back(found: Match, name: str) -> str:
@@ -68,6 +77,8 @@ def _back(found: Match, name: str) -> str:
 
 
 def _groups(found: Match) -> Array:
+    if len(found.string) * found.re.groups > SMALL:
+        check_size(sum(found.end(n) - found.start(n) for n in range(1, found.re.groups + 1)))
     return Array.of_elements(found.groups() or (found.group(),))
 
 
@@ -157,7 +168,7 @@ def regexp_replace_from(text: str, pattern: str, new: str, start: int, n: int = 
         count += 1
         if n and count != n:
             return found.group()
-        return _REPLACED.sub(lambda m: _back(found, m.group(1)), new)
+        return _expanded(new, found)
 
     return text[: start - 1] + expression(pattern, flags).replaced(text[start - 1 :], replaced, limit=n or None)
 

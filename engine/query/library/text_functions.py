@@ -8,7 +8,6 @@ from exdbsql.engine.query.library import regex_values as r
 from exdbsql.engine.query.library import text_values as t
 from exdbsql.engine.query.library.number_patterns import number_to_char
 from exdbsql.engine.query.signatures import Function, Kind, Poly, Result
-from exdbsql.schema.identifiers import quote_name
 from exdbsql.schema.types import (
     BIGINT,
     BOOLEAN,
@@ -39,7 +38,7 @@ _add("quote_literal", (TEXT,), TEXT, t.quote_literal)
 _add("quote_literal", (Poly.ELEMENT,), TEXT, t.quote_literal)
 _add("quote_nullable", (TEXT,), TEXT, t.quote_nullable, strict=False)
 _add("quote_nullable", (Poly.ELEMENT,), TEXT, t.quote_nullable, strict=False)
-_add("quote_ident", (TEXT,), TEXT, quote_name)
+_add("quote_ident", (TEXT,), TEXT, t.quote_identifier)
 for _flags in ((), (TEXT,)):
     _add("regexp_replace", (TEXT, TEXT, TEXT, *_flags), TEXT, r.regexp_replace)
     _add("regexp_match", (TEXT, TEXT, *_flags), _TEXTS, r.regexp_match, nullable=True)

@@ -4,16 +4,19 @@ from __future__ import annotations
 
 import re
 import unicodedata
+from functools import partial
 from typing import Any, Final
 
-from exdbsql.engine.query.runtime.text import checked_length
 from exdbsql.schema import sqlstate
 from exdbsql.schema.array import Array
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.identifiers import quote_name, quote_text
+from exdbsql.schema.size_limits import SMALL, byte_length, check_size
 from exdbsql.schema.text_types import value_to_text
 
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
+_MAX_DIGITS: Final = 10
+_MAX_COMBINING: Final = 2048
 _SPECIFIER: Final = re.compile(r"%(?:(\d+)\$)?(-)?(?:(\d+)|\*(?:(\d+)\$)?)?(.?)", re.DOTALL)
 
 
@@ -22,12 +25,13 @@ def format_text(template: str | None, *values: Any) -> str | None:
     if template is None:
         return None
     taken = [0]
+    total = 0
 
     def value_at(position: str | None) -> Any:
         if position is not None:
             if position == "0":
                 raise DataError("format specifies argument 0, but arguments are numbered from 1", sqlstate=_INVALID)
-            taken[0] = int(position)
+            taken[0] = _number(position)
         else:
             taken[0] += 1
         if taken[0] > len(values):
@@ -35,6 +39,7 @@ def format_text(template: str | None, *values: Any) -> str | None:
         return values[taken[0] - 1]
 
     def piece(found: re.Match[str]) -> str:
+        nonlocal total
         position, minus, width, width_position, kind = found.groups()
         if found.group() == "%%":
             return "%"
@@ -42,15 +47,23 @@ def format_text(template: str | None, *values: Any) -> str | None:
             width_value = value_at(width_position)
             size = 0 if width_value is None else int(width_value)
         else:
-            size = int(width or 0)
-        checked_length(abs(size))
+            size = _number(width) if width else 0
         if kind not in "sIL" or not kind:
             what = f'unrecognized format() type specifier "{kind}"' if kind else "unterminated format() type specifier"
             raise DataError(what, sqlstate=_INVALID, hint='for a single "%" use "%%"')
         shown = _formatted(kind, value_at(position))
+        total += max(abs(size), len(shown))
+        if total > SMALL:
+            check_size(total)
         return shown.ljust(abs(size)) if minus or size < 0 else shown.rjust(size)
 
     return _SPECIFIER.sub(piece, template)
+
+
+def _number(digits: str) -> int:
+    if len(digits) > _MAX_DIGITS:
+        raise DataError("number is out of range", sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE)
+    return int(digits)
 
 
 def _formatted(kind: str, value: Any) -> str:
@@ -64,7 +77,10 @@ def _formatted(kind: str, value: Any) -> str:
 
 def quote_literal(value: Any) -> str:
     """``quote_literal``."""
-    shown = quote_text(value_to_text(value))
+    text = value_to_text(value)
+    if len(text) > SMALL:
+        check_size(byte_length(text) + text.count("'") + text.count("\\"))
+    shown = quote_text(text)
     return "E" + shown.replace("\\", "\\\\") if "\\" in shown else shown
 
 
@@ -77,7 +93,27 @@ def normalize(text: str, form: str = "NFC") -> str:
     """``normalize``."""
     if form.upper() not in ("NFC", "NFD", "NFKC", "NFKD"):
         raise DataError(f"invalid normalization form: {form}", sqlstate=_INVALID)
-    return unicodedata.normalize(form.upper(), text)  # type: ignore[arg-type]  # one of the four
+    convert = partial(unicodedata.normalize, form.upper())  # type: ignore[arg-type]  # one of the four
+    if len(text) > _MAX_COMBINING and not text.isascii():
+        _check_combining(text)
+        check_size(sum(byte_length(convert(text[at : at + SMALL])) for at in range(0, len(text), SMALL)))
+    return convert(text)
+
+
+def _check_combining(text: str) -> None:
+    """Refuse a long run of combining characters, which `unicodedata` sorts in quadratic time."""
+    run = 0
+    for character in text:
+        run = run + 1 if unicodedata.combining(unicodedata.normalize("NFKD", character)[0]) else 0
+        if run > _MAX_COMBINING:
+            message = f"cannot normalize more than {_MAX_COMBINING} consecutive combining characters"
+            raise DataError(message, sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED)
+
+
+def quote_identifier(name: str) -> str:
+    """``quote_ident``."""
+    check_size(len(name) + name.count('"'))
+    return quote_name(name)
 
 
 def parse_ident(text: str) -> Array:

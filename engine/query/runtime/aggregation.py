@@ -16,6 +16,7 @@ from exdbsql.engine.query.runtime.arithmetic import (
     out_of_range,
 )
 from exdbsql.schema.interval import Interval
+from exdbsql.schema.size_limits import check_size
 
 _ZERO: Final = Decimal(0)
 
@@ -120,7 +121,11 @@ def string_agg(pairs: Sequence[tuple[str, str | None]]) -> str | None:
     """Texts joined, each but the first with its own separator before it."""
     if not pairs:
         return None
-    return pairs[0][0] + "".join([(separator or "") + text for text, separator in pairs[1:]])
+    parts = [""] * (2 * len(pairs))
+    parts[1::2] = [text for text, _ in pairs]
+    parts[2::2] = [separator or "" for _, separator in pairs[1:]]
+    check_size(sum(map(len, parts)))
+    return "".join(parts)
 
 
 def sorted_distinct(values: Sequence[Any], reverse: bool = False) -> list[Any]:

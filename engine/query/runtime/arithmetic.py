@@ -6,15 +6,24 @@ use them run under `NUMERIC_CONTEXT`; division has a scale of its own, by the ru
 
 import math
 import struct
-from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Context, Decimal, localcontext
+from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Decimal, localcontext
 from typing import Any, Final, NoReturn
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.decimal_context import new_context
 from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.number_types import NUMERIC_MAX_EXPONENT, NUMERIC_MIN_EXPONENT
 from exdbsql.schema.special_numbers import DECIMAL_NAN, NAN, special
 
-NUMERIC_CONTEXT: Final = Context(prec=2000, Emax=200_000, Emin=-200_000)
-"""Digits enough that sums and products of sensible numerics are exact."""
+NUMERIC_CONTEXT: Final = new_context(
+    prec=NUMERIC_MAX_EXPONENT + 1 - NUMERIC_MIN_EXPONENT, Emax=NUMERIC_MAX_EXPONENT, Emin=-200_000
+)
+"""Holds every digit of a numeric, so sums and products are exact. A bare division would compute all those digits."""
+
+WIDE_CONTEXT: Final = new_context(prec=600_000, Emax=600_000, Emin=-600_000)
+"""For exact intermediate results beyond the range of numeric."""
+
+_MAX_INTEGER_DIGITS: Final = 30
 
 INT_LIMITS: Final = {"smallint": 2**15 - 1, "integer": 2**31 - 1, "bigint": 2**63 - 1}
 MAX_SCALE: Final = 1000
@@ -92,8 +101,9 @@ def numeric_divide(left: int | Decimal, right: int | Decimal) -> Decimal:
     (weight_a, first_a), (weight_b, first_b) = _weight(a), _weight(b)
     quotient_weight = weight_a - weight_b - (1 if first_a <= first_b else 0)
     scale = min(max(16 - quotient_weight * 4, scale_of(a), scale_of(b), 0), MAX_SCALE)
-    with localcontext(NUMERIC_CONTEXT):
-        return (a / b).quantize(Decimal(1).scaleb(-scale), ROUND_HALF_UP)
+    wide = WIDE_CONTEXT
+    tenths = wide.divide_int(a.scaleb(scale + 1, wide), b)
+    return tenths.scaleb(-1, wide).to_integral_value(ROUND_HALF_UP, wide).scaleb(-scale, NUMERIC_CONTEXT)
 
 
 def numeric_modulo(left: int | Decimal, right: int | Decimal) -> Decimal:
@@ -135,10 +145,10 @@ def _quantized(x: int | Decimal, digits: int, rounding: str) -> Decimal:
     value = numeric(x)
     if not value.is_finite():
         return value
-    digits = max(-MAX_SCALE, min(digits, MAX_SCALE))
-    with localcontext(NUMERIC_CONTEXT):
+    digits = max(-NUMERIC_MAX_EXPONENT - 2, min(digits, -NUMERIC_MIN_EXPONENT))
+    with localcontext(WIDE_CONTEXT):
         cut = value.quantize(Decimal(1).scaleb(-digits), rounding)
-        return (cut if digits >= 0 else cut.quantize(Decimal(1))) + 0
+        return NUMERIC_CONTEXT.plus(cut if digits >= 0 else cut.quantize(Decimal(1)))
 
 
 def float_floor(x: float) -> float:
@@ -173,6 +183,8 @@ def numeric_to_int(x: Decimal) -> int:
     if not x.is_finite():
         what = "NaN" if x.is_nan() else "infinity"
         raise NotSupportedError(f"cannot convert {what} to integer")
+    if x.adjusted() > _MAX_INTEGER_DIGITS and x:
+        return INT_LIMITS["bigint"] + 1  # fails the range check of every type; the conversion takes quadratic time
     return int(x.to_integral_value(ROUND_HALF_UP))
 
 
@@ -242,7 +254,7 @@ def numeric_square_root(x: Decimal) -> Decimal:
     weight, _ = _weight(x)
     scale = min(max(16 - ((weight + 1) * 4 // 2 - 1), scale_of(x), 0), MAX_SCALE)
     digits = max(x.adjusted() // 2 + 1, 0) + scale + 10  # not more: the root of 2000 digits takes a millisecond
-    with localcontext(Context(prec=digits, Emax=400_000, Emin=-400_000)):
+    with localcontext(new_context(prec=digits, Emax=400_000, Emin=-400_000)):
         return x.sqrt().quantize(Decimal(1).scaleb(-scale), ROUND_HALF_UP)
 
 

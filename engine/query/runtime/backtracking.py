@@ -79,6 +79,21 @@ def exclude_each_other(branches: list[Tree]) -> bool:
     return len(letters) == len(branches)
 
 
+def unrolled_size(tree: Tree) -> int:
+    """The approximate number of nodes that `regex` allocates. It copies the body of a repetition for each required pass."""
+    size = 0
+    for operation, argument in tree:
+        size += 1
+        match str(operation):
+            case "BRANCH":
+                size += sum(map(unrolled_size, argument[1]))
+            case "SUBPATTERN" | "ASSERT" | "ASSERT_NOT":
+                size += unrolled_size(argument[-1])
+            case "MAX_REPEAT" | "MIN_REPEAT" | "POSSESSIVE_REPEAT":
+                size += (argument[0] + 1) * unrolled_size(argument[2])
+    return size
+
+
 def _least_width(tree: Tree) -> int:
     return int(tree.getwidth()[0])
 

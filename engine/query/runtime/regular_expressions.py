@@ -17,15 +17,17 @@ from typing import Any, Final, TypeAlias, TypeVar
 
 import regex
 
-from exdbsql.engine.query.runtime.backtracking import Translator, parsed, plain_length
+from exdbsql.engine.query.runtime.backtracking import Translator, parsed, plain_length, unrolled_size
 from exdbsql.engine.query.runtime.longest_match import EndFinder, end_finder
 from exdbsql.engine.query.runtime.posix_syntax import in_python
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, OperationalError
+from exdbsql.schema.size_limits import checked_join
 
 LONGEST_SEARCH_S: Final = 5.0
 """Processor time that a search for one match may take."""
 
+_MAX_UNROLLED: Final = 100_000
 _FIRST_SLICE_S: Final = 0.05
 Match: TypeAlias = re.Match[str] | regex.Match[str]
 _T = TypeVar("_T")
@@ -98,11 +100,14 @@ class Expression:
         for found in self.matches(text, start, limit):
             parts += (text[end : found.start()], new(found))
             end = found.end()
-        return "".join([*parts, text[end:]])
+        return checked_join("", [*parts, text[end:]])
 
     def _for_long_texts(self) -> regex.Pattern[str]:
         if self._limited is None:
-            translated = Translator(self._flags).text(parsed(self._source, self._flags))
+            tree = parsed(self._source, self._flags)
+            if unrolled_size(tree) > _MAX_UNROLLED:
+                raise DataError("invalid regular expression: regular expression is too complex", sqlstate="2201B")
+            translated = Translator(self._flags).text(tree)
             flags = self._flags & (re.IGNORECASE | re.MULTILINE | re.DOTALL)
             self._limited = regex.compile(translated, flags | regex.VERSION0)
         return self._limited

@@ -4,13 +4,15 @@ import hashlib
 import re
 from collections.abc import Callable
 from functools import lru_cache
-from typing import Any, Final
+from typing import Any, AnyStr, Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.size_limits import SMALL, byte_length, check_size, checked_join
 from exdbsql.schema.text_types import utf8
 
-_MAX_LENGTH: Final = 2**30 - 1
+_MAX_STEPS: Final = 2**22
+"""The number of character comparisons allowed in one call into C."""
 
 
 @lru_cache(maxsize=512)
@@ -30,7 +32,30 @@ def like_matcher(pattern: str, escape: str, ignore_case: bool) -> Callable[[str]
     else:
         between = "".join(f"(?>.*?{part})" for part in parts[1:-1] if part)  # (?>...) gives nothing back
         find = re.compile(parts[0] + between + (rf".*{parts[-1]}\Z" if parts[-1] else ""), flags).match
-    return lambda text: find(text) is not None
+    short = _MAX_STEPS // (len(pattern) + 1)
+    return lambda text: find(text) is not None if len(text) <= short else _matches_long_text(text, parts, flags)
+
+
+def _matches_long_text(text: str, parts: list[str], flags: int) -> bool:
+    """LIKE as a series of bounded searches, between which the statement can be cancelled."""
+    if len(parts) == 1:
+        return re.fullmatch(parts[0], text, flags) is not None
+    first, *middle, last = parts
+    found = re.match(first, text, flags)
+    for part in filter(None, middle):
+        if found is None:
+            return False
+        search, width = re.compile(part, flags).search, _width(part)
+        step = _MAX_STEPS // width + 1
+        searches = (search(text, at, at + step + width) for at in range(found.end(), len(text), step))
+        found = next(filter(None, searches), None)
+    tail = len(text) - _width(last)
+    return found is not None and found.end() <= tail and re.compile(last, flags).match(text, tail) is not None
+
+
+def _width(part: str) -> int:
+    """The number of characters that a result of `_between_percents` matches."""
+    return len(part) - part.count("\\") + part.count("\\\\")
 
 
 def _between_percents(pattern: str, escape: str) -> list[str]:
@@ -143,35 +168,53 @@ def right_part(text: str, n: int) -> str:
 
 def pad_left(text: str, length: int, fill: str = " ") -> str:
     """`text` filled on the left to `length` characters, or cut on the right."""
-    missing = checked_length(length) - len(text)
+    missing = length - len(text)
     if missing <= 0 or not fill:
         return text[: max(0, length)]
-    return (fill * (missing // len(fill) + 1))[:missing] + text
+    return repeat(fill, missing // len(fill) + 1)[:missing] + text
 
 
 def pad_right(text: str, length: int, fill: str = " ") -> str:
     """`text` filled on the right to `length` characters, or cut."""
-    missing = checked_length(length) - len(text)
+    missing = length - len(text)
     if missing <= 0 or not fill:
         return text[: max(0, length)]
-    return text + (fill * (missing // len(fill) + 1))[:missing]
+    return text + repeat(fill, missing // len(fill) + 1)[:missing]
 
 
 def repeat(text: str, n: int) -> str:
     """`text` n times."""
-    checked_length(len(text) * n)
+    if len(text) * n > SMALL:
+        check_size(byte_length(text) * n)
     return text * max(0, n)
 
 
-def checked_length(length: int) -> int:
-    """A length that a text may have."""
-    if length > _MAX_LENGTH:
-        raise DataError("requested length too large", sqlstate="54000")
-    return length
+def concatenated(left: AnyStr, right: AnyStr) -> AnyStr:
+    """``left || right``."""
+    if len(left) + len(right) > SMALL:
+        check_size(byte_length(left) + byte_length(right))
+    return left + right
+
+
+def trimmed(text: AnyStr, characters: AnyStr, left: bool = True, right: bool = True) -> AnyStr:
+    """`text` without `characters` at its ends, in linear time."""
+    if len(text) * len(characters) <= _MAX_STEPS:
+        return (
+            text.strip(characters) if left and right else text.lstrip(characters) if left else text.rstrip(characters)
+        )
+    unwanted = set(characters)
+    start, end = 0, len(text)
+    while left and start < end and text[start] in unwanted:
+        start += 1
+    while right and start < end and text[end - 1] in unwanted:
+        end -= 1
+    return text[start:end]
 
 
 def replace(text: str, old: str, new: str) -> str:
     """Every occurrence of `old` replaced."""
+    if len(text) * len(new) > SMALL and old:
+        check_size(byte_length(text) + text.count(old) * (byte_length(new) - byte_length(old)))
     return text.replace(old, new) if old else text
 
 
@@ -179,6 +222,8 @@ def split_part(text: str, delimiter: str, n: int) -> str:
     """The n-th field; from the end where n is negative."""
     if n == 0:
         raise DataError("field position must not be zero", sqlstate="22023")
+    if len(text) > SMALL and delimiter:
+        return _field(text, delimiter, n - 1 if n > 0 else text.count(delimiter) + 1 + n)
     parts = text.split(delimiter) if delimiter else [text]
     i = n - 1 if n > 0 else len(parts) + n
     return parts[i] if 0 <= i < len(parts) else ""
@@ -189,11 +234,27 @@ def initcap(text: str) -> str:
     return re.sub(r"[^\W_]+", lambda m: m.group()[0].upper() + m.group()[1:].lower(), text)
 
 
+def _field(text: str, delimiter: str, index: int) -> str:
+    """The field at `index`, from 0, without a list of all fields."""
+    if index < 0:
+        return ""
+    start = 0
+    for _ in range(index):
+        found = text.find(delimiter, start)
+        if found < 0:
+            return ""
+        start = found + len(delimiter)
+    end = text.find(delimiter, start)
+    return text[start:] if end < 0 else text[start:end]
+
+
 def translate(text: str, old: str, new: str) -> str:
     """Characters of `old` replaced by those of `new` at the same place, or removed."""
     table: dict[int, str | None] = {}
     for i, c in enumerate(old):
         table.setdefault(ord(c), new[i] if i < len(new) else None)
+    if len(text) > SMALL:
+        return checked_join("", (text[at : at + SMALL].translate(table) for at in range(0, len(text), SMALL)))
     return text.translate(table)
 
 
@@ -218,12 +279,12 @@ def md5_hex(text: str) -> str:
 
 def concat(*parts: str | None) -> str:
     """All parts that are not NULL."""
-    return "".join([p for p in parts if p is not None])
+    return checked_join("", [p for p in parts if p is not None])
 
 
 def concat_ws(separator: str | None, *parts: str | None) -> str | None:
     """All parts that are not NULL, with a separator between them."""
-    return None if separator is None else separator.join([p for p in parts if p is not None])
+    return None if separator is None else checked_join(separator, [p for p in parts if p is not None])
 
 
 def overlay(text: str, new: str, start: int, length: int | None = None) -> str:
@@ -231,7 +292,7 @@ def overlay(text: str, new: str, start: int, length: int | None = None) -> str:
     if start <= 0:
         raise DataError("negative substring length not allowed", sqlstate="22011")
     n = len(new) if length is None else length
-    return text[: start - 1] + new + text[max(0, start - 1 + n) :]
+    return checked_join("", (text[: start - 1], new, text[max(0, start - 1 + n) :]))
 
 
 def greatest(*values: Any) -> Any:
@@ -260,6 +321,6 @@ NAMES: Final[dict[str, object]] = {
             right_part,
         ),
         *(pad_left, pad_right, repeat, replace, split_part, initcap, translate, ascii_code, character, md5_hex),
-        *(concat, concat_ws, overlay, greatest, least),
+        *(concatenated, trimmed, concat, concat_ws, overlay, greatest, least),
     )
 }
