@@ -173,7 +173,7 @@ def _check_new_references(database: Definable, adoption: Adoption) -> None:
     for child, references in adoption.links.outgoing.items():
         if child not in there:
             for reference in references:
-                violation = validate_rows(reference)
+                violation = validate_rows(reference) if reference.key.is_valid else None
                 if violation is not None:
                     raise violation
 
@@ -201,21 +201,21 @@ def _single_step(
     before = adoption.made
     check_expressions(before, made)
     stores = adoption.stores
+    old_tables = {table.id: table for table in before.tables.values()}
+    old_indexes, new_indexes = before.indexes_by_table(), made.indexes_by_table()
     for _, table in sorted(made.tables.items()):  # in the same order on every node
         store = stores.get(table.id)
         if store is None:
             store = stores[table.id] = _new_store(database, table)
             adoption.indexes[store] = _indexes_for(store, table, made, {})
             continue
-        old = before.table_by_id(table.id)
-        assert old is not None
-        indexes = made.indexes_of(table.name)
+        old, indexes = old_tables[table.id], new_indexes[table.name]
         own_values = computes_values(statement, before, old)
-        if old == table and indexes == before.indexes_of(old.name) and not own_values:
+        if old == table and indexes == old_indexes[old.name] and not own_values:
             continue
         rows_differ = in_log and table.kind is not TableKind.REPLICATED and table.id in database.tables_by_id
         if rows_differ and not isinstance(statement, AlterType) and not only_renames(statement):
-            refuse_by_rows(old, table, before.indexes_of(old.name), indexes)
+            refuse_by_rows(old, table, old_indexes[old.name], indexes)
             check_first_values(before, old, made, table)
         if table.kind is not TableKind.REPLICATED and isinstance(statement, AlterType) and not same_key(old, table):
             raise DdlNotSupportedError(
