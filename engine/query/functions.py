@@ -13,15 +13,9 @@ from sqlglot import exp
 from exdbsql.engine.query.catalog import shared as catalog_functions
 from exdbsql.engine.query.library import (
     array_functions,
-    array_values,
     datetime_functions,
     json_functions,
-    json_texts,
-    json_values,
-    jsonb_changing,
-    jsonb_reading,
     number_functions,
-    number_values,
     text_functions,
 )
 from exdbsql.engine.query.signatures import Function, Resolved, resolve
@@ -204,35 +198,6 @@ NODE_FUNCTIONS: Final[dict[type[exp.Expr], tuple[str, tuple[str, ...]]]] = {
     exp.MD5: ("md5", ("this",)),
 }
 """Functions for which sqlglot has a node of its own: their name, and the node's arguments in order."""
-
-
-LIBRARY_NAMES: Final = frozenset(
-    {name for table in (FUNCTIONS, OPERATOR_FUNCTIONS) for fs in table.values() for f in fs for name, _ in f.names}
-    | {
-        name
-        for name in (
-            *vars(array_values),
-            *vars(json_values),
-            *vars(jsonb_reading),
-            *vars(json_texts),
-            *vars(jsonb_changing),
-            *vars(number_values),
-        )
-        if name.isidentifier()
-    }
-    | {
-        "regression",
-        "percentiles",
-        "mode_value",
-        "bits_of",
-        "similar_to",
-        "text_is_json",
-        "age_today",
-        "RawJson",
-        "Record",
-    }
-)
-"""Names that templates of functions refer to."""
 
 
 def find_overload(candidates: Sequence[Function], types: Sequence[SqlType | None]) -> Resolved | None:
