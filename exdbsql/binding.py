@@ -4,9 +4,10 @@ The planner's own `Bound.bind` handles every form, and makes the messages; this 
 third of what a point query costs. Whatever is not the common case, an error included, goes back there.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
+from exdbsql.engine.query.parameters import Converter, bind_values
 from exdbsql.engine.query.prepare import Bound
 from exdbsql.result import Parameters
 from exdbsql.schema.errors import Error
@@ -14,16 +15,20 @@ from exdbsql.schema.errors import Error
 Binder = Callable[[Parameters], tuple[Any, ...]]
 
 
-def fast_binder(bound: Bound) -> Binder:
-    """A function that gives the same as ``bound.bind``, sooner."""
-    statement = bound.statement
-    if statement.parameters.style == "named":
-        return bound.bind
-    if not statement.converters:
+def fast_binder(bound: Bound, converters: Sequence[Converter | None]) -> Binder:
+    """A faster ``bound.bind`` that uses the given converters."""
+    if not converters:
         return _without_parameters(bound)
-    if len(statement.converters) == 1:
-        return _one_parameter(bound)
-    return _several_parameters(bound)
+    literals, placeholders = bound.literals, bound.statement.parameters
+
+    def slow(parameters: Parameters) -> tuple[Any, ...]:
+        return literals + bind_values(placeholders, converters, parameters)
+
+    if placeholders.style == "named":
+        return slow
+    if len(converters) == 1:
+        return _one_parameter(literals, converters[0], slow)
+    return _several_parameters(literals, converters, slow)
 
 
 def _without_parameters(bound: Bound) -> Binder:
@@ -35,10 +40,7 @@ def _without_parameters(bound: Bound) -> Binder:
     return bind
 
 
-def _one_parameter(bound: Bound) -> Binder:
-    literals, slow = bound.literals, bound.bind
-    convert = bound.statement.converters[0]
-
+def _one_parameter(literals: tuple[Any, ...], convert: Converter | None, slow: Binder) -> Binder:
     def bind(parameters: Parameters) -> tuple[Any, ...]:
         if (type(parameters) is tuple or type(parameters) is list) and len(parameters) == 1:
             value = parameters[0]
@@ -51,8 +53,7 @@ def _one_parameter(bound: Bound) -> Binder:
     return bind
 
 
-def _several_parameters(bound: Bound) -> Binder:
-    literals, slow, converters = bound.literals, bound.bind, bound.statement.converters
+def _several_parameters(literals: tuple[Any, ...], converters: Sequence[Converter | None], slow: Binder) -> Binder:
     count = len(converters)
 
     def bind(parameters: Parameters) -> tuple[Any, ...]:

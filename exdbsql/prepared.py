@@ -16,6 +16,7 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.identifiers import did_you_mean
 from exdbsql.schema.token_reader import TokenReader
 from exdbsql.schema.type_names import read_type
+from exdbsql.schema.types import REAL, array_of
 
 if TYPE_CHECKING:
     from exdbsql.session import Session
@@ -148,6 +149,8 @@ def _values(session: Session, found: Prepare, arguments: tuple[str, ...]) -> tup
     if not arguments:
         return ()
     casts = [f"CAST(({a}) AS {t})" for a, t in zip(arguments, found.types, strict=True)] if found.types else arguments
-    _, rows, _, _ = session.run("SELECT " + ", ".join(casts))
+    shape, rows, _, _ = session.run("SELECT " + ", ".join(casts))
     assert rows is not None
-    return rows[0]
+    stored = {t.name: t.coerce for t in (REAL, array_of(REAL))}  # a result has reals in their output form
+    pairs = zip(shape.columns or (), rows[0], strict=True)
+    return tuple(stored[c.type_name](value) if c.type_name in stored else value for c, value in pairs)

@@ -29,6 +29,7 @@ from exdbsql.copy.copy_in import CopyIn
 from exdbsql.copy.copy_out import CopyOut
 from exdbsql.copy.statement import Copy
 from exdbsql.engine.ddl_commits import definitions_conflict
+from exdbsql.engine.query.parameter_types import NeedsTypedPlan
 from exdbsql.engine.single_change import SingleChange
 from exdbsql.engine.transaction import REPEATABLE_READ
 from exdbsql.interface import DISCONNECTED, FAILED, IDLE, KEPT_NOTICES, OPEN
@@ -216,13 +217,13 @@ class Session(SessionDefinitions):
                 if count is not None:
                     return planned.shape, None, count, None
         else:
-            found = self._prepare(sql)
+            found = self._prepare(sql, parameters)
             if not isinstance(found, PlannedStatement):
                 return self._run_own(found, parameters)
             planned = found
         outcome = self.carry_out(self._run_planned, planned, parameters)
-        while outcome is STALE:
-            found = self._prepare(sql)
+        while outcome is STALE or type(outcome) is PlannedStatement:
+            found = self._prepare(sql, parameters) if outcome is STALE else outcome
             if not isinstance(found, PlannedStatement):
                 return self._run_own(found, parameters)
             planned = found
@@ -243,10 +244,10 @@ class Session(SessionDefinitions):
             # Parts that are sent early are waited for where the statement can be cancelled; and the disk takes its time.
             and not (planned.writes and (self.block.early is not None or self._database.storage is not None))
             and self._database.is_at_hand
-            and (parameters is None or room_behind((parameters,), FEW_BYTES) >= 0)
+            and (parameters is None or (room_behind((parameters,), FEW_BYTES) >= 0 and planned.stays_short(parameters)))
         )
 
-    def is_logged(self, sql: str) -> bool:
+    def is_logged(self, sql: str, parameters: Parameters = None) -> bool:
         """Whether what this statement commits is in the cluster's log, or nothing: it changes rows of replicated tables, or none.
 
         Raises:
@@ -254,7 +255,7 @@ class Session(SessionDefinitions):
         """
         planned: object = self._planned.get(sql)
         if not isinstance(planned, PlannedStatement) or planned.dictionary is not self._catalog.dictionary:
-            planned = self._prepare(sql)
+            planned = self._prepare(sql, parameters)
         return isinstance(planned, PlannedStatement) and (planned.writes_replicated or not planned.writes)
 
     def answers_at_once(self, sql: str) -> bool:
@@ -335,14 +336,19 @@ class Session(SessionDefinitions):
 
     def _run_planned(self, planned: PlannedStatement, parameters: Parameters) -> Any:
         """What it gives; or STALE, where the definitions were replaced between the plan and the snapshot: the tables of the plan
-        may have stopped to follow the commits that the snapshot sees.
+        may have stopped to follow the commits that the snapshot sees. If the parameters need a typed plan, nothing runs
+        and that plan is returned.
         """
         block = self.block
         if block.alone and planned.first_write is not None and self._database.waits_at_commit:
             count = self._commit_one_row(planned, parameters)
             if count is not None:
                 return count
-        values = planned.bind(parameters)
+        try:
+            values = planned.bind(parameters)
+        except NeedsTypedPlan:
+            self._running.thread = get_ident()
+            return planned.typed_for(parameters)
         if planned.writes or block.failed:
             self.check_may_run(planned)
         if block.alone:
@@ -405,7 +411,7 @@ class Session(SessionDefinitions):
 
     def run_many(self, sql: str, rows: Sequence[Any]) -> Answer:
         """Run one statement for each row of parameters, as one statement: all or nothing."""
-        planned = self._prepare(sql)
+        planned = self._prepare(sql, rows[0] if rows else None)
         if not isinstance(planned, PlannedStatement) or planned.gives_rows:
             raise InterfaceError("executemany is for statements that change rows and give none")
         count = self.carry_out(partial(self._run_planned_many, planned), rows, planned.run_many)

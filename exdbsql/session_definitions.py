@@ -217,19 +217,20 @@ class SessionDefinitions(SessionCommits):
             self._statements = StatementCache(self._catalog, self._database.statements.own)
         self._planned = self._statements.planned
 
-    def _prepare(self, sql: str) -> PlannedStatement | Control | DdlText:
+    def _prepare(self, sql: str, parameters: Any = None) -> PlannedStatement | Control | DdlText:
         """Look up or plan; an error here fails the transaction just as one of the running statement does."""
-        found: PlannedStatement | Control | DdlText = self.carry_out(self._look_up, sql, not self._database.is_joining)
+        found: PlannedStatement | Control | DdlText = self.carry_out(self._look_up, sql, parameters)
         return found
 
-    def _look_up(self, sql: str, keep: bool) -> PlannedStatement | Control | DdlText:
+    def _look_up(self, sql: str, parameters: Any, has_waited: bool = False) -> PlannedStatement | Control | DdlText:
         """A node that has yet to join its cluster waits here before it touches a replicated table, and before it says that there is no such
         table or column: the others may have it. Until then statements are not kept, so that later ones pass without a question.
         """
+        keep = has_waited or not self._database.is_joining
         running = self._running
         running.thread = get_ident()
         try:
-            found = self._statements.prepare(sql, keep=keep)
+            found = self._statements.prepare(sql, keep=keep, parameters=parameters)
             missing = "" if keep else self._missing_table(found)
         except ProgrammingError as error:
             if error.sqlstate == states.SYNTAX_ERROR:
@@ -241,7 +242,7 @@ class SessionDefinitions(SessionCommits):
         running.shield()
         if missing:
             self._wait_for_definitions(missing)
-            return self._look_up(sql, keep=True)
+            return self._look_up(sql, parameters, has_waited=True)
         if isinstance(found, PlannedStatement) and found.uses_replicated:
             self._database.wait_ready()
         return found

@@ -17,11 +17,16 @@ from exdbsql.engine.catalog import Catalog
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.query.codegen.read_shortcut import ReadShortcut
 from exdbsql.engine.query.codegen.write_shortcut import FirstWrite, WriteShortcut
+from exdbsql.engine.query.context import ASSIGN
 from exdbsql.engine.query.own_functions import OwnFunctions
+from exdbsql.engine.query.parameter_types import NeedsTypedPlan, ParameterTypes, own_type, wanted_types
+from exdbsql.engine.query.parameters import in_order
+from exdbsql.engine.query.parse import Placeholders
 from exdbsql.engine.query.prepare import Bound, Planner
+from exdbsql.engine.query.reals import with_shortest_reals
 from exdbsql.engine.single_change import SingleChange
 from exdbsql.engine.transaction import Transaction
-from exdbsql.result import ColumnInfo, Row, Shape
+from exdbsql.result import ColumnInfo, Parameters, Row, Shape
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.ddl import is_ddl, parse_ddl
 from exdbsql.schema.ddl_statements import DdlStatement, command_tag
@@ -33,6 +38,12 @@ from exdbsql.sendable import check_text
 LIMIT: Final = 1000
 """Texts that are kept. At the limit the cache starts anew: simple, and no slower on average for programs below it."""
 
+_TYPE_ERRORS: Final = frozenset(
+    {states.UNDEFINED_FUNCTION, states.DATATYPE_MISMATCH, states.WRONG_OBJECT_TYPE, "42725"}
+)
+_TYPED_PLANS: Final = 64
+"""Typed plans that are kept for one text."""
+
 
 class PlannedStatement:
     """A statement of the planner's, flat.
@@ -41,7 +52,7 @@ class PlannedStatement:
         statement: the planner's.
         dictionary: the dictionary it was planned for; it is stale once the engine has another.
         run: the compiled statement, called with a transaction and its values.
-        bind: the user's parameters to those values.
+        bind: the user's parameters to those values; in a generic plan it may raise NeedsTypedPlan.
         read: the shortcut of a small query: rows from the user's parameters and a snapshot, or None; none on the first run.
         write: the shortcut of a change of one row: a count from the user's parameters and the engine, or None; as `read`.
         first_write: the same for a change that begins a transaction: gives that.
@@ -56,12 +67,14 @@ class PlannedStatement:
     """
 
     __slots__ = (
+        "_bound",
         "_call",
         "_lazy_bulk",
         "_lazy_first_write",
         "_lazy_read",
         "_lazy_short",
         "_lazy_write",
+        "_typed",
         "bind",
         "dictionary",
         "first_write",
@@ -79,13 +92,15 @@ class PlannedStatement:
         "writes_temporary",
     )
 
-    def __init__(self, bound: Bound) -> None:
+    def __init__(self, bound: Bound, *, typed: bool = False) -> None:
         statement = bound.statement
         dictionary = statement.dictionary
         columns = statement.columns
         self.statement = statement
         self.dictionary = dictionary
-        self.bind = fast_binder(bound)
+        self._bound = bound
+        self._typed: dict[ParameterTypes, PlannedStatement] = {}
+        self.bind = fast_binder(bound, statement.converters if typed else statement.generic_converters)
         self.literals = bound.literals
         self.read: ReadShortcut | None = self._first_read if columns is not None and not statement.writes else None
         self._lazy_read = statement.read
@@ -97,6 +112,8 @@ class PlannedStatement:
         self._lazy_short = statement.is_short
         self._call: Callable[[Any, tuple[Any, ...]], Any] = statement.call
         self.run: Callable[[Transaction, tuple[Any, ...]], Any] = statement.run if statement.writes else statement.call
+        if columns is not None:
+            self.run = with_shortest_reals(self.run, [column.type for column in columns])
         self.shape = Shape(statement.kind.upper(), None if columns is None else tuple(map(_column_info, columns)))
         self.gives_rows = columns is not None
         self.writes = statement.writes
@@ -111,12 +128,36 @@ class PlannedStatement:
         other = PlannedStatement.__new__(PlannedStatement)
         for name in _SHARED:
             setattr(other, name, getattr(self, name))
-        other.bind = fast_binder(bound)
+        other._bound, other._typed = bound, {}
+        other.bind = fast_binder(bound, bound.statement.generic_converters)
         other.literals = bound.literals
         other.read = None if self.read is None else self._lazy_read.get()
         other.write = None if self.write is None else self._lazy_write.get()
         other.first_write = None if self.first_write is None else self._lazy_first_write.get()
         return other
+
+    def typed_for(self, parameters: Parameters) -> "PlannedStatement":
+        """The typed plan for parameters that this generic plan does not serve."""
+        types = self._types_of(parameters)
+        planned = self._typed.get(types)
+        if planned is None:
+            planned = PlannedStatement(self._bound.typed(types), typed=True)
+            _remember(self._typed, types, planned, _TYPED_PLANS)
+        return planned
+
+    def _types_of(self, parameters: Parameters) -> ParameterTypes:
+        return wanted_types(self.statement.slots, in_order(self.statement.parameters, parameters))
+
+    def stays_short(self, parameters: Parameters) -> bool:
+        """Whether a short statement is also short with these parameters: their typed plan may use no index."""
+        try:
+            self.bind(parameters)
+        except NeedsTypedPlan:
+            planned = self._typed.get(self._types_of(parameters))
+            return planned is not None and planned.is_short
+        except Exception:  # noqa: BLE001  # running the statement reports it
+            return True
+        return True
 
     def _first_read(self, literals: tuple[Any, ...], parameters: Any, snapshot: int) -> list[Row] | None:
         """Stands in the place of the shortcut until a text comes again: then it is worth compiling."""
@@ -138,20 +179,39 @@ class PlannedStatement:
 
     def run_many(self, transaction: Transaction, rows: Sequence[Any]) -> int:
         """Run it for each row of parameters; how many rows changed."""
-        run, bind = self.run, self.bind
         bulk = self._lazy_bulk.get()
         count = None if bulk is None else bulk.run(transaction, self.literals, rows)
         if count is not None:
             return count
-        if self.shape.kind == "INSERT":
-            count = run_inserts(self._call, transaction, map(bind, rows))
+        if self.shape.kind == "INSERT" and self._serves(rows):
+            count = run_inserts(self._call, transaction, map(self.bind, rows))
             if count is not None:
                 return count
-        return sum([run(transaction, bind(row)) for row in rows])
+        count = 0
+        for row in rows:
+            try:
+                planned, values = self, self.bind(row)
+            except NeedsTypedPlan:
+                planned = self.typed_for(row)
+                values = planned.bind(row)
+            count += planned.run(transaction, values)
+        return count
+
+    def _serves(self, rows: Sequence[Any]) -> bool:
+        """Whether no row of parameters needs a typed plan."""
+        if any(slot.mode != ASSIGN for slot in self.statement.slots):
+            try:
+                for row in rows:
+                    self.bind(row)
+            except NeedsTypedPlan:
+                return False
+        return True
 
 
 _SHARED: Final = tuple(
-    name for name in PlannedStatement.__slots__ if name not in ("bind", "literals", "read", "write", "first_write")
+    name
+    for name in PlannedStatement.__slots__
+    if name not in ("_bound", "_typed", "bind", "literals", "read", "write", "first_write")
 )
 """What does not depend on the literals."""
 
@@ -187,15 +247,19 @@ class StatementCache:
         self.planned: dict[str, PlannedStatement] = {}
         self._once: dict[str, bool] = {}
         self._bases: dict[int, PlannedStatement] = {}
+        self._only_typed: dict[str, Placeholders] = {}
         self._controls: dict[str, Control] = {}
         self._dictionary = catalog.dictionary
 
-    def prepare(self, sql: str, *, keep: bool = True) -> PlannedStatement | Control | DdlText:
+    def prepare(
+        self, sql: str, *, keep: bool = True, parameters: Parameters = None
+    ) -> PlannedStatement | Control | DdlText:
         """Look the text up, or read and plan it.
 
         Args:
             sql: the statement's text.
             keep: whether a planned statement goes into the cache.
+            parameters: the values, for a statement such as ``SELECT ? + ?`` that has no generic plan.
 
         Raises:
             ProgrammingError: syntax, unknown names, an empty statement.
@@ -220,10 +284,24 @@ class StatementCache:
             return _read_ddl(sql, self._catalog.dictionary)
         if self._catalog.dictionary is not self._dictionary:
             self.forget()
-        planned = self._of(self._planner.prepare(sql))
+        if parameters and sql in self._only_typed:
+            return self._typed_plan(sql, self._only_typed[sql], parameters)
+        try:
+            planned = self._of(self._planner.prepare(sql))
+        except ProgrammingError as error:
+            if not parameters or error.sqlstate not in _TYPE_ERRORS:
+                raise
+            placeholders = self._planner.placeholders(sql)
+            planned = self._typed_plan(sql, placeholders, parameters)
+            _remember(self._only_typed, sql, placeholders)
+            return planned
         if keep:
             _remember(self.planned, sql, planned)
         return planned
+
+    def _typed_plan(self, sql: str, placeholders: Placeholders, parameters: Parameters) -> PlannedStatement:
+        types = tuple(map(own_type, in_order(placeholders, parameters)))
+        return self._of(self._planner.prepare(sql, types))
 
     def _of_known_shape(self, sql: str) -> PlannedStatement | None:
         """The statement of a new text that differs from one seen before only in its literals, soon found.
@@ -259,11 +337,12 @@ class StatementCache:
         self._dictionary = self._catalog.dictionary
         self.planned.clear()
         self._once.clear()
+        self._only_typed.clear()
         self._bases.clear()
 
 
-def _remember(cache: dict[Any, Any], key: Any, entry: Any) -> None:
-    if len(cache) >= LIMIT:
+def _remember(cache: dict[Any, Any], key: Any, entry: Any, limit: int | None = None) -> None:
+    if len(cache) >= (limit or LIMIT):
         cache.clear()
     cache[key] = entry
 

@@ -26,7 +26,7 @@ def create_table_as(transaction: Transaction, query: PlannedStatement, statement
         raise ProgrammingError("too many column names were specified", sqlstate=SYNTAX_ERROR)
     names = [*statement.columns, *[column.name for column in columns[len(statement.columns) :]]]
     transaction.check_tables(query.tables)
-    rows = query.run(transaction, query.bind(None)) if statement.with_data else []
+    rows = query.statement.call(transaction, query.bind(None)) if statement.with_data else []
     parts = [f"{quote_name(name)} {_type_text(column)}" for name, column in zip(names, columns, strict=True)]
     kind, ending = f"{statement.kind} " if statement.kind else "", ""
     if statement.on_commit is not None:
@@ -49,5 +49,7 @@ def create_table_as(transaction: Transaction, query: PlannedStatement, statement
 def _type_text(column: ColumnInfo) -> str:
     sizes = [str(size) for size in (column.size, column.precision, column.scale) if size is not None]
     name, brackets, _ = column.type_name.partition("[]")
+    if name == "character" and not sizes:
+        return f"text{brackets}"
     first, blank, zone = name.partition(" ") if name.startswith("time") else (name, "", "")
     return f"{first}({', '.join(sizes)}){blank}{zone}{brackets}" if sizes else column.type_name

@@ -171,8 +171,6 @@ class SqlType:
         """The same type without its parameters: what an expression over such a column gives."""
         if self.element is not None:
             return self if self.element.unconstrained is self.element else array_of(self.element.unconstrained)
-        if self.name == "character":
-            return TEXT
         return self if self.length is self.precision is None and self.fields is None else SqlType(self.name)
 
     def __str__(self) -> str:
@@ -186,7 +184,7 @@ class SqlType:
         if self.fields is not None:
             return f"interval {self.fields}" + ("" if self.precision is None else f"({self.precision})")
         if self.precision is None:
-            return self.name
+            return "bpchar" if self.name == "character" else self.name
         if self.name == "numeric":
             return f"numeric({self.precision},{self.scale or 0})"
         first, blank, rest = self.name.partition(" ")
@@ -213,7 +211,7 @@ def _conversions(t: SqlType) -> Conversions:
         case "character varying":
             return text_types.text_conversions() if t.length is None else text_types.varchar_conversions(t.length)
         case "character":
-            return text_types.char_conversions(t.length or 1)
+            return text_types.text_conversions() if t.length is None else text_types.char_conversions(t.length)
         case "bytea":
             return text_types.bytea_conversions()
         case "date":
@@ -243,6 +241,7 @@ REAL: Final = SqlType("real")
 DOUBLE: Final = SqlType("double precision")
 TEXT: Final = SqlType("text")
 VARCHAR: Final = SqlType("character varying")
+BPCHAR: Final = SqlType("character")
 BYTEA: Final = SqlType("bytea")
 DATE: Final = SqlType("date")
 TIME: Final = SqlType("time without time zone")

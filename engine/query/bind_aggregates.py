@@ -13,6 +13,7 @@ from exdbsql.engine.query.expressions import Call, Expr
 from exdbsql.engine.query.library.json_values import RawJson
 from exdbsql.engine.query.library.number_values import hypothetical_rank
 from exdbsql.engine.query.plan import AggregateCall, SortKey, used_rels
+from exdbsql.engine.query.reals import for_output
 from exdbsql.schema import sqlstate
 from exdbsql.schema.types import BIGINT, DOUBLE, JSON, TEXT, array_of
 
@@ -67,7 +68,7 @@ def call(
         operators.coerced(context, node, a, t) if t is not None else a for a, t in zip(args, found.args, strict=True)
     ]
     if "json" in name:
-        converted = [_raw(a) for a in converted]
+        converted = [_raw(for_output(a)) for a in converted]
     return AggregateCall(
         name, tuple(converted), found.result, distinct, condition, order, found.template, found.nulls, (), found.names
     )

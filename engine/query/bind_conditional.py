@@ -9,8 +9,9 @@ from sqlglot import exp
 
 from exdbsql.engine.query import operators
 from exdbsql.engine.query.bind_once import evaluated_once
+from exdbsql.engine.query.conversions import comparison_types, convert, promoted, retyped
 from exdbsql.engine.query.expressions import Call, Case, Coalesce, Compare, Expr, null
-from exdbsql.schema.types import TEXT
+from exdbsql.schema.types import BPCHAR, INTERVAL, TEXT, SqlType
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.bind_expressions import ExpressionBinder
@@ -75,10 +76,22 @@ def nullif(binder: ExpressionBinder, node: exp.Nullif) -> Expr:
     def case_of(operand: Expr) -> Expr:
         equal = operators.comparison(binder.context, node, "==", operand, right)
         assert isinstance(equal, Compare)
-        result = equal.left if operand.type is None else operand
+        result = equal.left if operand.type is None else _as_left_operand(operand, right.type)
         return Case(result.type, True, ((equal, null(result.type)),), result)
 
     return case_of(left) if left.type is None else evaluated_once(left, case_of)
+
+
+def _as_left_operand(operand: Expr, other: SqlType | None) -> Expr:
+    """`operand` with the type that PostgreSQL's ``=`` takes on its left, which is the type of NULLIF."""
+    own = operand.known_type
+    if other is None:
+        return operand
+    if own.is_numeric and not own.is_float and not other.is_integer:
+        return convert(operand, promoted(own, other))
+    if own.is_text and comparison_types(own, other)[0] == BPCHAR:
+        return operand if own.name == BPCHAR.name else retyped(operand, BPCHAR)
+    return convert(operand, other) if other.name in (TEXT.name, INTERVAL.name) else operand
 
 
 def extreme(binder: ExpressionBinder, node: exp.Greatest | exp.Least) -> Expr:

@@ -28,6 +28,7 @@ from exdbsql.engine.query.aggregates import AGGREGATE_NAMES, AGGREGATE_NODES, WI
 from exdbsql.engine.query.catalog import functions as catalog
 from exdbsql.engine.query.catalog.shared import TYPE_ALIASES
 from exdbsql.engine.query.context import COMPARE, StatementContext, name_of
+from exdbsql.engine.query.conversions import common_type, convert, retyped
 from exdbsql.engine.query.expressions import (
     Call,
     Const,
@@ -45,8 +46,8 @@ from exdbsql.engine.query.expressions import (
 )
 from exdbsql.engine.query.functions import FUNCTIONS, NODE_FUNCTIONS, find_overload
 from exdbsql.engine.query.in_literals import stranger
-from exdbsql.engine.query.plan import Plan, output_columns
-from exdbsql.engine.query.runs import NotUsable
+from exdbsql.engine.query.outputs import comparable_with_query
+from exdbsql.engine.query.plan import Plan, output_columns, used_rels
 from exdbsql.engine.query.scope import Scope
 from exdbsql.engine.query.signatures import Function, takes
 from exdbsql.engine.query.tokens import MARK
@@ -57,11 +58,14 @@ from exdbsql.schema.type_names import parse_type
 from exdbsql.schema.types import (
     BIGINT,
     BOOLEAN,
+    BPCHAR,
     BYTEA,
     INTEGER,
     NUMERIC,
+    REAL,
     TEXT,
     SqlType,
+    array_of,
 )
 
 if TYPE_CHECKING:
@@ -281,32 +285,51 @@ class ExpressionBinder:
         if rows.is_row(node.this):
             return rows.in_list(self, node)
         run = runs.find(self.context, node.expressions, is_list=True)
-        operand = arg = self.bind(node.this)
+        arg = self.bind(node.this)
         bound_items = [self.bind(item) for item in node.expressions]
         if arg.type is None:
             _, target = operators.unify(self.context, node, [arg, *bound_items], "IN")
             arg = operators.resolved(self.context, node, arg, target or TEXT, COMPARE)
-        items = []
-        for item, bound in zip(node.expressions, bound_items, strict=True):
-            arg_now, bound = operators.comparable(self.context, item, "=", arg, bound)
-            if arg_now is not arg and run is not None:
-                raise NotUsable
-            if arg_now is not arg:
-                return self._in_by_comparisons(node, self.bind(node.this) if operand.type is None else operand)
-            items.append(bound)
+        items = self._of_common_type(node, arg, bound_items, is_run=run is not None)
+        pairs = [
+            operators.comparable(self.context, place, "=", arg, item)
+            for place, item in zip(node.expressions, items, strict=True)
+        ]
+        compared, values = pairs[0][0], [value for _, value in pairs]
+        if any(other is not compared and other != compared for other, _ in pairs):
+            return self._in_by_comparisons(node, arg, items)
         if run is not None:
-            return InList(BOOLEAN, arg.nullable, arg, runs.items(run, items))
-        return InList(BOOLEAN, arg.nullable or any(i.nullable for i in items), arg, tuple(items))
+            return InList(BOOLEAN, arg.nullable, compared, runs.items(run, values))
+        return InList(BOOLEAN, arg.nullable or any(v.nullable for v in values), compared, tuple(values))
 
-    def _in_by_comparisons(self, node: exp.In, arg: Expr) -> Expr:
-        items = [self.bind(item) for item in node.expressions]
+    def _of_common_type(self, node: exp.In, arg: Expr, items: list[Expr], *, is_run: bool) -> list[Expr]:
+        """The items of an IN list. Two or more items without columns take the type that they share with `arg`."""
+        fixed = {i for i, item in enumerate(items) if not used_rels(item)}
+        if len(fixed) < 2 and not is_run:
+            return items
+        try:
+            target = common_type([arg.type, *(items[i].type for i in fixed)]) or TEXT
+        except TypeError:
+            return items
+        if target.is_text:
+            target = arg.known_type.unconstrained
 
+        def converted(place: exp.Expr, item: Expr) -> Expr:
+            if item.type is None:
+                return operators.resolved(self.context, place, item, target, COMPARE)
+            if target.is_numeric and target != REAL and (not target.is_float or arg.known_type.is_float):
+                return item  # the comparison gives the same result
+            return retyped(item, target) if target == BPCHAR else convert(item, target)
+
+        return [converted(node.expressions[i], item) if i in fixed else item for i, item in enumerate(items)]
+
+    def _in_by_comparisons(self, node: exp.In, arg: Expr, items: list[Expr]) -> Expr:
         def any_of(operand: Expr) -> Expr:
             pairs = zip(node.expressions, items, strict=True)
             parts = [operators.comparison(self.context, place, "==", operand, item) for place, item in pairs]
             return Logical(BOOLEAN, any(p.nullable for p in parts), "or", tuple(parts))
 
-        return any_of(arg) if arg.type is None else once.evaluated_once(arg, any_of)
+        return once.evaluated_once(arg, any_of)
 
     def in_query(self, node: exp.In, query: exp.Expr) -> Expr:
         inner = query_in(query) or query
@@ -316,15 +339,12 @@ class ExpressionBinder:
         if len(nodes) != len(columns):
             many = "many" if len(columns) > len(nodes) else "few"
             raise self.context.error(node, f"subquery has too {many} columns", sqlstate.SYNTAX_ERROR)
-        args = []
-        for part, column in zip(nodes, columns, strict=True):
-            arg = stranger(self.context, part, column.type or TEXT)
-            if arg is None:
-                other = Const(column.type or TEXT, column.nullable, None)
-                arg, _ = operators.comparable(self.context, node, "=", self.bind(part), other)
-            args.append(arg)
+        strangers = [stranger(self.context, part, c.type or TEXT) for part, c in zip(nodes, columns, strict=True)]
+        values = [found or self.bind(part) for found, part in zip(strangers, nodes, strict=True)]
+        skip = {i for i, found in enumerate(strangers) if found is not None}
+        args, plan = comparable_with_query(self.context, node, "=", values, plan, skip)
         nullable = any(a.nullable for a in args) or any(c.nullable for c in columns)
-        return InSubquery(BOOLEAN, nullable, tuple(args), plan)
+        return InSubquery(BOOLEAN, nullable, args, plan)
 
     def one_column(self, plan: Plan, node: exp.Expr) -> Expr:
         """A stand-in of the type of a subquery's only column."""
@@ -351,8 +371,8 @@ class ExpressionBinder:
 
         return chains.bound(self, node, (exp.DPipe,), combined)
 
-    def text(self, node: exp.Expr, what: str) -> Expr:
-        """An argument that must be a text."""
+    def text(self, node: exp.Expr, what: str, *, padded: bool = False) -> Expr:
+        """An argument that must be a text. With `padded`, a char(n) keeps its trailing spaces."""
         arg = self.bind(node)
         if arg.type is not None and not arg.type.is_text:
             raise self.context.error(
@@ -361,6 +381,8 @@ class ExpressionBinder:
                 sqlstate.UNDEFINED_FUNCTION,
                 "cast it: CAST(... AS text)",
             )
+        if padded and arg.type is not None:
+            return arg
         return operators.implicit(self.context, node, arg, TEXT, f"argument of {what.upper()}")
 
     # types and functions
@@ -381,6 +403,8 @@ class ExpressionBinder:
         for literal in node.find_all(exp.Literal):
             self.context.literal_value(literal)
         text = node.sql("postgres").replace(MARK, "")
+        if text.upper() in ("BPCHAR", "BPCHAR[]"):
+            return array_of(BPCHAR) if text.endswith("]") else BPCHAR
         known = _TYPES.get(text) or TYPE_ALIASES.get(text.upper())
         if known is not None:
             return known
@@ -396,7 +420,7 @@ class ExpressionBinder:
     def collate(self, node: exp.Collate) -> Expr:
         if name_of(node.expression) not in ("C", "POSIX", "ucs_basic", "default"):
             raise self.context.unsupported(node, f"the collation {node.expression.sql('postgres').replace(MARK, '')}")
-        return self.text(node.this, "COLLATE")
+        return self.text(node.this, "COLLATE", padded=True)
 
     def node_function(self, node: exp.Expr) -> Expr:
         name, keys = NODE_FUNCTIONS[type(node)]

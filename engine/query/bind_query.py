@@ -19,10 +19,11 @@ from exdbsql.engine.query.bind_order import OrderBinder
 from exdbsql.engine.query.bind_sets import SetCalls
 from exdbsql.engine.query.bind_windows import WindowCalls
 from exdbsql.engine.query.context import StatementContext, name_of
+from exdbsql.engine.query.conversions import is_padded, without_padding
 from exdbsql.engine.query.expressions import Const, Expr
 from exdbsql.engine.query.grouping import Grouping
 from exdbsql.engine.query.grouping_sets import SetsOfKeys, is_grouping_set
-from exdbsql.engine.query.outputs import Output, convert_outputs, output_name
+from exdbsql.engine.query.outputs import Output, convert_outputs, output_name, projected
 from exdbsql.engine.query.parse import parse_statement
 from exdbsql.engine.query.plan import (
     Aggregate,
@@ -49,7 +50,7 @@ from exdbsql.engine.query.plan import (
 from exdbsql.engine.query.runs import NotUsable
 from exdbsql.engine.query.scope import Scope
 from exdbsql.schema import sqlstate
-from exdbsql.schema.types import BIGINT, TEXT
+from exdbsql.schema.types import BIGINT, TEXT, SqlType
 
 _SET_OPERATIONS = {exp.Union: "UNION", exp.Intersect: "INTERSECT", exp.Except: "EXCEPT"}
 _SELECT_PARTS = (
@@ -123,7 +124,14 @@ class QueryBinder:
             columns.append(OutputColumn(a.name, target, a.nullable or b.nullable))
         types = [c.type for c in columns]
         left, right = convert_outputs(self.context, left, types), convert_outputs(self.context, right, types)
-        columns = [replace(c, type=o.type) for c, o in zip(columns, output_columns(left), strict=True)]
+        if op != "UNION" or node.args.get("distinct") is not False:
+            trimmed = [_differ_in_padding(a.type, b.type) for a, b in zip(columns_left, columns_right, strict=True)]
+
+            def trim(row: list[Expr]) -> list[Expr]:
+                return [without_padding(e) if wanted else e for e, wanted in zip(row, trimmed, strict=True)]
+
+            if any(trimmed):
+                left, right = projected(self.context, left, trim), projected(self.context, right, trim)
         plan: Plan = SetOperation(op, node.args.get("distinct") is False, left, right, tuple(columns))
         return self._ordered_rows(node, plan, parent)
 
@@ -388,6 +396,12 @@ def renamed(context: StatementContext, plan: Plan, alias: exp.TableAlias) -> tup
     for i, name in enumerate(names):
         columns[i] = replace(columns[i], name=name_of(name))
     return tuple(columns)
+
+
+def _differ_in_padding(left: SqlType | None, right: SqlType | None) -> bool:
+    """Whether a set operation compares two columns as char(n), and equal values may differ in trailing spaces."""
+    first = left or right
+    return first is not None and is_padded(first) and left != right
 
 
 def _row_parts(row: exp.Expr) -> list[exp.Expr]:

@@ -15,7 +15,6 @@ from exdbsql.engine.query.bind_once import all_evaluated_once, may_be_repeated
 from exdbsql.engine.query.context import name_of
 from exdbsql.engine.query.expressions import (
     Call,
-    Const,
     Expr,
     InSubquery,
     IsDistinct,
@@ -27,6 +26,7 @@ from exdbsql.engine.query.expressions import (
     true,
 )
 from exdbsql.engine.query.library.row_order import ordered_as
+from exdbsql.engine.query.outputs import comparable_with_query
 from exdbsql.engine.query.plan import output_columns
 from exdbsql.schema import sqlstate
 from exdbsql.schema.types import BOOLEAN, TEXT
@@ -160,10 +160,7 @@ def quantified(binder: ExpressionBinder, node: exp.Expr, op: str, query: exp.Exp
     if len(bound) != len(columns):
         many = "many" if len(columns) > len(bound) else "few"
         raise binder.context.error(node, f"subquery has too {many} columns", sqlstate.SYNTAX_ERROR)
-    args = []
-    for arg, column in zip(bound, columns, strict=True):
-        arg, _ = operators.comparable(binder.context, node, "=", arg, Const(column.type or TEXT, column.nullable, None))
-        args.append(arg)
+    args, plan = comparable_with_query(binder.context, node, "=", bound, plan)
     nullable = any(a.nullable for a in args) or any(c.nullable for c in columns)
-    found = InSubquery(BOOLEAN, nullable, tuple(args), plan)
+    found = InSubquery(BOOLEAN, nullable, args, plan)
     return Not(BOOLEAN, nullable, found) if every else found

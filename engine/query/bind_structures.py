@@ -9,12 +9,14 @@ from typing import TYPE_CHECKING, Any, Final
 from sqlglot import exp
 
 from exdbsql.engine.query import bind_rows, operators
-from exdbsql.engine.query.conversions import convert
-from exdbsql.engine.query.expressions import Call, Const, Expr, InList, Quantified, ScalarSubquery
+from exdbsql.engine.query.context import COMPARE
+from exdbsql.engine.query.conversions import compared_as, convert
+from exdbsql.engine.query.expressions import Call, Const, Expr, Not, Quantified, ScalarSubquery
 from exdbsql.engine.query.functions import OPERATOR_FUNCTIONS
 from exdbsql.engine.query.library import array_values as arrays
 from exdbsql.engine.query.library.json_texts import is_json as text_is_json
 from exdbsql.engine.query.library.regex_values import similar_to
+from exdbsql.engine.query.outputs import comparable_with_query
 from exdbsql.engine.query.runtime.regular_expressions import regexp_ilike, regexp_like
 from exdbsql.engine.query.runtime.text import ilike, like
 from exdbsql.engine.query.signatures import resolve
@@ -244,14 +246,10 @@ def quantified(binder: ExpressionBinder, node: exp.Expr, op: str, right: exp.Exp
         if bind_rows.is_row(node.this):
             return bind_rows.quantified(binder, node, op, inner, every)
         plan = binder.queries.bind(inner, binder.scope)
-        column = binder.one_column(plan, inner)
-        arg, _ = operators.comparable(binder.context, node, op, binder.bind(node.this), column)
+        binder.one_column(plan, inner)
+        (arg,), plan = comparable_with_query(binder.context, node, op, [binder.bind(node.this)], plan)
         return Quantified(BOOLEAN, True, op, arg, plan, every)
     array_node, every = found
-    if op == "==" and not every and isinstance(array_node, exp.Array) and array_node.expressions:
-        in_list = binder.in_list(exp.In(this=node.this, expressions=array_node.expressions))
-        if isinstance(in_list, InList):
-            return in_list
     left, items = _operands(binder, node, array_node, op)
     function = _COMPARE[op]
     names = (("quantified_array", arrays.quantified_array), (f"compare_{function.__name__}", function))
@@ -269,26 +267,28 @@ def _operands(binder: ExpressionBinder, node: exp.Expr, array_node: exp.Expr, op
             array_node, "op ANY/ALL (array) requires array on right side", sqlstate.WRONG_OBJECT_TYPE
         )
     element = items.known_type.element
-    stand_in = Const(element, True, None)
-    left, other = operators.comparable(binder.context, node, op, left, stand_in)
-    if other.known_type.name != element.name:
-        items = convert(items, array_of(other.known_type))
-    return left, items
+    if left.type is None:
+        left = operators.resolved(binder.context, node, left, element, COMPARE)
+    a, b = operators.operand_types(binder.context, node, op, left, Const(element, True, None))
+    return compared_as(left, a), compared_as(items, array_of(b))
 
 
 def like_quantified(binder: ExpressionBinder, node: exp.Expr, name: str) -> Expr:
-    """``x LIKE ANY (array)`` and its kin."""
-    found = array_quantifier(node.args["expression"])
-    assert found is not None
-    array_node, every = found
-    left = binder.text(node.this, name)
-    items = binder.bind(array_node)
-    items = operators.implicit(binder.context, array_node, items, array_of(TEXT), f"argument of {name.upper()}")
+    """A pattern match with ANY or ALL of an array or a subquery."""
+    right, negated = node.args["expression"], bool(node.args.get("negate"))
+    found = array_quantifier(right)
+    left = binder.text(node.this, name, padded=True)
+    if found is None:
+        items, every = _array_of_query(binder, _query(right.this) or right.this), isinstance(right, exp.All)
+    else:
+        items, every = binder.bind(found[0]), found[1]
+    every = every != negated  # x NOT LIKE ALL (...) is NOT (x LIKE ANY (...))
+    items = operators.implicit(binder.context, right, items, array_of(TEXT), f"argument of {name.upper()}")
     names = (("quantified_array", arrays.quantified_array), (f"match_{name}", _MATCHERS[name]))
     template = f"quantified_array({{0}}, {{1}}, match_{name}, {every})"
-    return Call(
-        BOOLEAN, True, f"{name} {'ALL' if every else 'ANY'}", template, (left, items), strict=False, names=names
-    )
+    label = f"{name} {'ALL' if every else 'ANY'}"
+    matches = Call(BOOLEAN, True, label, template, (left, items), strict=False, names=names)
+    return Not(BOOLEAN, True, matches) if negated else matches
 
 
 def _query(node: exp.Expr) -> exp.Expr | None:

@@ -10,7 +10,6 @@ from sqlglot import exp
 from exdbsql.engine.query import bind_structures as structures
 from exdbsql.engine.query import bind_variadic as variadic
 from exdbsql.engine.query import operators
-from exdbsql.engine.query.conversions import convert
 from exdbsql.engine.query.expressions import Call, Expr, Not
 from exdbsql.schema import sqlstate
 from exdbsql.schema.types import BOOLEAN, TEXT
@@ -30,10 +29,12 @@ def like(binder: ExpressionBinder, node: exp.Expr, escape: exp.Expr | None = Non
         exp.SimilarTo: "similar_to",
     }
     name = names[type(node)]
-    if structures.array_quantifier(node.args["expression"]) is not None:
-        found = structures.like_quantified(binder, node, name)
-        return Not(BOOLEAN, found.nullable, found) if node.args.get("negate") else found
-    args = [binder.text(node.this, name), binder.text(node.args["expression"], name)]
+    pattern = node.args["expression"]
+    if isinstance(pattern, (exp.Any, exp.All)) or structures.array_quantifier(pattern) is not None:
+        if escape is not None:
+            raise binder.context.error(node, "ESCAPE cannot be used with ANY or ALL", sqlstate.SYNTAX_ERROR)
+        return structures.like_quantified(binder, node, name)
+    args = [binder.text(node.this, name, padded=True), binder.text(pattern, name)]
     template = f"{name}({{0}}, {{1}})"
     if escape is not None:
         args.append(binder.text(escape, "ESCAPE"))
@@ -86,9 +87,8 @@ def concat(binder: ExpressionBinder, node: exp.Concat | exp.ConcatWs) -> Expr:
         bound = binder.bind(part)
         if bound.type == BOOLEAN:
             bound = Call(TEXT, bound.nullable, "cast", "('t' if {0} else 'f')", (bound,))
-        args.append(
-            operators.resolved(binder.context, part, bound, TEXT) if bound.type is None else convert(bound, TEXT)
-        )
+        is_text = bound.type is not None and bound.type.is_text  # a char(n) keeps its trailing spaces
+        args.append(bound if is_text else operators.coerced(binder.context, part, bound, TEXT))
     name = "concat_ws" if isinstance(node, exp.ConcatWs) else "concat"
     if len(args) <= (name == "concat_ws"):
         raise binder.context.error(node, f"function {name} needs more arguments", sqlstate.UNDEFINED_FUNCTION)

@@ -30,6 +30,7 @@ if TYPE_CHECKING:
 
 STRICT: Final = "strict"
 COMPARE: Final = "compare"
+OPERAND: Final = "operand"
 ASSIGN: Final = "assign"
 
 _HARMLESS_ARGUMENTS: Final = frozenset(
@@ -44,13 +45,22 @@ class Slot:
     Attributes:
         type: what its context made it; None while no context has.
         mode: how the value becomes one of that type: `STRICT` (only without loss), `COMPARE` (any number will do where a
-            number is compared), `ASSIGN` (by the rules of INSERT).
+            number is compared), `OPERAND` (as `STRICT`, in arithmetic), `ASSIGN` (by the rules of INSERT).
         pinned: the plan depends on the value.
+        precision: the declared precision of the type that the context suggested.
+        given: the type comes from the value, not from the context.
     """
 
     type: SqlType | None = None
     mode: str = STRICT
     pinned: bool = False
+    precision: int | None = None
+    given: bool = False
+
+    def reuse(self) -> None:
+        """Note a further use, in which the value must be of the slot's type exactly."""
+        if self.mode != ASSIGN:
+            self.mode = STRICT
 
 
 @dataclass(slots=True)
@@ -121,6 +131,7 @@ class StatementContext:
     def parameter(self, number: int) -> Param:
         """The user's parameter `number`, from 0."""
         slot = len(self.literals) + number
+        self.slots[slot].reuse()
         return Param(self.slots[slot].type, True, slot)
 
     def resolve(self, expr: Expr, target: SqlType, mode: str = STRICT) -> Expr:
@@ -135,6 +146,9 @@ class StatementContext:
             return self._resolve_literal(expr, slot, target)
         if slot.type is None:
             slot.type, slot.mode = (target if mode == ASSIGN else target.unconstrained), mode
+            slot.precision = target.precision
+        else:
+            slot.reuse()
         return Param(slot.type, True, expr.slot)
 
     def _resolve_literal(self, expr: Param, slot: Slot, target: SqlType) -> Expr:

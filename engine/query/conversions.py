@@ -12,10 +12,12 @@ from exdbsql.engine.query.expressions import Call, Const, Expr
 from exdbsql.engine.query.library.array_values import map_array
 from exdbsql.engine.query.library.jsonb_reading import jsonb_to_scalar
 from exdbsql.engine.query.runtime.arithmetic import float_to_real, numeric_to_int
+from exdbsql.schema.array import Array
 from exdbsql.schema.interval_arithmetic import interval_to_time, time_to_interval
 from exdbsql.schema.types import (
     BIGINT,
     BOOLEAN,
+    BPCHAR,
     DATE,
     DOUBLE,
     INTEGER,
@@ -59,11 +61,11 @@ def common_type(types: Iterable[SqlType | None]) -> SqlType | None:
         if t.is_numeric and result.is_numeric:
             result = _wider_number(result, t)
         elif t.is_text and result.is_text:
-            result = TEXT if t.name != result.name else result.unconstrained
+            result = TEXT if t.name != result.name or t.name == BPCHAR.name else result.unconstrained
         elif t.name == result.name:
             result = t.unconstrained
-        elif t in _TIME_LADDER and result in _TIME_LADDER:
-            result = max(t, result, key=_TIME_LADDER.index)
+        elif t.unconstrained in _TIME_LADDER and result.unconstrained in _TIME_LADDER:
+            result = max(t.unconstrained, result.unconstrained, key=_TIME_LADDER.index)
         elif t.element is not None and result.element is not None:
             result = array_of(common_type((result.element, t.element)) or TEXT)
         elif {t.name, result.name} == {TIME.name, INTERVAL.name}:
@@ -71,6 +73,33 @@ def common_type(types: Iterable[SqlType | None]) -> SqlType | None:
         else:
             raise TypeError(f"{result} and {t}")
     return result
+
+
+def comparison_types(left: SqlType, right: SqlType) -> tuple[SqlType, SqlType]:
+    """The types as which two operands are compared, in every form of comparison; TypeError if they cannot be.
+
+    An operand keeps its type if Python compares it correctly as it is, so that an index on it remains usable.
+    """
+    if not (left.has_order and right.has_order):
+        raise TypeError(f"{left} and {right}")
+    if left.is_numeric and right.is_numeric:
+        if left.is_float == right.is_float:
+            return left, right
+        rounded = (BIGINT.name, NUMERIC.name)
+        return DOUBLE if left.name in rounded else left, DOUBLE if right.name in rounded else right
+    if left.is_text and right.is_text:
+        names = (left.name, right.name)
+        return (BPCHAR, BPCHAR) if BPCHAR.name in names and TEXT.name not in names else (TEXT, TEXT)
+    target = common_type((left, right))
+    assert target is not None
+    return target, target
+
+
+def compared_as(expr: Expr, target: SqlType) -> Expr:
+    """`expr` as the value that a comparison of `target` values looks at; `expr` itself if it is that already."""
+    if is_padded(target):
+        return without_padding(expr)
+    return convert(expr, target)
 
 
 def _wider_number(left: SqlType, right: SqlType) -> SqlType:
@@ -101,15 +130,15 @@ def can_assign(source: SqlType, target: SqlType) -> bool:
         return can_assign(source.element, target.element)
     if (source.name, target.name) in (("interval", TIME.name), ("json", "jsonb"), ("jsonb", "json")):
         return True
-    return source in _TIME_LADDER and target in (*_TIME_LADDER, TIME)
+    return source.unconstrained in _TIME_LADDER and target.unconstrained in (*_TIME_LADDER, TIME)
 
 
 def convert(expr: Expr, target: SqlType) -> Expr:
     """`expr` as a value of `target` (parameters of the type left aside); the types must convert."""
     source = expr.known_type
-    if source.name == "character" and target.name != "character":
+    if is_padded(source) and not is_padded(target) and (target.is_array or not source.is_array):
         expr = without_padding(expr)
-        source = TEXT
+        source = expr.known_type
     if source.name == target.name or (source.is_text and target.is_text):
         return expr
     template, checked, names = _conversion(source, target)
@@ -171,14 +200,26 @@ CONVERTERS: Final[dict[tuple[str, str], tuple[str, Any]]] = {
 """Conversions by one function."""
 
 
+def is_padded(t: SqlType) -> bool:
+    """Whether a type is char(n) or an array of it."""
+    return (t.element or t).name == BPCHAR.name
+
+
+def _trim_elements(array: Array) -> Array:
+    return map_array(array, lambda text: text.rstrip(" "))
+
+
 def without_padding(expr: Expr) -> Expr:
     """A text without blanks at its end: what a char(n) is as a text, and what comparing it looks at."""
+    if expr.known_type.is_array:
+        names = (("trim_elements", _trim_elements),)
+        return Call(array_of(TEXT), expr.nullable, "rtrim", "trim_elements({0})", (expr,), names=names)
     return Call(TEXT, expr.nullable, "rtrim", "{0}.rstrip(' ')", (expr,))
 
 
 def apply_modifiers(expr: Expr, target: SqlType, *, explicit: bool) -> Expr:
     """`expr`, already of the kind of `target`, fitted to its length, precision and scale."""
-    if target == target.unconstrained and target.name != "character":
+    if target == target.unconstrained:
         return expr if expr.type == target else retyped(expr, target)
     if isinstance(expr, Const) and expr.value is None:
         return Const(target, True, None)

@@ -8,6 +8,7 @@ from typing import Final
 
 from sqlglot.tokens import Token, TokenType
 
+_OPERATORS: Final = ("~", "~*", "SIMILAR TO")
 _OPPOSITE: Final = {TokenType.ALL: TokenType.ANY, TokenType.ANY: TokenType.ALL, TokenType.SOME: TokenType.ALL}
 
 
@@ -16,6 +17,6 @@ def with_negated_quantifiers(tokens: list[Token]) -> list[Token]:
     out = list(tokens)
     for i, token in enumerate(tokens[2:], 2):
         kind = _OPPOSITE.get(token.token_type)
-        if kind is not None and tokens[i - 2].text == "!" and tokens[i - 1].text in ("~", "~*"):
+        if kind is not None and tokens[i - 2].token_type == TokenType.NOT and tokens[i - 1].text.upper() in _OPERATORS:
             out[i] = Token(kind, kind.name, token.line, token.col, token.start, token.end)
     return out

@@ -6,13 +6,16 @@ from typing import Any, Final
 from sqlglot import exp
 
 from exdbsql.engine.query import interval_operations
-from exdbsql.engine.query.context import ASSIGN, COMPARE, STRICT, StatementContext
+from exdbsql.engine.query.context import ASSIGN, COMPARE, OPERAND, STRICT, StatementContext
 from exdbsql.engine.query.conversions import (
     apply_modifiers,
     can_assign,
     can_convert_implicitly,
     common_type,
+    compared_as,
+    comparison_types,
     convert,
+    is_padded,
     promoted,
     retyped,
     with_fields,
@@ -21,16 +24,19 @@ from exdbsql.engine.query.conversions import (
 from exdbsql.engine.query.expressions import Call, Compare, Const, Expr, Param
 from exdbsql.engine.query.functions import OPERATOR_FUNCTIONS
 from exdbsql.engine.query.library.json_values import RawJson
+from exdbsql.engine.query.reals import for_output
 from exdbsql.engine.query.signatures import Function, Resolved, resolve
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.types import (
     BOOLEAN,
+    BYTEA,
     DATE,
     DOUBLE,
     INTEGER,
     JSON,
     NUMERIC,
+    REAL,
     TEXT,
     SqlType,
 )
@@ -55,6 +61,10 @@ BITWISE: Final[dict[Any, tuple[str, str]]] = {
     exp.BitwiseOr: ("|", "({0} | {1})"),
     exp.BitwiseXor: ("#", "({0} ^ {1})"),
 }
+_COMPARE_ELEMENTS: Final = frozenset(
+    {"@>", "<@", "&&", "array_position", "array_positions", "array_remove", "array_replace"}
+)
+_PRINT_ARGUMENTS: Final = frozenset({"format", "quote_literal", "quote_nullable", "array_to_string"})
 SQL_NAMES: Final = {"==": "=", "!=": "<>"}
 
 
@@ -134,7 +144,12 @@ def call_of(context: StatementContext, node: exp.Expr, found: Resolved, args: Se
     function = found.function
     converted = []
     for arg, target in zip(args, found.args, strict=True):
-        arg = coerced(context, node, arg, target) if target is not None else arg
+        if target is not None and not (function.name == "octet_length" and arg.type is not None):
+            arg = coerced(context, node, arg, target)
+        if target is not None and is_padded(target) and function.name in _COMPARE_ELEMENTS:
+            arg = without_padding(arg)
+        if function.name in _PRINT_ARGUMENTS or "json" in function.name:
+            arg = for_output(arg)
         converted.append(resolved(context, node, arg, TEXT) if arg.type is None else _for_json(function, arg, target))
     slots = [f"{{{i}}}" for i in range(len(converted))]
     template = function.template
@@ -178,7 +193,7 @@ def sortable(context: StatementContext, node: exp.Expr | None, expr: Expr) -> Ex
 def _operand_like(context: StatementContext, unknown: Expr, other: SqlType, op: str) -> Expr:
     if other == DATE and op == "+":
         return context.resolve(unknown, INTEGER)
-    return context.resolve(unknown, other, STRICT)
+    return context.resolve(unknown, other, OPERAND)
 
 
 def _number_operation(context: StatementContext, node: exp.Expr, op: str, left: Expr, right: Expr) -> Expr:
@@ -190,6 +205,8 @@ def _number_operation(context: StatementContext, node: exp.Expr, op: str, left: 
         if op == "%":
             raise no_operator(context, node, op, (left, right))
         template = "float_divide({0}, {1})" if op == "/" else f"({{0}} {op} {{1}})"
+        if result == REAL:
+            return Call(REAL, nullable, op, f"float_to_real({template})", args)
         return Call(result, nullable, op, template, args, checked=op != "/")
     if result == NUMERIC:
         template = {"/": "numeric_divide({0}, {1})", "%": "numeric_modulo({0}, {1})"}.get(op, f"({{0}} {op} {{1}})")
@@ -199,7 +216,7 @@ def _number_operation(context: StatementContext, node: exp.Expr, op: str, left: 
 
 
 def _as_float(expr: Expr) -> Expr:
-    return convert(expr, DOUBLE) if expr.known_type == NUMERIC else expr
+    return convert(expr, DOUBLE) if expr.known_type.name == NUMERIC.name else expr
 
 
 def negation(context: StatementContext, node: exp.Expr, arg: Expr) -> Expr:
@@ -226,6 +243,8 @@ def unify(
         ) from None
     if target is None:
         return list(exprs), None
+    if any(e.type is None for e in exprs):
+        target = target.unconstrained  # a literal need not fit the length or scale of the others
     return [coerced(context, node, e, target, mode) for e in exprs], target
 
 
@@ -258,21 +277,18 @@ def comparable(context: StatementContext, node: exp.Expr, op: str, left: Expr, r
     elif right.type is None:
         right = resolved(context, node, right, left.known_type, COMPARE)
     left, right = interval_operations.dates_at_midnight(left, right) or (left, right)
-    a, b = left.known_type, right.known_type
-    if not (a.has_order and b.has_order):
-        raise no_operator(context, node, SQL_NAMES.get(op, op), (left, right))
-    if a.is_numeric and b.is_numeric:
-        if a.is_float != b.is_float and NUMERIC in (a, b):
-            return _as_float(left), _as_float(right)  # as PostgreSQL has it; and ten times faster than by exact values
-        return left, right  # Python compares numbers of different classes by their exact values
-    if a.name == b.name or (a.is_text and b.is_text):
-        return (without_padding(left), without_padding(right)) if "character" in (a.name, b.name) else (left, right)
+    a, b = operand_types(context, node, op, left, right)
+    return compared_as(left, a), compared_as(right, b)
+
+
+def operand_types(
+    context: StatementContext, node: exp.Expr, op: str, left: Expr, right: Expr
+) -> tuple[SqlType, SqlType]:
+    """`comparison_types` of two expressions of known type; error 42883 if they cannot be compared."""
     try:
-        target = common_type((a, b))
+        return comparison_types(left.known_type, right.known_type)
     except TypeError:
         raise no_operator(context, node, SQL_NAMES.get(op, op), (left, right)) from None
-    assert target is not None
-    return convert(left, target), convert(right, target)
 
 
 def comparison(context: StatementContext, node: exp.Expr, op: str, left: Expr, right: Expr) -> Expr:
@@ -286,7 +302,8 @@ def concatenation(context: StatementContext, node: exp.Expr, left: Expr, right: 
     special = None if _text_and_other(left, right) else find_operator(context, node, "||", left, right)
     if special is not None:
         return special
-    sides = [resolved(context, node, e, TEXT) if e.type is None else e for e in (left, right)]
+    unknown = BYTEA if BYTEA in (left.type, right.type) else TEXT
+    sides = [resolved(context, node, e, unknown) if e.type is None else e for e in (left, right)]
     if not any(e.known_type.is_text for e in sides):
         if all(e.known_type.name == "bytea" for e in sides):
             return Call(sides[0].type, left.nullable or right.nullable, "||", "({0} + {1})", tuple(sides))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -28,7 +28,7 @@ from exdbsql.engine.query.plan import (
     output_columns,
 )
 from exdbsql.engine.query.tokens import MARK
-from exdbsql.schema.types import SqlType
+from exdbsql.schema.types import TEXT, SqlType
 
 
 @dataclass(slots=True)
@@ -179,11 +179,41 @@ def convert_outputs(context: StatementContext, plan: Plan, types: Sequence[SqlTy
 
 def _wrapped(context: StatementContext, plan: Plan, types: Sequence[SqlType | None]) -> Plan:
     """A projection that converts on top of a plan whose own order or duplicates depend on the types that it has."""
+    return projected(context, plan, lambda row: [_converted(context, e, t) for e, t in zip(row, types, strict=False)])
+
+
+def projected(context: StatementContext, plan: Plan, change: Callable[[list[Expr]], list[Expr]]) -> Plan:
+    """`plan` with `change` applied to its output columns; `plan` itself if that changes nothing."""
     columns = visible_columns(plan)
+    if isinstance(plan, Project) and plan.visible == len(plan.exprs):
+        exprs = change(list(plan.exprs))
+        return replace(plan, exprs=tuple(exprs), columns=_retyped(columns, exprs))
     rel = context.new_rel()
-    exprs: list[Expr] = [Column(c.type, c.nullable, rel, i, c.name) for i, c in enumerate(columns)]
-    exprs = [_converted(context, e, t) for e, t in zip(exprs, types, strict=False)]
+    row: list[Expr] = [Column(c.type, c.nullable, rel, i, c.name) for i, c in enumerate(columns)]
+    exprs = change(row)
+    if exprs == row:
+        return plan
     return Project(Derived(rel, plan, "converted", len(columns)), tuple(exprs), _retyped(columns, exprs), len(exprs))
+
+
+def comparable_with_query(
+    context: StatementContext, node: exp.Expr, op: str, args: Sequence[Expr], plan: Plan, skip: Container[int] = ()
+) -> tuple[tuple[Expr, ...], Plan]:
+    """Convert values and the columns of the subquery that they are compared with, except at the positions in `skip`."""
+    converted = list(args)
+
+    def change(row: list[Expr]) -> list[Expr]:
+        out = list(row)
+        for i, arg in enumerate(args):
+            if i not in skip:
+                converted[i], out[i] = operators.comparable(context, node, op, arg, row[i])
+        return out
+
+    # PostgreSQL reads an unknown column as text. It takes the value's type where text would be an error.
+    defaults = [TEXT if arg.type is None or arg.type.is_text else arg.type for arg in args]
+    types = [c.type or default for c, default in zip(output_columns(plan), defaults, strict=True)]
+    plan = projected(context, convert_outputs(context, plan, types), change)
+    return tuple(converted), plan
 
 
 def visible_columns(plan: Plan) -> tuple[OutputColumn, ...]:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Mapping, Sequence
+from datetime import datetime
 from decimal import Decimal
 from typing import Any, TypeAlias
 
@@ -11,8 +12,8 @@ from exdbsql.engine.query.context import ASSIGN, COMPARE, Slot
 from exdbsql.engine.query.parse import Placeholders
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, Error, ProgrammingError
-from exdbsql.schema.special_numbers import DECIMAL_NAN, special
-from exdbsql.schema.types import SqlType
+from exdbsql.schema.special_numbers import special
+from exdbsql.schema.types import DOUBLE, TIMESTAMP, TIMESTAMPTZ, SqlType
 
 Parameters: TypeAlias = Sequence[Any] | Mapping[str, Any]
 Converter: TypeAlias = Callable[[Any], Any]
@@ -27,18 +28,28 @@ def converter(slot: Slot) -> Converter | None:
         return t.coerce
     if t.is_numeric:
         return _comparable_number(t) if slot.mode == COMPARE else _exact_number(t)
-    return t.coerce
+    return _comparable_timestamp if slot.mode == COMPARE and t == TIMESTAMP else t.coerce
 
 
 def _comparable_number(t: SqlType) -> Converter:
+    is_float, is_integer = t.is_float, t.is_integer
+
     def convert(value: Any) -> Any:
+        if is_float:
+            return t.coerce(value) if isinstance(value, str) else DOUBLE.coerce(value)
         if type(value) is int:
             return value
         if isinstance(value, float):
-            return DECIMAL_NAN if math.isnan(value) else value  # numeric has an order with that one alone
+            return value if is_integer and math.isfinite(value) else special(Decimal(repr(float(value))))
         return special(value) if isinstance(value, Decimal) else t.coerce(value)
 
     return convert
+
+
+def _comparable_timestamp(value: Any) -> Any:
+    if isinstance(value, datetime) and value.tzinfo is not None:
+        return TIMESTAMPTZ.coerce(value).replace(tzinfo=None)
+    return TIMESTAMP.coerce(value)
 
 
 def _exact_number(t: SqlType) -> Converter:
@@ -66,7 +77,7 @@ def bind_values(
 
     Raises ProgrammingError where their number or names are wrong, DataError where one does not fit its type.
     """
-    values = _in_order(placeholders, given)
+    values = in_order(placeholders, given)
     out = []
     for number, (value, convert) in enumerate(zip(values, converters, strict=True)):
         if value is not None and convert is not None:
@@ -84,7 +95,7 @@ def _label(placeholders: Placeholders, number: int) -> str:
     return f":{placeholders.names[number]}" if placeholders.style == "named" else str(number + 1)
 
 
-def _in_order(placeholders: Placeholders, given: Parameters | None) -> Sequence[Any]:
+def in_order(placeholders: Placeholders, given: Parameters | None) -> Sequence[Any]:
     if isinstance(given, Mapping):
         if placeholders.style != "named":
             if not given and not placeholders.count:

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from time import perf_counter
@@ -27,22 +28,24 @@ from exdbsql.engine.query.codegen.function import compile_statement
 from exdbsql.engine.query.codegen.lazy import Lazy
 from exdbsql.engine.query.codegen.read_shortcut import ReadShortcut, compile_read
 from exdbsql.engine.query.codegen.write_shortcut import FirstWrite, WriteShortcut, compile_first_write, compile_write
-from exdbsql.engine.query.context import StatementContext
+from exdbsql.engine.query.context import Slot, StatementContext
 from exdbsql.engine.query.explain import plan_lines
 from exdbsql.engine.query.explain_options import ExplainOptions, as_document, read_explain
 from exdbsql.engine.query.lexical import LiftedText, Literal, lift_literals
 from exdbsql.engine.query.nesting import deeply
 from exdbsql.engine.query.own_functions import OwnFunctions
+from exdbsql.engine.query.parameter_types import ParameterTypes, generic_converter, groups_to_try
 from exdbsql.engine.query.parameters import Converter, Parameters, bind_values, converter
 from exdbsql.engine.query.parse import CALLED_PLAINLY, ParsedStatement, Placeholders, parse_statement
 from exdbsql.engine.query.plan import OutputColumn
+from exdbsql.engine.query.reals import with_shortest_reals
 from exdbsql.engine.query.replanning import Run, WatchedRun, depends_on_sizes
 from exdbsql.engine.query.runs import NotUsable, Runs, shortened
 from exdbsql.engine.query.short_statements import is_short
 from exdbsql.engine.query.statements import BoundStatement
 from exdbsql.engine.transaction import Transaction
 from exdbsql.schema.dictionary import Dictionary
-from exdbsql.schema.errors import Error
+from exdbsql.schema.errors import DataError, Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.table import TableKind
 from exdbsql.schema.types import JSON, TEXT, SqlType
 
@@ -52,6 +55,7 @@ _CACHED_TEXTS: Final = 2048
 _CACHED_SHAPES: Final = 1024
 _CACHED_LONG_SHAPES: Final = 16
 _CACHED_VARIANTS: Final = 64
+_INVALID: Final = (ProgrammingError, NotSupportedError, DataError)
 _LONG_TEXT: Final = 20_000
 _EXPLAIN: Final = re.compile(r"\s*(?:--|/\*|explain\b)", re.IGNORECASE)
 
@@ -79,6 +83,9 @@ class PreparedStatement:
         dictionary: the definitions that it was planned for.
         kinds: the kinds of these tables.
         written_table: the table that it changes, or None.
+        converters: convert the user's values to the types of `slots`.
+        generic_converters: the same, but raise NeedsTypedPlan; see `parameter_types`.
+        prepare_typed: plans a text with given parameter types, for the same definitions.
         read: the shortcut of a small query.
         write: the shortcut of a change of one row that is a transaction of its own.
         first_write: that of one which begins a transaction.
@@ -97,6 +104,9 @@ class PreparedStatement:
     kinds: frozenset[TableKind]
     written_table: str | None
     converters: tuple[Converter | None, ...] = field(repr=False)
+    generic_converters: tuple[Converter | None, ...] = field(repr=False)
+    slots: tuple[Slot, ...] = field(repr=False)
+    prepare_typed: Callable[[str, ParameterTypes], Bound] = field(repr=False)
     literal_types: tuple[SqlType | None, ...] = field(repr=False)
     call: Callable[[Any, tuple[Any, ...]], Any] = field(repr=False)
     read: Lazy[ReadShortcut] = field(repr=False, default_factory=Lazy)
@@ -124,6 +134,21 @@ class Bound(NamedTuple):
 
     statement: PreparedStatement
     literals: tuple[Any, ...]
+    sql: str
+
+    def typed(self, types: ParameterTypes) -> Bound:
+        """The typed plan. A parameter whose own type makes the statement invalid keeps the type of its context."""
+        prepare = self.statement.prepare_typed
+        with suppress(*_INVALID):
+            return prepare(self.sql, types)
+        best = self
+        accepted: set[int] = set()
+        for group in groups_to_try(self.statement.slots, types):
+            tried = accepted | group
+            with suppress(*_INVALID):
+                best = prepare(self.sql, tuple(t if i in tried else None for i, t in enumerate(types)))
+                accepted = tried
+        return best
 
     def bind(self, params: Parameters | None = None) -> tuple[Any, ...]:
         """The parameter tuple of a run: the literals and the user's values, converted.
@@ -170,8 +195,8 @@ class Planner:
     def _none_yet(self) -> _Plans:
         return _Plans(definitions_in_force(self._catalog), self.own, self._catalog)
 
-    def prepare(self, sql: str) -> Bound:
-        """The prepared statement for a text.
+    def prepare(self, sql: str, types: ParameterTypes = ()) -> Bound:
+        """The prepared statement for a text: the generic plan, or the one for the given parameter `types`.
 
         Raises ProgrammingError (syntax, names, types), DataError (a literal that its type cannot hold),
         NotSupportedError (what exdbsql lacks, by name); all with `position` where it is known.
@@ -181,7 +206,7 @@ class Planner:
             if plans.database is not self._catalog.in_force:
                 plans = self._plans = self._none_yet()
             try:
-                bound = plans.prepare(sql)
+                bound = plans.prepare(sql, types)
             except Exception:
                 if plans.database is self._catalog.in_force:
                     raise
@@ -193,6 +218,11 @@ class Planner:
         """The statement of a text whose shape was prepared before; None where it was not. Nothing is planned here."""
         plans = self._plans
         return plans.find(sql) if plans.database is self._catalog.in_force else None
+
+    def placeholders(self, sql: str) -> Placeholders:
+        """The placeholders of a text, which need not have a generic plan."""
+        plans = self._plans
+        return deeply(lambda: parse_statement(sql, plans.names(), plans.database.dictionary.types)).placeholders
 
     def forget(self) -> None:
         """Plan everything anew: the functions are others."""
@@ -216,11 +246,13 @@ class _Plans:
         self._shapes: dict[tuple[object, ...], _Shape] = {}
         self._long_shapes: dict[tuple[object, ...], _Shape] = {}
 
-    def prepare(self, sql: str) -> Bound:
+    def prepare(self, sql: str, types: ParameterTypes = ()) -> Bound:
         """As :meth:`Planner.prepare`."""
+        if types:
+            return self._prepare(sql, types)
         bound = self._texts.get(sql)
         if bound is None:
-            bound = self._prepare(sql)
+            bound = self._prepare(sql, ())
             if len(sql) < _LONG_TEXT:
                 _bounded(self._texts, _CACHED_TEXTS)
                 self._texts[sql] = bound
@@ -231,31 +263,32 @@ class _Plans:
         lifted = lift_literals(sql)
         shape = self._shapes.get(lifted.key)
         statement = None if shape is None else shape.find(lifted.literals)
-        return None if statement is None else Bound(statement, _literal_values(statement, lifted.literals, sql))
+        return None if statement is None else Bound(statement, _literal_values(statement, lifted.literals, sql), sql)
 
-    def _prepare(self, sql: str) -> Bound:
+    def _prepare(self, sql: str, types: ParameterTypes) -> Bound:
         if _EXPLAIN.match(sql):
             options = read_explain(sql)
             if options is not None:
-                return self._explain(sql, options)
+                return self._explain(sql, options, types)
         lifted = lift_literals(sql)
         is_long = len(sql) >= _LONG_TEXT
         shapes = self._long_shapes if is_long else self._shapes
-        shape = shapes.get(lifted.key)
+        key = (lifted.key, types) if types else lifted.key
+        shape = shapes.get(key)
         statement = shape.find(lifted.literals) if shape is not None else None
         if statement is None:
-            statement, pinned = self._compile(sql, lifted)
+            statement, pinned = self._compile(sql, lifted, types)
             if shape is None:
                 _bounded(shapes, _CACHED_LONG_SHAPES if is_long else _CACHED_SHAPES)
-                shape = shapes.setdefault(lifted.key, _Shape())
+                shape = shapes.setdefault(key, _Shape())
             shape.add(statement, pinned, lifted.literals)
-        return Bound(statement, _literal_values(statement, lifted.literals, sql))
+        return Bound(statement, _literal_values(statement, lifted.literals, sql), sql)
 
-    def _compile(self, sql: str, lifted: LiftedText) -> tuple[PreparedStatement, set[int]]:
-        return deeply(lambda: self._compiled(sql, lifted))
+    def _compile(self, sql: str, lifted: LiftedText, types: ParameterTypes) -> tuple[PreparedStatement, set[int]]:
+        return deeply(lambda: self._compiled(sql, lifted, types))
 
-    def _compiled(self, sql: str, lifted: LiftedText) -> tuple[PreparedStatement, set[int]]:
-        parsed, context, bound = self._bound(sql, lifted)
+    def _compiled(self, sql: str, lifted: LiftedText, types: ParameterTypes) -> tuple[PreparedStatement, set[int]]:
+        parsed, context, bound = self._bound(sql, lifted, types)
         function = compile_statement(bound, self.database)
         count = len(lifted.literals)
         returns_rows = bound.query is not None or bound.columns
@@ -271,11 +304,14 @@ class _Plans:
             kinds=frozenset(t.kind for t in context.tables.values()),
             written_table=_written(bound),
             converters=tuple(converter(slot) for slot in context.slots[count:]),
+            generic_converters=tuple(map(generic_converter, context.slots[count:])),
+            slots=tuple(context.slots[count:]),
+            prepare_typed=self.prepare,
             literal_types=tuple(slot.type for slot in context.slots[:count]),
-            call=self._watched(function.call, bound, context, sql, lifted),
+            call=self._watched(function.call, bound, context, sql, lifted, types),
             write=self._write_shortcut(compile_write, bound, context, count),
             first_write=self._write_shortcut(compile_first_write, bound, context, count),
-            read=self._shortcut(compile_read, bound.query, parsed.placeholders, context.slots, count, self.database),
+            read=self._shortcut(_read_shortcut, bound, parsed.placeholders, context.slots, count, self.database),
             bulk=self._shortcut(
                 compile_bulk,
                 None if bound.tables else bound.change,
@@ -288,36 +324,47 @@ class _Plans:
         )
         return statement, {i for i in range(count) if context.slots[i].pinned}
 
-    def _bound(self, sql: str, lifted: LiftedText) -> tuple[ParsedStatement, StatementContext, BoundStatement]:
+    def _bound(
+        self, sql: str, lifted: LiftedText, types: ParameterTypes
+    ) -> tuple[ParsedStatement, StatementContext, BoundStatement]:
         """The statement parsed, bound and optimised; long runs of literals as one thing where they can be."""
         text, runs = shortened(sql, lifted.literals)
         try:
-            return self._bound_with(sql, text, runs, lifted)
+            return self._bound_with(sql, text, runs, lifted, types)
         except NotUsable:
-            return self._bound_with(sql, sql, Runs(), lifted)
+            return self._bound_with(sql, sql, Runs(), lifted, types)
 
     def _bound_with(
-        self, sql: str, text: str, runs: Runs, lifted: LiftedText
+        self, sql: str, text: str, runs: Runs, lifted: LiftedText, types: ParameterTypes
     ) -> tuple[ParsedStatement, StatementContext, BoundStatement]:
-        parsed = replace(parse_statement(text, self._names(), self.database.dictionary.types), text=sql)
+        parsed = replace(parse_statement(text, self.names(), self.database.dictionary.types), text=sql)
         context = StatementContext.of(parsed, self.database.dictionary, lifted.literals)
         context.runs = runs
+        for slot, t in zip(context.slots[len(lifted.literals) :], types, strict=False):
+            slot.type, slot.given = t, t is not None
         context.functions, context.aggregates = self.own.functions, self.own.aggregates
         return parsed, context, bind_statement(parsed.tree, context, self.database)
 
-    def _names(self) -> frozenset[str]:
+    def names(self) -> frozenset[str]:
+        """The functions that the parser reads as plain calls."""
         own = self.own.names
         return CALLED_PLAINLY | own if own else CALLED_PLAINLY
 
     def _watched(
-        self, call: Run, bound: BoundStatement, context: StatementContext, sql: str, lifted: LiftedText
+        self,
+        call: Run,
+        bound: BoundStatement,
+        context: StatementContext,
+        sql: str,
+        lifted: LiftedText,
+        types: ParameterTypes,
     ) -> Run:
         """The function, planned again when tables have another size, if that may decide anything."""
         if not depends_on_sizes(bound):
             return call
 
         def compile_again() -> Run:
-            return compile_statement(self._bound(sql, lifted)[2], self.database).call
+            return compile_statement(self._bound(sql, lifted, types)[2], self.database).call
 
         return WatchedRun(call, context.tables, self.catalog, partial(deeply, compile_again))
 
@@ -343,13 +390,13 @@ class _Plans:
 
         return Lazy(make)
 
-    def _explain(self, sql: str, options: ExplainOptions) -> Bound:
+    def _explain(self, sql: str, options: ExplainOptions, types: ParameterTypes) -> Bound:
         analyze = options.analyze
         text = " " * options.start + sql[options.start :]
-        inner = self.prepare(text)
+        inner = self.prepare(text, types)
 
         def explained(txn: Any, parameters: tuple[Any, ...]) -> list[tuple[str]]:
-            now, _ = self._compile(text, lift_literals(text))  # for the tables as they are now
+            now, _ = self._compile(text, lift_literals(text), types)  # for the tables as they are now
             shown = now.source.rstrip().split("\n") if options.python else now.explanation.get() or []
             if analyze:
                 shown = [*shown, *measured(now, txn, parameters, options.summary)]
@@ -368,10 +415,18 @@ class _Plans:
             kinds=inner.statement.kinds,
             written_table=inner.statement.written_table if analyze else None,
             converters=inner.statement.converters,
+            generic_converters=inner.statement.generic_converters,
+            slots=inner.statement.slots,
+            prepare_typed=self.prepare,
             literal_types=inner.statement.literal_types,
             call=explained,
         )
-        return Bound(statement, inner.literals)
+        return Bound(statement, inner.literals, sql)
+
+
+def _read_shortcut(bound: BoundStatement, *arguments: Any) -> ReadShortcut | None:
+    read = compile_read(bound.query, *arguments)
+    return None if read is None else with_shortest_reals(read, [column.type for column in bound.columns])
 
 
 def measured(statement: PreparedStatement, txn: Any, parameters: tuple[Any, ...], summary: bool = True) -> list[str]:
