@@ -85,7 +85,7 @@ _FIELDS: Final = frozenset({"YEAR", "MONTH", "DAY", "HOUR", "MINUTE", "SECOND"})
 _NOT_AN_OPERAND: Final = frozenset(
     {"placing", "both", "leading", "trailing", "zone", "to", "first", "next", "rows", "groups"}
 )
-_NOT_BEFORE_A_CALL: Final = frozenset({"into", "with", "recursive", "as", "table", "update", "join", "references"})
+_NOT_BEFORE_A_CALL: Final = frozenset({"into", "with", "recursive", "as", "table", "update", "references"})
 
 
 def rewritten(tokens: list[Token], text: str, functions: Collection[str], types: Collection[str] = ()) -> list[Token]:
