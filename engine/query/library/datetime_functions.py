@@ -3,6 +3,7 @@
 from typing import Any, Final
 
 from exdbsql.engine.query.library import datetime_values as d
+from exdbsql.engine.query.library import series
 from exdbsql.engine.query.signatures import Function, Kind, Result
 from exdbsql.schema import interval_arithmetic as arithmetic
 from exdbsql.schema.types import (
@@ -133,9 +134,9 @@ for _t in (TIMESTAMP, TIMESTAMPTZ, TIME):
 
 for _t in (INTEGER, BIGINT):
     _column = (("generate_series", _t),)
-    _add("generate_series", (_t, _t), _t, d.series_of_numbers, rows=_column)
-    _add("generate_series", (_t, _t, _t), _t, d.series_of_numbers, rows=_column)
-_add("generate_series", (NUMERIC, NUMERIC), NUMERIC, d.series_of_numerics, rows=(("generate_series", NUMERIC),))
-_add("generate_series", (NUMERIC,) * 3, NUMERIC, d.series_of_numerics, rows=(("generate_series", NUMERIC),))
+    _add("generate_series", (_t, _t), _t, series.series_of_numbers, rows=_column)
+    _add("generate_series", (_t, _t, _t), _t, series.series_of_numbers, rows=_column)
+_add("generate_series", (NUMERIC, NUMERIC), NUMERIC, series.series_of_numerics, rows=(("generate_series", NUMERIC),))
+_add("generate_series", (NUMERIC,) * 3, NUMERIC, series.series_of_numerics, rows=(("generate_series", NUMERIC),))
 for _t in (TIMESTAMPTZ, TIMESTAMP):  # dates become the first
-    _add("generate_series", (_t, _t, INTERVAL), _t, d.series_of_moments, rows=(("generate_series", _t),))
+    _add("generate_series", (_t, _t, INTERVAL), _t, series.series_of_moments, rows=(("generate_series", _t),))

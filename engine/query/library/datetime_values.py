@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import datetime
 import re
-from collections.abc import Iterator
 from decimal import ROUND_HALF_EVEN, Decimal
 from typing import Any, Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
@@ -17,9 +16,6 @@ from exdbsql.schema.interval import MICROSECONDS_PER_DAY, Interval
 UTC: Final = datetime.UTC
 _OVERFLOW: Final = sqlstate.DATETIME_FIELD_OVERFLOW
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
-_PIECE: Final = 250
-"""Rows of a series that are made by one call; in between, the statement can be cancelled. Fewer than the garbage collector waits
-for, whose callbacks, where a program has any, swallow what arrives while they run."""
 
 
 def interval_part(field: str, value: Interval) -> Decimal:
@@ -265,45 +261,3 @@ def _period(start: Any, end: Any) -> tuple[Any, Any] | None:
     if start is None:
         return None if end is None else (end, None)
     return (end, start) if end is not None and end < start else (start, end)
-
-
-def series_of_numbers(start: Any, stop: Any, step: Any = 1) -> list[tuple[Any]]:
-    """``generate_series`` of integers."""
-    if step == 0:
-        raise DataError("step size cannot equal zero", sqlstate=_INVALID)
-    rows: list[tuple[Any]] = []
-    end = stop + (1 if step > 0 else -1)
-    for first in range(start, end, step * _PIECE):
-        last = first + step * _PIECE
-        rows += zip(range(first, min(last, end) if step > 0 else max(last, end), step), strict=True)
-    return rows
-
-
-def series_of_numerics(start: Decimal, stop: Decimal, step: Decimal = Decimal(1)) -> list[tuple[Decimal]]:
-    """``generate_series`` of numerics."""
-    if step == 0:
-        raise DataError("step size cannot equal zero", sqlstate=_INVALID)
-    return list(_numerics(Decimal(start), Decimal(stop), Decimal(step)))
-
-
-def _numerics(value: Decimal, stop: Decimal, step: Decimal) -> Iterator[tuple[Decimal]]:
-    value += step * 0  # with the scale of the step
-    while value <= stop if step > 0 else value >= stop:
-        yield (value,)
-        value += step
-
-
-def series_of_moments(
-    start: datetime.datetime, stop: datetime.datetime, step: Interval
-) -> list[tuple[datetime.datetime]]:
-    """``generate_series`` of timestamps."""
-    if step.span == 0:
-        raise DataError("step size cannot equal zero", sqlstate=_INVALID)
-    return list(_moments(start, stop, step))
-
-
-def _moments(value: datetime.datetime, stop: datetime.datetime, step: Interval) -> Iterator[tuple[datetime.datetime]]:
-    forward = step.span > 0
-    while value <= stop if forward else value >= stop:
-        yield (value,)
-        value = arithmetic.add_interval(value, step)
