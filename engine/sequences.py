@@ -19,7 +19,9 @@ from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final, Protocol
 
-from exdbsql.schema.ddl_statements import AlterSequence, DdlStatement
+from exdbsql.schema.alter_identity import identity_sequence
+from exdbsql.schema.ddl_actions import SetIdentity
+from exdbsql.schema.ddl_statements import AlterSequence, AlterTable, DdlStatement
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import DataError, OperationalError
 from exdbsql.schema.sqlstate import (
@@ -256,11 +258,13 @@ def exhausted(sequence: Sequence) -> DataError:
 
 
 def restarted_by(statement: DdlStatement, made: Dictionary) -> dict[int, int]:
-    """By id, where ``ALTER SEQUENCE ... RESTART`` has a sequence go on; empty for other statements."""
-    if not isinstance(statement, AlterSequence) or statement.options.restart is None:
+    """By id, the next value of a sequence that a single step restarts; empty for other statements."""
+    if isinstance(statement, AlterSequence):
+        sequence, restart = made.sequences.get(statement.name), statement.options.restart
+    elif isinstance(statement, AlterTable) and isinstance(action := statement.actions[0], SetIdentity):
+        sequence, restart = identity_sequence(made, made.table(statement.name), action.name), action.options.restart
+    else:
         return {}
-    sequence = made.sequences.get(statement.name)
-    if sequence is None:
+    if sequence is None or restart is None:
         return {}
-    restart = statement.options.restart
     return {sequence.id: sequence.start if restart is True else int(restart)}

@@ -53,7 +53,7 @@ def _parse(text: str) -> exp.Expr:
         message = f"cannot read this query: {problem}"
         raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR, position=0, statement=text) from problem
     root = found[0] if len(found) == 1 else None
-    if not isinstance(root, exp.Query):
+    if not isinstance(root, exp.Query | exp.Values):
         message = "syntax error: this is not a query"
         raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR, position=0, statement=text)
     return root
