@@ -70,7 +70,7 @@ test-compiled: $(COMPILED)/.built
 	$(WITH_COMPILED) $(BIN)/pytest -q -n 2 --dist worksteal -m "not patches" tests/test_compiled.py tests/engine/test_certification.py tests/cluster tests/e2e tests/histories $(INTERLEAVED)
 
 soak: $(INSTALLED)
-	$(BIN)/python -m pytest -q -n 2 -m soak $(INTERLEAVED)
+	$(BIN)/python -m pytest -q -n 2 -m soak $(INTERLEAVED) tests/engine/query/test_renaming.py
 	$(BIN)/python -m tests.soak
 
 bench: $(INSTALLED)
