@@ -25,6 +25,7 @@ from typing import Final
 from exdbsql.cancellation import Cancellation, StatementCancelled
 from exdbsql.engine.atomic import copy_of
 from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.size_limits import MEMORY_CHECKS
 from exdbsql.schema.sqlstate import OUT_OF_MEMORY
 
 _LONGEST_PAUSE_S: Final = 0.05
@@ -43,10 +44,7 @@ class StatementTimedOut(StatementCancelled):
 class StatementTooLarge(StatementCancelled):
     """The statement needed more memory than `work_mem`."""
 
-    message = (
-        "out of memory: the process grew by more than work_mem, or twice the database's memory limit, "
-        "while the statement ran"
-    )
+    message = "out of memory: the statement needs more than work_mem, or twice the database's memory limit"
     sqlstate = OUT_OF_MEMORY
 
 
@@ -112,7 +110,15 @@ class StatementWatch:
             if self._thread is None:
                 self._thread = threading.Thread(target=self._run, name="exdbsql statement watch", daemon=True)
                 self._thread.start()
+                MEMORY_CHECKS.append(self._check_allocation)
         self._changed.set()
+
+    def _check_allocation(self, size: int) -> None:
+        """Fail the calling thread's statement before it builds a value that exceeds its memory limit."""
+        thread = threading.get_ident()
+        for running, limits in copy_of(self._limits).items():
+            if running.thread == thread and limits.memory_bytes is not None and size > limits.memory_bytes:
+                raise StatementTooLarge
 
     def _run(self) -> None:
         while True:
@@ -122,6 +128,7 @@ class StatementWatch:
                 if not watched:
                     self._thread = None
                     self._seen.clear()
+                    MEMORY_CHECKS.remove(self._check_allocation)
                     return
             self._look(watched)
             self._changed.wait(min(limits.pause_s(running.thread > 0) for running, limits in watched))
