@@ -16,7 +16,9 @@ def gives_the_same(value: Any) -> bool:
     if is_volatile(value):
         return False
     functions = [function for item in walk(value) if isinstance(item, Call) for _, function in item.names]
-    return all(str(getattr(f, "__module__", None)).startswith("exdbsql.") for f in functions)
+    return all(
+        str(getattr(f, "__module__", None)).startswith("exdbsql.") for f in functions if not isinstance(f, (str, tuple))
+    )
 
 
 def is_volatile(value: Any) -> bool:
