@@ -174,7 +174,7 @@ def _checked(
         if violation is not None:
             raise violation
     commits.check_references(adoption.links, placed, None, holder)
-    database.check_growth(changes, transaction.bytes_bound)
+    database.check_rewrite(database.tables.values(), adoption.stores.values(), changes)
     if isinstance(transaction, SerializableTransaction):
         transaction.reads = public_reads(catalog, transaction.reads)
         check_reads(database, transaction)

@@ -207,6 +207,7 @@ class Database:
         if self.replication is None:
             self.engine.execute_ddl(ddl.statement, ddl.text)
         else:
+            self.engine.check_ddl_growth(ddl.statement)
             self.replication.execute_ddl(ddl.text)
         if self.storage is not None:
             self.storage.settle()
