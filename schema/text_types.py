@@ -24,7 +24,7 @@ from exdbsql.schema.enum_value import EnumValue
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.interval import Interval
 from exdbsql.schema.jsonb import Jsonb
-from exdbsql.schema.number_types import format_double, format_numeric
+from exdbsql.schema.number_types import format_double, format_numeric, integer_to_numeric
 
 MAX_LENGTH = 10_485_760  # PostgreSQL's bound for varchar(n) and char(n)
 
@@ -51,7 +51,7 @@ def _datetime_to_text(value: datetime) -> str:
 # bool before int and datetime before date: the former are subclasses of the latter.
 _TEXT_BY_CLASS: tuple[tuple[type | tuple[type, ...], Callable[[Any], str]], ...] = (
     (bool, lambda value: "true" if value else "false"),
-    (int, lambda value: format_numeric(Decimal(value))),  # repr() refuses integers of thousands of digits
+    (int, lambda value: format_numeric(integer_to_numeric(value))),  # repr() refuses integers of thousands of digits
     (float, format_double),
     (Decimal, format_numeric),
     (datetime, _datetime_to_text),

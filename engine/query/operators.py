@@ -306,10 +306,13 @@ def concatenation(context: StatementContext, node: exp.Expr, left: Expr, right: 
     sides = [resolved(context, node, e, unknown) if e.type is None else e for e in (left, right)]
     if not any(e.known_type.is_text for e in sides):
         if all(e.known_type.name == "bytea" for e in sides):
-            return Call(sides[0].type, left.nullable or right.nullable, "||", "({0} + {1})", tuple(sides))
+            return Call(sides[0].type, left.nullable or right.nullable, "||", "concatenated({0}, {1})", tuple(sides))
         raise no_operator(context, node, "||", sides)
     texts = tuple(convert(e, TEXT) for e in sides)
-    return Call(TEXT, any(e.nullable for e in texts), "||", "({0} + {1})", texts)
+    # A literal adds no more than the statement's own length, so it needs no size check.
+    has_literal = any(isinstance(e, Const) or (isinstance(e, Param) and e.slot < len(context.literals)) for e in texts)
+    template = "({0} + {1})" if has_literal else "concatenated({0}, {1})"
+    return Call(TEXT, any(e.nullable for e in texts), "||", template, texts)
 
 
 def _text_and_other(left: Expr, right: Expr) -> bool:

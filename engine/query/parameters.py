@@ -13,7 +13,7 @@ from exdbsql.engine.query.parse import Placeholders
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, Error, ProgrammingError
 from exdbsql.schema.special_numbers import special
-from exdbsql.schema.types import DOUBLE, TIMESTAMP, TIMESTAMPTZ, SqlType
+from exdbsql.schema.types import DOUBLE, NUMERIC, TIMESTAMP, TIMESTAMPTZ, SqlType
 
 Parameters: TypeAlias = Sequence[Any] | Mapping[str, Any]
 Converter: TypeAlias = Callable[[Any], Any]
@@ -38,10 +38,10 @@ def _comparable_number(t: SqlType) -> Converter:
         if is_float:
             return t.coerce(value) if isinstance(value, str) else DOUBLE.coerce(value)
         if type(value) is int:
-            return value
+            return value if value.bit_length() <= 64 else NUMERIC.coerce(value)
         if isinstance(value, float):
             return value if is_integer and math.isfinite(value) else special(Decimal(repr(float(value))))
-        return special(value) if isinstance(value, Decimal) else t.coerce(value)
+        return NUMERIC.coerce(value) if isinstance(value, Decimal) else t.coerce(value)
 
     return convert
 
@@ -66,8 +66,9 @@ def _exact_number(t: SqlType) -> Converter:
 
 
 def _is_whole(value: float | Decimal) -> bool:
-    finite = value.is_finite() if isinstance(value, Decimal) else math.isfinite(value)
-    return finite and value == int(value)
+    if isinstance(value, Decimal):
+        return value.is_finite() and value == value.to_integral_value()
+    return value.is_integer()
 
 
 def bind_values(
