@@ -175,7 +175,7 @@ def certify(database: CertifiedTables, position: int, write_set: WriteSet) -> Er
             conflict = _lost_against(store, table.rows, write_set.snapshot_position)
         if conflict is not None:
             return conflict
-        violation = constraints.newest_violation(store, table.rows)
+        violation = constraints.newest_violation(store, table.rows, write_set.snapshot_position)
         if violation is not None:
             return violation
     if database.links:

@@ -52,9 +52,10 @@ class ComputedIndex(Index):
 
     Attributes:
         bound: its expressions as the planner compares them with those of statements; None before it has asked for them.
+        is_corrected: it is unique, and the old coercion rules gave it other values. Stored rows may then share a value.
     """
 
-    __slots__ = ("bound",)
+    __slots__ = ("bound", "is_corrected")
 
     is_computed: ClassVar[bool] = True
 
@@ -73,6 +74,7 @@ class ComputedIndex(Index):
         self.where = definition.where
         self.bound: Any = None
         self.finds_all = False
+        self.is_corrected = False
 
     def holds(self, value: Any) -> bool:
         """Whether rows with this value are in the index."""
@@ -143,7 +145,12 @@ def make_index(store: "TableStore", definition: IndexDef, dictionary: Dictionary
     if definition.is_plain:
         nulls_equal = definition.nulls_not_distinct
         return Index(store, definition.name, definition.columns, definition.unique, nulls_equal=nulls_equal)
-    return ComputedIndex(store, definition, index_function(store.definition, definition, dictionary))
+    from exdbsql.engine.query.corrected_indexes import is_corrected
+
+    index = ComputedIndex(store, definition, index_function(store.definition, definition, dictionary))
+    if definition.unique and is_corrected(store.definition, definition, dictionary):
+        index.is_corrected, index.one_key_each = True, False
+    return index
 
 
 def make_unique_index(store: "TableStore", key: UniqueKey) -> Index:

@@ -10,6 +10,7 @@ They are checked three times, against three states, so that R1 holds however tra
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any, Final
 
+from exdbsql.engine.computed_index import ComputedIndex
 from exdbsql.engine.index import Index
 from exdbsql.engine.keys import same
 from exdbsql.engine.overlay import Overlay
@@ -196,18 +197,43 @@ def _seen_elsewhere(overlay: Overlay, index: Index, value: Any, key: Key, snapsh
     return False
 
 
-def newest_violation(store: TableStore, writes: Mapping[Key, Row | None]) -> Error | None:
+def newest_violation(
+    store: TableStore, writes: Mapping[Key, Row | None], read_position: int | None = None
+) -> Error | None:
     """The first unique constraint that `writes` would break among the newest rows, or what the expression of an index raises.
 
-    The primary key is not asked.
+    The primary key is not asked. `read_position` is the snapshot of a write set from the replicated log.
     """
     try:
         for index in store.checked_indexes:
             violation = _violation_of(store, index, writes)
+            if (
+                violation is not None
+                and read_position is not None
+                and isinstance(index, ComputedIndex)
+                and index.is_corrected
+            ):
+                violation = _concurrent_violation(store, index, writes, read_position)
             if violation is not None:
                 return violation
     except Error as error:
         return error
+    return None
+
+
+def _concurrent_violation(
+    store: TableStore, index: Index, writes: Mapping[Key, Row | None], read_position: int
+) -> IntegrityError | None:
+    """A violation against a row that was changed after `read_position`.
+
+    The node that sent the writes checked them against all older rows, possibly under the old coercion rules. Its commit
+    may have been acknowledged long ago, so the current rules must not undo it.
+    """
+    for row in writes.values():
+        if row is not None and not index.is_null(value := index.value_of(row)):
+            for other in index.keys(value):
+                if other not in writes and store.touched.get(other, (0, 0))[0] > read_position:
+                    return unique_violation(store, index, value)
     return None
 
 

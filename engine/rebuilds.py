@@ -10,6 +10,7 @@ DISTRIBUTED table. Where the key itself changed, both begin anew.
 
 from collections.abc import Callable, Iterable, Mapping
 
+from exdbsql.engine.coercion_rules import old_rules, uses_old_rules
 from exdbsql.engine.constraints import index_value_text
 from exdbsql.engine.index import Index
 from exdbsql.engine.table import TableStore
@@ -49,6 +50,9 @@ def build_index(store: TableStore, definition: IndexDef, dictionary: Dictionary,
             table=store.name,
             constraint=definition.name,
         )
+    if index.is_computed and uses_old_rules():
+        with old_rules(False):  # the old rules decide whether the index exists; queries need its current values
+            return store.build_index(definition, dictionary)
     return index
 
 

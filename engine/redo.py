@@ -21,6 +21,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeAlias
 
+from exdbsql.engine.coercion_rules import marked, under_rules_of
 from exdbsql.engine.commits import Changes, PreparedCommit, set_aside
 from exdbsql.engine.ddl_commits import prepare_with_ddl_again
 from exdbsql.engine.definitions import put_in_force, work_out
@@ -97,7 +98,9 @@ class Redo:
         if not self._database.in_cluster:
             kept = [(store, writes) for store, writes in changes if not store.definition.is_temporary]
             position = self._database.head[1]
-            self._write(["ddl", position, list(texts), _pairs(sequences), changes_to_wire(kept), _dots(dots)])
+            self._write(
+                ["ddl", position, list(map(marked, texts)), _pairs(sequences), changes_to_wire(kept), _dots(dots)]
+            )
         return True
 
     def sequence(self, sequence_id: int, upcoming: int) -> None:
@@ -209,7 +212,7 @@ class Replay:
         written = {table_id: dict.fromkeys(map(key_from_wire, keys)) for table_id, keys, _ in changes}
         with database.commit_lock:
             statements = parse_ddl("\n;\n".join(texts), database.dictionary.types)
-            adoption = work_out(database, statements, written=written)
+            adoption = under_rules_of(texts, work_out, database, statements, written=written)
             adoption.restarted.update(sequences)
             put_in_force(database, adoption)
         self._publish(self._changes(changes), self._dots(dots))

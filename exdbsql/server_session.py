@@ -95,7 +95,13 @@ class ServerSession:
         return place is not None and self._alone is not None and place[0] == self._alone[1]
 
     def _is_logged(self, operation: str, arguments: list[Any]) -> bool:
-        return self._incoming.is_logged if operation == "copydone" else self.session.is_logged(arguments[0])
+        if operation == "copydone":
+            return self._incoming.is_logged
+        sql, parameters = arguments[:2]
+        if operation != "execute":
+            rows = codec.unpack_rows(parameters) if operation == "executemany" else parameters
+            parameters = rows[0] if rows else None
+        return self.session.is_logged(sql, parameters)
 
     def refuse(self, request_id: int, error: Error) -> bytes:
         """The reply to a request that is not carried out."""

@@ -258,9 +258,9 @@ class Session(SessionDefinitions):
             planned = self._prepare(sql, parameters)
         return isinstance(planned, PlannedStatement) and (planned.writes_replicated or not planned.writes)
 
-    def answers_at_once(self, sql: str) -> bool:
+    def answers_at_once(self, sql: str, parameters: Parameters = None) -> bool:
         """Whether running this text surely ends soon, and waits for nothing at all."""
-        return not (self.block.alone or self.guarantees.linearizable) and self.is_short(sql)
+        return not (self.block.alone or self.guarantees.linearizable) and self.is_short(sql, parameters)
 
     @property
     def commits_soon(self) -> bool:

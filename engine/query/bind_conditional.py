@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from sqlglot import exp
 
+from exdbsql.engine.coercion_rules import uses_old_rules
 from exdbsql.engine.query import operators
 from exdbsql.engine.query.bind_once import evaluated_once
 from exdbsql.engine.query.conversions import comparison_types, convert, promoted, retyped
@@ -85,7 +86,7 @@ def nullif(binder: ExpressionBinder, node: exp.Nullif) -> Expr:
 def _as_left_operand(operand: Expr, other: SqlType | None) -> Expr:
     """`operand` with the type that PostgreSQL's ``=`` takes on its left, which is the type of NULLIF."""
     own = operand.known_type
-    if other is None:
+    if other is None or uses_old_rules():
         return operand
     if own.is_numeric and not own.is_float and not other.is_integer:
         return convert(operand, promoted(own, other))

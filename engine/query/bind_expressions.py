@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from sqlglot import exp
 
+from exdbsql.engine.coercion_rules import uses_old_rules
 from exdbsql.engine.query import bind_chains as chains
 from exdbsql.engine.query import bind_claims as claims
 from exdbsql.engine.query import bind_conditional as conditional
@@ -305,7 +306,7 @@ class ExpressionBinder:
     def _of_common_type(self, node: exp.In, arg: Expr, items: list[Expr], *, is_run: bool) -> list[Expr]:
         """The items of an IN list. Two or more items without columns take the type that they share with `arg`."""
         fixed = {i for i, item in enumerate(items) if not used_rels(item)}
-        if len(fixed) < 2 and not is_run:
+        if (len(fixed) < 2 and not is_run) or uses_old_rules():
             return items
         try:
             target = common_type([arg.type, *(items[i].type for i in fixed)]) or TEXT
@@ -381,7 +382,7 @@ class ExpressionBinder:
                 sqlstate.UNDEFINED_FUNCTION,
                 "cast it: CAST(... AS text)",
             )
-        if padded and arg.type is not None:
+        if padded and arg.type is not None and not uses_old_rules():
             return arg
         return operators.implicit(self.context, node, arg, TEXT, f"argument of {what.upper()}")
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from sqlglot import exp
 
+from exdbsql.engine.coercion_rules import uses_old_rules
 from exdbsql.engine.query import bind_rows, operators
 from exdbsql.engine.query.context import COMPARE
 from exdbsql.engine.query.conversions import compared_as, convert
@@ -270,6 +271,8 @@ def _operands(binder: ExpressionBinder, node: exp.Expr, array_node: exp.Expr, op
     if left.type is None:
         left = operators.resolved(binder.context, node, left, element, COMPARE)
     a, b = operators.operand_types(binder.context, node, op, left, Const(element, True, None))
+    if uses_old_rules() and element.is_text:
+        return compared_as(left, a), items
     return compared_as(left, a), compared_as(items, array_of(b))
 
 
@@ -282,7 +285,8 @@ def like_quantified(binder: ExpressionBinder, node: exp.Expr, name: str) -> Expr
         items, every = _array_of_query(binder, _query(right.this) or right.this), isinstance(right, exp.All)
     else:
         items, every = binder.bind(found[0]), found[1]
-    every = every != negated  # x NOT LIKE ALL (...) is NOT (x LIKE ANY (...))
+    if negated and not uses_old_rules():
+        every = not every  # x NOT LIKE ALL (...) is NOT (x LIKE ANY (...))
     items = operators.implicit(binder.context, right, items, array_of(TEXT), f"argument of {name.upper()}")
     names = (("quantified_array", arrays.quantified_array), (f"match_{name}", _MATCHERS[name]))
     template = f"quantified_array({{0}}, {{1}}, match_{name}, {every})"

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from sqlglot import exp
 
+from exdbsql.engine.coercion_rules import uses_old_rules
 from exdbsql.engine.query import bind_structures as structures
 from exdbsql.engine.query import bind_variadic as variadic
 from exdbsql.engine.query import operators
@@ -88,7 +89,7 @@ def concat(binder: ExpressionBinder, node: exp.Concat | exp.ConcatWs) -> Expr:
         if bound.type == BOOLEAN:
             bound = Call(TEXT, bound.nullable, "cast", "('t' if {0} else 'f')", (bound,))
         is_text = bound.type is not None and bound.type.is_text  # a char(n) keeps its trailing spaces
-        args.append(bound if is_text else operators.coerced(binder.context, part, bound, TEXT))
+        args.append(bound if is_text and not uses_old_rules() else operators.coerced(binder.context, part, bound, TEXT))
     name = "concat_ws" if isinstance(node, exp.ConcatWs) else "concat"
     if len(args) <= (name == "concat_ws"):
         raise binder.context.error(node, f"function {name} needs more arguments", sqlstate.UNDEFINED_FUNCTION)

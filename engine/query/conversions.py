@@ -8,6 +8,7 @@ floats half to even) and cut text to the length of a varchar(n).
 from collections.abc import Iterable
 from typing import Any, Final
 
+from exdbsql.engine.coercion_rules import uses_old_rules
 from exdbsql.engine.query.expressions import Call, Const, Expr
 from exdbsql.engine.query.library.array_values import map_array
 from exdbsql.engine.query.library.jsonb_reading import jsonb_to_scalar
@@ -85,11 +86,14 @@ def comparison_types(left: SqlType, right: SqlType) -> tuple[SqlType, SqlType]:
     if left.is_numeric and right.is_numeric:
         if left.is_float == right.is_float:
             return left, right
+        if uses_old_rules() and NUMERIC not in (left, right):
+            return left, right
         rounded = (BIGINT.name, NUMERIC.name)
         return DOUBLE if left.name in rounded else left, DOUBLE if right.name in rounded else right
     if left.is_text and right.is_text:
         names = (left.name, right.name)
-        return (BPCHAR, BPCHAR) if BPCHAR.name in names and TEXT.name not in names else (TEXT, TEXT)
+        ignores_spaces = BPCHAR.name in names and (TEXT.name not in names or uses_old_rules())
+        return (BPCHAR, BPCHAR) if ignores_spaces else (TEXT, TEXT)
     target = common_type((left, right))
     assert target is not None
     return target, target

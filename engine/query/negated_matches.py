@@ -8,12 +8,16 @@ from typing import Final
 
 from sqlglot.tokens import Token, TokenType
 
+from exdbsql.engine.coercion_rules import uses_old_rules
+
 _OPERATORS: Final = ("~", "~*", "SIMILAR TO")
 _OPPOSITE: Final = {TokenType.ALL: TokenType.ANY, TokenType.ANY: TokenType.ALL, TokenType.SOME: TokenType.ALL}
 
 
 def with_negated_quantifiers(tokens: list[Token]) -> list[Token]:
     """The tokens, with the opposite quantifier after each negated regular expression operator."""
+    if uses_old_rules():
+        return tokens
     out = list(tokens)
     for i, token in enumerate(tokens[2:], 2):
         kind = _OPPOSITE.get(token.token_type)

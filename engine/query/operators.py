@@ -5,6 +5,7 @@ from typing import Any, Final
 
 from sqlglot import exp
 
+from exdbsql.engine.coercion_rules import uses_old_rules
 from exdbsql.engine.query import interval_operations
 from exdbsql.engine.query.context import ASSIGN, COMPARE, OPERAND, STRICT, StatementContext
 from exdbsql.engine.query.conversions import (
@@ -144,7 +145,8 @@ def call_of(context: StatementContext, node: exp.Expr, found: Resolved, args: Se
     function = found.function
     converted = []
     for arg, target in zip(args, found.args, strict=True):
-        if target is not None and not (function.name == "octet_length" and arg.type is not None):
+        keeps_spaces = function.name == "octet_length" and arg.type is not None and not uses_old_rules()
+        if target is not None and not keeps_spaces:
             arg = coerced(context, node, arg, target)
         if target is not None and is_padded(target) and function.name in _COMPARE_ELEMENTS:
             arg = without_padding(arg)
@@ -205,8 +207,8 @@ def _number_operation(context: StatementContext, node: exp.Expr, op: str, left: 
         if op == "%":
             raise no_operator(context, node, op, (left, right))
         template = "float_divide({0}, {1})" if op == "/" else f"({{0}} {op} {{1}})"
-        if result == REAL:
-            return Call(REAL, nullable, op, f"float_to_real({template})", args)
+        if result == REAL and not uses_old_rules():
+            return Call(REAL, nullable, op, f"coerce_real({template})", args, names=(("coerce_real", REAL.coerce),))
         return Call(result, nullable, op, template, args, checked=op != "/")
     if result == NUMERIC:
         template = {"/": "numeric_divide({0}, {1})", "%": "numeric_modulo({0}, {1})"}.get(op, f"({{0}} {op} {{1}})")

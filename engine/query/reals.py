@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from functools import lru_cache
 from typing import Any, Final
 
+from exdbsql.engine.coercion_rules import uses_old_rules
 from exdbsql.engine.query.expressions import Call, Expr
 from exdbsql.engine.query.library.array_values import map_array
 from exdbsql.schema.array import Array
@@ -43,7 +44,7 @@ def holds_reals(t: SqlType | None) -> bool:
 
 def for_output(expr: Expr) -> Expr:
     """`expr` as the argument of a function that prints values of any type."""
-    if not holds_reals(expr.type):
+    if not holds_reals(expr.type) or uses_old_rules():
         return expr
     names = (("shortest_real", shortest_real),)
     return Call(expr.type, expr.nullable, "cast", "shortest_real({0})", (expr,), names=names)

@@ -1,0 +1,43 @@
+"""Which version of the coercion rules a logged DDL statement was written under.
+
+A log holds DDL as text. Replaying it validates constraints and computes column values again, and must reach the same
+result as the first time. Version 1 of the rules gave other results for negated patterns with ANY or ALL, for char(n),
+and for floats combined with exact numbers. DDL that is logged now ends with a comment that names version 2. DDL without
+that comment is replayed under version 1. All other statements use version 2.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from contextvars import ContextVar
+from typing import Any, Final, TypeVar
+
+T = TypeVar("T")
+
+_MARK: Final = "\n/* coercion rules 2 */"
+_version_1: Final = ContextVar("coercion rules of version 1", default=False)
+
+
+def uses_old_rules() -> bool:
+    """Whether expressions are bound under version 1."""
+    return _version_1.get()
+
+
+@contextmanager
+def old_rules(wanted: bool) -> Iterator[None]:
+    """Bind expressions under version 1 if `wanted`, and otherwise under version 2."""
+    token = _version_1.set(wanted)
+    try:
+        yield
+    finally:
+        _version_1.reset(token)
+
+
+def marked(text: str) -> str:
+    """A DDL statement as it is logged."""
+    return text + _MARK
+
+
+def under_rules_of(texts: Sequence[str], work: Callable[..., T], *arguments: Any, **options: Any) -> T:
+    """Call `work`, which applies the logged DDL `texts`, under the rules that they were written under."""
+    with old_rules(not all(text.endswith(_MARK) for text in texts)):
+        return work(*arguments, **options)
