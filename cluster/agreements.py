@@ -91,12 +91,17 @@ class Agreements:
         self.verdicts: dict[str, bool] = {}
         self.feature_level = 0
 
-    def enter(self, entry: Entry, members: frozenset[int]) -> list[Call]:
-        """A MEETING entry that is no exit. Returns those that need wait no longer."""
+    def activate(self, entry: Entry) -> bool:
+        """Apply a MEETING entry if it activates a feature level, and return whether it does."""
         what = msgpack.unpackb(entry.data)
-        if isinstance(what, list):
-            self.feature_level = max(self.feature_level, what[1])
-            return [(entry.node_id, entry.incarnation, entry.number)]
+        if not isinstance(what, list) or what[0] != FEATURE_LEVEL:
+            return False
+        self.feature_level = max(self.feature_level, what[1])
+        return True
+
+    def enter(self, entry: Entry, members: frozenset[int]) -> list[Call]:
+        """A MEETING entry of a barrier or a stop. Returns those that need wait no longer."""
+        what = msgpack.unpackb(entry.data)
         if what == BARRIER:
             self.inside.setdefault((entry.node_id, entry.incarnation), []).append(entry.number)
             return self.release(members)

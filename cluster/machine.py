@@ -17,8 +17,14 @@ class CountedMachine:
         rolled_back: transactions of other nodes that were void.
     """
 
-    def __init__(self, node_id: int, machine: StateMachine, synchronised: Callable[[], object] = lambda: None) -> None:
-        """`synchronised`: told by `settle`."""
+    def __init__(
+        self,
+        node_id: int,
+        machine: StateMachine,
+        synchronised: Callable[[], object] = lambda: None,
+        first_command: Callable[[], bytes | None] | None = None,
+    ) -> None:
+        """`synchronised` and `first_command` are called by `settle`; see ``ClusterNode``."""
         self.committed = 0
         self.rolled_back = 0
         self._node_id = node_id
@@ -26,6 +32,7 @@ class CountedMachine:
         self._first_state: Sequence[bytes] | None = None
         self._before_replacing: Callable[[], None] = lambda: None
         self._synchronised = synchronised
+        self._first_command = first_command
         self.dictionary_text = machine.dictionary_text
         self.dictionary_difference = machine.dictionary_difference
 
@@ -73,11 +80,18 @@ class CountedMachine:
         self._machine.restore(chunks)
         self._first_state = None
 
-    def settle(self) -> None:
-        """The node is synchronised: where the log has brought nothing at all, the state is the first one. Cheap afterwards."""
+    def settle(self) -> bytes | None:
+        """The node is synchronised: where the log has brought nothing at all, the state is the first one. Cheap afterwards.
+
+        Returns:
+            The command that must be applied before the node is ready, or None.
+        """
         if self._first_state is not None:
             self._begin()
-        self._synchronised()
+        command = None if self._first_command is None else self._first_command()
+        if command is None:
+            self._synchronised()
+        return command
 
     def _begin(self) -> None:
         assert self._first_state is not None

@@ -74,6 +74,8 @@ class ClusterNode:
             when the log began, before this returns. All nodes of a cluster have one, or none.
         synchronised: called in the listener's thread whenever the node looks at its status and is a synchronised member of a quorum, the first
             time before `wait_ready` returns. An Error that it raises ends the node.
+        first_command: gives a command that must be applied before the node is ready, or None once it has been.
+            Several nodes may propose theirs, so the state machine must reject all but the first.
 
     Attributes:
         node_id: its id.
@@ -97,10 +99,11 @@ class ClusterNode:
         debug: bool = False,
         disk: LogDisk | None = None,
         synchronised: Callable[[], object] = lambda: None,
+        first_command: Callable[[], bytes | None] | None = None,
     ) -> None:
         params = usable(params)
         self.node_id = params.nodeId
-        self._machine = CountedMachine(params.nodeId, state_machine, synchronised)
+        self._machine = CountedMachine(params.nodeId, state_machine, synchronised, first_command)
         self._stays = Stays(
             params, self._machine, exchange_store, MarkerFile(state_dir, params.nodeId), disk, debug=debug
         )

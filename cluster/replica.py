@@ -477,7 +477,7 @@ class Replica:
             self._settle(entry.node_id, entry.incarnation, entry.number, commit)
         elif number:
             self._exit(entry, number, bool(entered))
-        elif entry.kind == MEETING:
+        elif entry.kind == MEETING and not self._agreements.activate(entry):
             self._let_out(self._agreements.enter(entry, self._members_at(index)))
             if self._stop_index is None and self._is_stopped():
                 self._stop_index = index

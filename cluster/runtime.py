@@ -84,6 +84,9 @@ FAR_S: Final = 0.0002
 INCARNATION_BITS: Final = 62
 """Each entry of the log names an incarnation, and the compiled build keeps so many bits without an object for them."""
 
+FIRST_COMMAND_S: Final = 3.0
+"""Seconds after which a follower proposes the first command itself, because the leader may have none."""
+
 STATUS_TICKS: Final = 5
 """The status that others read is renewed at events, and every so many ticks."""
 
@@ -170,6 +173,8 @@ class Runtime:
         self._transport: TcpTransport | None = None
         self._finished: asyncio.Event = asyncio.Event()
         self._ticks = 0
+        self._first_due: int | None = None
+        self._is_proposing_first = False
         self._is_passing_over = False
         self._connected_to: set[int] = set()
         self._there: dict[int, Member] = {}
@@ -379,8 +384,15 @@ class Runtime:
         status = self.replica.status()
         if status.ready:
             self.admission.reasons.clear()
-            if not self._settle_state():  # each time: a node that lagged may have got another's state since
+            try:
+                command = self._machine.settle()  # each time: a node that lagged may have got another's state since
+            except Error as error:
+                self.finish(error)
                 return
+            if command is not None:
+                self._propose_first(command, leads=status.leader == self.node_id)
+                status = replace(status, ready=False, waiting_for="the seed rows to be committed")
+        if status.ready:
             if not self.was_ready:
                 self._compare_rank(status)
             self.was_ready = True
@@ -400,13 +412,17 @@ class Runtime:
                 *(self.node_id, counted, self.rank, self.node_id),
             )
 
-    def _settle_state(self) -> bool:
-        try:
-            self._machine.settle()
-        except Error as error:
-            self.finish(error)
-            return False
-        return True
+    def _propose_first(self, command: bytes, *, leads: bool) -> None:
+        """Propose the first command of a new cluster. A follower waits for the leader's, as the command may be large."""
+        if self._first_due is None:
+            self._first_due = self._ticks + int(FIRST_COMMAND_S / TICK_S)
+        if (leads or self._ticks >= self._first_due) and not (self._is_proposing_first or self.pump.ended):
+            self._is_proposing_first = True
+            self.ask(partial(self.replica.submit, command), self._first_settled)
+
+    def _first_settled(self, result: object) -> None:
+        log.debug("node %d: outcome of its first command: %s", self.node_id, result)
+        self._is_proposing_first = False
 
     def _take_event(self, event: core_ready.Event) -> None:
         log.debug("node %d: %s", self.node_id, event)

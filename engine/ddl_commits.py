@@ -23,7 +23,7 @@ from exdbsql.engine.guards import TableGuard, check_guard, guards_of
 from exdbsql.engine.private_catalog import PrivateCatalog
 from exdbsql.engine.read_set import ReadSet, TableReads
 from exdbsql.engine.rebuilds import rebuilt, same_key
-from exdbsql.engine.references import Links, links_of
+from exdbsql.engine.references import NO_LINKS, Links, links_of
 from exdbsql.engine.serializable import SerializableTransaction, check_pending, check_reads, local_part
 from exdbsql.engine.table import TableStore
 from exdbsql.engine.transaction import Transaction
@@ -280,7 +280,10 @@ def _verdict(
     except Error as error:
         return error, None
     rows = WriteSet(write_set.snapshot_position, write_set.tables)
-    worked_out = _WorkedOut(adoption.stores, database.certification, adoption.links)
+    # The first command of a log meets the state that its origin checked it against, so its foreign keys are not checked
+    # again. Seed rows rely on this: they may be older than a NOT VALID foreign key.
+    links = adoption.links if database.applied_position else NO_LINKS
+    worked_out = _WorkedOut(adoption.stores, database.certification, links)
     return certify(worked_out, position, rows), adoption
 
 

@@ -13,6 +13,7 @@ from exdbsql.engine.checkpoints import Checkpoints, Content
 from exdbsql.engine.database import Database
 from exdbsql.engine.image import image, load
 from exdbsql.engine.redo import Redo, Replay, read
+from exdbsql.engine.seed import Seed
 from exdbsql.engine.wal import WriteAheadLog
 from exdbsql.schema.codec import pack, unpack
 from exdbsql.schema.dictionary import Dictionary
@@ -37,7 +38,12 @@ class Storage:
 
     @classmethod
     def open(
-        cls, folder: Path, schema: Dictionary | None = None, memory_limit: int | None = None, debug: bool = False
+        cls,
+        folder: Path,
+        schema: Dictionary | None = None,
+        memory_limit: int | None = None,
+        debug: bool = False,
+        seed: Seed | None = None,
     ) -> Self:
         """Open the database in a folder, or make one there.
 
@@ -45,6 +51,7 @@ class Storage:
             folder: where it is kept.
             schema: what the program believes that the definitions are; None: whatever they are.
             memory_limit, debug: as of the engine.
+            seed: the contents of a new database; they are part of its first checkpoint.
 
         Raises:
             ProgrammingError: 42P15, the database was made from another schema, and has others now; names what differs.
@@ -53,7 +60,7 @@ class Storage:
         storage = cls(folder, memory_limit, debug)
         try:
             if storage._log.is_new:
-                storage._found(schema or Dictionary())
+                storage._found(schema or Dictionary(), seed)
             else:
                 storage._restore(schema)
         except BaseException:
@@ -63,9 +70,11 @@ class Storage:
 
     # ---- starting ----
 
-    def _found(self, schema: Dictionary) -> None:
+    def _found(self, schema: Dictionary, seed: Seed | None) -> None:
         self._schema = schema.to_sql()
         self.engine = Database(schema, memory_limit=self.engine.memory_limit, debug=self.engine.is_debug)
+        if seed is not None:
+            seed.load(self.engine)
         self._log.begin_first_segment()
         self._attach()
         self.write_checkpoint()

@@ -25,6 +25,7 @@ from exdbsql.cluster.discover import discover as discover_members
 from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.node import ClusterNode
 from exdbsql.cluster.parameters import ClusterParams, ModeMask, SslParameters
+from exdbsql.cluster_seed import ClusterSeed
 from exdbsql.connection import Connection
 from exdbsql.database import Database
 from exdbsql.engine.database import Database as Engine
@@ -40,8 +41,10 @@ from exdbsql.schema.errors import (
     InvalidParameterError,
     NotSupportedError,
 )
-from exdbsql.schema.files import canonical, load_schema
+from exdbsql.schema.files import canonical
+from exdbsql.schema.table import TableKind
 from exdbsql.shared import SharedDatabase, Wanted, open_shared
+from exdbsql.startup_schema import load_startup_schema, split_seed
 
 TRANSACTION_MANAGERS: Final = ("mvcc", "mursiw", "exclusive")
 
@@ -99,15 +102,15 @@ def load_dictionary(schema: str | Path, persistent: bool = False, debug: bool = 
     """Read a schema.
 
     Args:
-        schema: SQL DDL as text, or the path of a ``.sql`` file.
+        schema: SQL as text, or the path of a file. It may be a plain dump or a script that inserts seed rows.
         persistent: it is for a durable database, so `init_runtime` must have allowed these.
         debug: check that the dictionary, printed as DDL, reads back as the same.
 
     Returns:
-        The dictionary, with `.tables` and `.indexes`.
+        The dictionary, with `.tables` and `.indexes`. `open_database` inserts the seed rows into a new database.
 
     Raises:
-        ProgrammingError: what is wrong, with file, line and column.
+        DatabaseError: what is wrong, with file, line and column.
         InvalidParameterError: `schema` is neither; or `persistent`, and the process has no durable databases.
         OperationalError: the file cannot be read.
     """
@@ -115,7 +118,7 @@ def load_dictionary(schema: str | Path, persistent: bool = False, debug: bool = 
         raise InvalidParameterError(f"schema: expected SQL text or a path, got {type(schema).__name__}")
     if persistent:
         _require_disk("persistent")
-    dictionary = load_schema(schema)
+    dictionary = load_startup_schema(schema)
     if debug and canonical(dictionary).digest() != dictionary.digest():
         raise InternalError("the dictionary does not survive printing and reading")
     return dictionary
@@ -214,8 +217,6 @@ def open_database(
         wanted = Wanted(dictionary, None if clusterParams is None else clusterParams.nodeId, is_disk)
         private = partial(open_database, dbname, dictionary, clusterParams, is_disk, False, db_segment_size, state_dir)
         return open_shared(dbname, wanted, private)
-    if clusterParams is not None:
-        dictionary = canonical(dictionary)
     open_it = open_durable if is_disk else open_in_memory
     return open_it(dbname, dictionary, clusterParams, state_dir, memory_limit, runtime.is_debug)
 
@@ -230,10 +231,18 @@ def open_in_memory(
     **options: Any,
 ) -> Database:
     """A database that ends with the process; `options` are for :class:`Replication`."""
-    engine = Engine(dictionary, memory_limit=limit, debug=debug)
+    dictionary, seed = split_seed(dictionary)
+    engine = Engine(dictionary if params is None else canonical(dictionary), memory_limit=limit, debug=debug)
     if params is None:
+        if seed is not None:
+            seed.load(engine)
         return Database(dbname, engine)
-    return Database(dbname, engine, join_cluster(engine, params, _state_folder(dbname, state_dir), **options))
+    cluster_seed = None
+    if seed is not None:
+        cluster_seed = ClusterSeed(seed, engine.dictionary)
+        seed.load_rows(engine, {TableKind.LOCAL})
+    folder = _state_folder(dbname, state_dir)
+    return Database(dbname, engine, join_cluster(engine, params, folder, seed=cluster_seed, **options))
 
 
 def open_durable(
@@ -247,12 +256,15 @@ def open_durable(
 ) -> Database:
     """A database that outlives the process. Each node of a cluster has a folder of its own in the state folder."""
     folder = _state_folder(dbname, state_dir)
+    dictionary, seed = split_seed(dictionary)
     if params is None:
-        alone = Storage.open(folder, dictionary, limit, debug)
+        alone = Storage.open(folder, dictionary, limit, debug, seed)
         return Database(dbname, alone.engine, storage=alone)
-    storage = NodeStorage(folder / f"node-{params.nodeId}", params.nodeId, dictionary, limit, debug)
+    dictionary = canonical(dictionary)
+    cluster_seed = None if seed is None else ClusterSeed(seed, dictionary)
+    storage = NodeStorage(folder / f"node-{params.nodeId}", params.nodeId, dictionary, limit, debug, seed)
     try:
-        replication = join_cluster(storage.engine, params, folder, storage, **options)
+        replication = join_cluster(storage.engine, params, folder, storage, cluster_seed, **options)
         return Database(dbname, storage.engine, replication, storage)
     except BaseException:
         storage.close()
@@ -277,7 +289,12 @@ def _memory_limit(db_segment_size: int | None) -> int | None:
 
 
 def join_cluster(
-    engine: Engine, params: ClusterParams, folder: Path, storage: NodeStorage | None = None, **options: Any
+    engine: Engine,
+    params: ClusterParams,
+    folder: Path,
+    storage: NodeStorage | None = None,
+    seed: ClusterSeed | None = None,
+    **options: Any,
 ) -> Replication:
     """Tie an engine to a cluster node; nothing is sent before somebody calls `listen()`.
 
@@ -286,6 +303,7 @@ def join_cluster(
         params: how the node takes part.
         folder: for the marker.
         storage: the disk of a durable node.
+        seed: the data that a new cluster starts with.
         options: for :class:`Replication`.
     """
     replication = Replication(
@@ -304,10 +322,16 @@ def join_cluster(
         debug=engine.is_debug,
         disk=storage,
         synchronised=replication.synchronised,
+        first_command=None if seed is None else partial(seed.pending_command, engine),
     )
+    detached = bool(params.mode_mask & ModeMask.START_DETACHED)
+    awaits_seed = seed is not None and seed.pending_command(engine) is not None
+    if seed is not None and awaits_seed and detached and (storage is None or not storage.is_alone):
+        seed.data.load_rows(engine, {TableKind.REPLICATED})  # attach() replaces them with the rows of the cluster
     replication.attach_node(
         node,
-        detached=bool(params.mode_mask & ModeMask.START_DETACHED),
+        detached=detached,
+        awaits_seed=awaits_seed,
         save_folder=folder,
         send_early=bool(params.mode_mask & ModeMask.EARLY_DATA_SEND),
     )

@@ -47,6 +47,7 @@ from exdbsql.engine.commits import Changes, PreparedCommit
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.image import ALL, OWN, image, load
 from exdbsql.engine.redo import Redo, Replay, changes_to_wire, read
+from exdbsql.engine.seed import Seed
 from exdbsql.engine.storage import compare_schema
 from exdbsql.engine.versions import Key, Row
 from exdbsql.engine.wal import NODE_FORMAT, WriteAheadLog, is_left
@@ -103,7 +104,13 @@ class NodeStorage:
     """
 
     def __init__(
-        self, folder: Path, node_id: int, schema: Dictionary, memory_limit: int | None = None, debug: bool = False
+        self,
+        folder: Path,
+        node_id: int,
+        schema: Dictionary,
+        memory_limit: int | None = None,
+        debug: bool = False,
+        seed: Seed | None = None,
     ) -> None:
         """Open the folder, or make it; `bind`, the cluster's node, and `start` have to follow.
 
@@ -112,6 +119,7 @@ class NodeStorage:
             node_id: its id.
             schema: what the program believes that the definitions are.
             memory_limit, debug: as of the engine.
+            seed: its rows of LOCAL tables are part of the first checkpoint of a new node.
 
         Raises:
             OperationalError: 55006, another process has it open; 55000, it is another node's; XX001, its files are damaged; 53100, 58030.
@@ -141,6 +149,8 @@ class NodeStorage:
             if begins:
                 self._schema, self._base, self._image = schema.to_sql(), schema, None
             self.engine = Engine(self._base, memory_limit=memory_limit, debug=debug)
+            if begins and seed is not None:
+                seed.load_rows(self.engine, OWN)
             self._redo = Redo(self.engine, self._log)
             if is_new:
                 self._log.begin_first_segment()

@@ -109,6 +109,7 @@ class Replication:
         detached: bool = False,
         save_folder: pathlib.Path | None = None,
         send_early: bool = False,
+        awaits_seed: bool = False,
     ) -> None:
         """The cluster node that carries the commands.
 
@@ -117,12 +118,13 @@ class Replication:
             detached: it starts outside of its cluster.
             save_folder: where to save what the node gives up when it joins.
             send_early: send rows of large transactions while they run.
+            awaits_seed: the log on the disk does not have the seed rows yet.
         """
         self._node = node
         self._send_early(send_early)
         self._save_folder = self._kept.save_folder = save_folder
         if self.storage is not None:
-            self.is_ready = self.storage.has_log
+            self.is_ready = self.storage.has_log and not awaits_seed
             self.storage.start(detached=detached)
             self.log.starting = None
             if self.storage.is_alone and not detached:

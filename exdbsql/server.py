@@ -23,8 +23,8 @@ from exdbsql.cluster.information import NodeInfo
 from exdbsql.config import NodeConfig
 from exdbsql.database import Database
 from exdbsql.output import Output
-from exdbsql.schema.files import canonical, load_schema
 from exdbsql.service import SqlService
+from exdbsql.startup_schema import load_startup_schema
 
 SWITCH_INTERVAL_S: Final = 0.001
 """How long a statement's thread may hold the interpreter while the listener waits: the default, 5 ms, is much for a
@@ -140,12 +140,12 @@ def open_configured(config: NodeConfig, notify: Callable[[int, NodeInfo], None] 
         Error: the schema, or a parameter, is wrong.
     """
     name = config.database.name
-    dictionary = load_schema(config.resolve(config.database.schema_file))
+    dictionary = load_startup_schema(config.resolve(config.database.schema_file))
     section, cluster = config.database, config.cluster
     open_it = open_durable if section.is_disk else open_in_memory
     return open_it(
         name,
-        dictionary if cluster is None else canonical(dictionary),
+        dictionary,
         None if cluster is None else cluster.parameters(notify, config.resolve),
         None if section.state_dir is None else config.resolve(section.state_dir),
         section.db_segment_size or None,

@@ -1,0 +1,49 @@
+"""Competing and late proposals of seed rows, under crashes and partitions: at most one takes effect."""
+
+from functools import cache
+
+import pytest
+
+from exdbsim.engine_machine import SCHEMA, EngineMachine, dictionary_of
+from exdbsim.runs import first_failure, run_seed
+from exdbsql.cluster_seed import ClusterSeed
+from exdbsql.engine.database import Database
+from exdbsql.startup_schema import load_startup_schema, split_seed
+
+
+def seed_command(number):
+    """Seeds with different numbers share no key, like those with random keys."""
+    dictionary, seed = split_seed(load_startup_schema(f"{SCHEMA} INSERT INTO ledger VALUES (-1, {number})"))
+    return ClusterSeed(seed, dictionary).pending_command(Database(dictionary_of(SCHEMA)))
+
+
+@pytest.fixture
+def machine():
+    command_of = cache(seed_command)
+
+    class SeedingMachine(EngineMachine):
+        seeded = 0
+
+        def command(self, rng):
+            if not self.engine.applied_position or rng.random() < 0.1:
+                return command_of(rng.randrange(5))
+            return super().command(rng)
+
+        def _look(self):
+            super()._look()
+            seeds = [row for row in self.engine.tables["ledger"].rows.values() if row[0] == -1]
+            assert len(seeds) == bool(self.engine.applied_position), f"seeded {len(seeds)} times"
+            SeedingMachine.seeded += len(seeds)
+
+    return SeedingMachine
+
+
+def test_exactly_one_proposal_takes_effect(machine):
+    for seed in range(6):
+        run_seed(seed, machine=machine, disks=seed % 2 == 1)
+    assert machine.seeded
+
+
+def test_a_seed_that_keeps_the_fingerprint_is_found(machine, monkeypatch):
+    monkeypatch.setattr("exdbsql.cluster_seed._use_up_an_id", lambda dictionary: ())
+    assert first_failure(range(6), lambda replica: None, machine, says="seeded 2 times") is not None
