@@ -14,6 +14,7 @@ import re
 from decimal import Decimal
 from typing import Final, NamedTuple
 
+from exdbsql.schema.number_types import read_numeric
 from exdbsql.schema.tokens import STRING_CONTINUATION
 from exdbsql.schema.types import BIGINT, INTEGER, NUMERIC, SqlType
 
@@ -29,6 +30,7 @@ _CAREFUL: Final = re.compile(
 )
 _NEEDS_CARE: Final = re.compile(r"[\"$\\]|--|/\*|[A-Za-z_&]'|'\s+'")
 
+_MAX_INTEGER_LENGTH: Final = 400
 INTEGER_MAX: Final = 2**31 - 1
 BIGINT_MAX: Final = 2**63 - 1
 
@@ -100,7 +102,7 @@ def read_literal(text: str, start: int) -> Literal:
     """The literal that `text` spells, quotes included."""
     if text[0] == "'":
         return Literal(start, text[1:-1].replace("''", "'"), None)
-    if text.isdigit():
+    if text.isdigit() and len(text) <= _MAX_INTEGER_LENGTH:
         number = int(text)
         return Literal(start, number if number <= BIGINT_MAX else Decimal(number), type_of_integer(number))
     return Literal(start, plain_numeric(text), NUMERIC)
@@ -108,9 +110,9 @@ def read_literal(text: str, start: int) -> Literal:
 
 def plain_numeric(text: str) -> Decimal:
     """The numeric that a literal spells; 1e3 is 1000, with no digits after the point."""
-    value = Decimal(text)
+    value = read_numeric(text)
     exponent = value.as_tuple().exponent
-    return Decimal(int(value)) if isinstance(exponent, int) and 0 < exponent < 1000 else value
+    return Decimal(format(value, "f")) if isinstance(exponent, int) and 0 < exponent < 1000 else value
 
 
 def type_of_integer(number: int) -> SqlType:
