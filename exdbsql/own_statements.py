@@ -111,7 +111,7 @@ def _no_effect(session: "Session", statement: NoEffect) -> Answer:
     statement.check(session.dictionary)
     if statement.needs_roles:
         # Every dump sets client_min_messages to warning, and its user must still learn that nothing is protected.
-        session.notice(f"NOTICE: {statement.needs_roles} has no effect: there are no roles or privileges")
+        session.notice(f"NOTICE: {statement.needs_roles} has no effect: there are no roles or privileges", "warning")
     return _done(statement.tag)
 
 

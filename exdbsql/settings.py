@@ -10,8 +10,6 @@ from typing import Final
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.setting_definitions import CUSTOM, MESSAGE_LEVELS, SETTINGS, find_setting, unknown_setting
-from exdbsql.setting_definitions import kilobytes as kilobytes
-from exdbsql.setting_definitions import milliseconds as milliseconds
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,0 +1,140 @@
+"""The settings, privileges and maintenance statements of dumps and schema files."""
+
+import pytest
+
+import exdbsql
+
+
+@pytest.fixture
+def auto(con):
+    con.autocommit = True
+    con.execute("CREATE TABLE cup (id serial PRIMARY KEY, owner text DEFAULT current_setting('app.who', true))")
+    return con
+
+
+def one(con, sql, *parameters):
+    return con.execute(sql, parameters).fetchone()[0]
+
+
+def state_of(con, sql):
+    with pytest.raises(exdbsql.Error) as caught:
+        con.execute(sql)
+    return caught.value.sqlstate
+
+
+def test_settings_of_dumps(auto):
+    for name, value, shown in [
+        ("lock_timeout", "5000", "5s"),
+        ("idle_in_transaction_session_timeout", "0", "0"),
+        ("transaction_timeout", "0", "0"),
+        ("client_encoding", "'UNICODE'", "UTF8"),
+        ("standard_conforming_strings", "on", "on"),
+        ("check_function_bodies", "false", "off"),
+        ("xmloption", "content", "content"),
+        ("client_min_messages", "WARNING", "warning"),
+        ("escape_string_warning", "off", "off"),
+        ("row_security", "off", "off"),
+        ("default_tablespace", "''", ""),
+        ("default_table_access_method", '"heap"', "heap"),
+        ("default_with_oids", "false", "off"),
+        ("search_path", "public, pg_catalog", "public, pg_catalog"),
+        ("search_path", '"$user", public', '"$user", public'),
+        ("synchronous_commit", "on", "quorum"),
+    ]:
+        auto.execute(f"SET {name} = {value}")
+        assert one(auto, f"SHOW {name}") == one(auto, "SELECT current_setting(?)", name.upper()) == shown
+    assert one(auto, "SELECT pg_catalog.set_config('search_path', '', false)") == ""
+    assert one(auto, "SELECT count(*) FROM cup") == 0
+
+
+def test_refusals(auto):
+    expected = {
+        "SET standard_conforming_strings = off": "0A000",
+        "SET default_with_oids = true": "0A000",
+        "SET session_replication_role = replica": "0A000",
+        "SET search_path = sales, pg_catalog": "0A000",
+        "SELECT set_config('transaction_timeout', '1s', false)": "0A000",
+        "SET row_security = maybe": "22023",
+        "SET NAMES 'utf8mb4'": "22023",
+        "SELECT current_setting('app.unset')": "42704",
+        "SELECT set_config(NULL, 'x', false)": "22004",
+        "CREATE INDEX ON cup ((owner || current_setting('app.who')))": "42P17",
+        "ALTER TABLE nope OWNER TO app": "42P01",
+        "ALTER TYPE nope OWNER TO app": "42704",
+        "GRANT SELECT ON cup, nope TO app": "42P01",
+        "GRANT SELECT ON cup": "42601",
+        "GRANT SELECT ON cup TO app DELETE FROM cup": "42601",
+        "VACUUM nope": "42P01",
+        "ANALYZE cup (nope)": "42703",
+    }
+    assert {sql: state_of(auto, sql) for sql in expected} == expected
+
+
+def test_set_config_follows_its_transaction(auto):
+    auto.execute("SELECT set_config('app.who', 'a', false)")
+    assert one(auto, "SELECT set_config('app.who', 'b', true)") == "b"
+    assert state_of(auto, "SELECT set_config('app.who', 'c', false)::int") == "22P02"
+    assert one(auto, "SHOW app.who") == "a"
+    for local, end in ((True, "COMMIT"), (False, "ROLLBACK")):
+        auto.execute("BEGIN")
+        auto.execute("SELECT set_config('app.who', '', ?)", (local,))
+        assert one(auto, "SHOW app.who") == ""
+        auto.execute(end)
+        assert one(auto, "SHOW app.who") == "a"
+
+
+def test_repeated_statements_see_the_current_value(auto, connect):
+    for number, who in enumerate("abcd"):
+        auto.execute("SELECT set_config('app.who', ?, false)", (who,))
+        auto.execute("INSERT INTO cup (id) VALUES (?)", (number,))
+        auto.executemany("INSERT INTO cup (id) VALUES (?)", [(number + 10,), (number + 20,)])
+        assert one(auto, "SELECT count(*) FROM cup WHERE owner = current_setting('app.who')") == 3
+        auto.execute("UPDATE cup SET owner = owner || current_setting('app.who') WHERE id = ?", (number,))
+        assert one(auto, "SELECT owner || current_setting('app.who') FROM cup WHERE id = ?", number) == who * 3
+    auto.execute("ALTER TABLE cup ADD maker text DEFAULT current_setting('app.who')")
+    assert one(auto, "SELECT min(maker) FROM cup") == "d"
+    assert one(connect(), "SELECT current_setting('app.who', true)") is None
+
+
+def test_read_committed_repeats_a_statement_with_its_own_settings(auto, connect):
+    auto.execute("INSERT INTO cup VALUES (1, '')")
+    auto.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
+    for who in "ab":
+        auto.execute(f"SET LOCAL app.who = {who}")
+        auto.execute("UPDATE cup SET owner = owner || current_setting('app.who')")
+    other = connect()
+    other.execute("UPDATE cup SET owner = 'x'")
+    other.commit()
+    auto.execute("COMMIT")
+    assert one(auto, "SELECT owner FROM cup") == "xab"
+
+
+def test_roles_give_a_notice(auto):
+    auto.execute("SET client_min_messages = warning")
+    for sql, clause in [
+        ('ALTER TABLE ONLY public.cup OWNER TO "App"', "OWNER TO"),
+        ("ALTER TABLE cup_id_seq OWNER TO CURRENT_USER", "OWNER TO"),
+        ("ALTER SCHEMA public OWNER TO app", "OWNER TO"),
+        ("GRANT SELECT(id),UPDATE(id) ON TABLE public.cup TO app, PUBLIC WITH GRANT OPTION", "GRANT"),
+        ("GRANT ALL ON ALL TABLES IN SCHEMA public TO app", "GRANT"),
+        ("REVOKE ALL ON SCHEMA public FROM PUBLIC", "REVOKE"),
+        ("ALTER DEFAULT PRIVILEGES FOR ROLE a GRANT SELECT ON TABLES TO b", "ALTER DEFAULT PRIVILEGES"),
+        ("SET SESSION AUTHORIZATION 'app'", "SET SESSION AUTHORIZATION"),
+    ]:
+        auto.execute(sql)
+        assert auto.take_notices() == [f"NOTICE: {clause} has no effect: there are no roles or privileges"]
+    auto.execute("SET client_min_messages = error")
+    auto.execute("GRANT a TO b")
+    auto.execute("COMMIT")
+    assert auto.take_notices() == []
+
+
+def test_a_column_may_be_named_owner(auto):
+    auto.execute("ALTER TABLE cup RENAME owner TO holder")
+    assert one(auto, "SELECT count(holder) FROM cup") == 0
+
+
+def test_maintenance_is_silent(auto):
+    for sql in ("VACUUM", "VACUUM FULL ANALYZE cup", "VACUUM (ANALYZE) cup (id)", "ANALYZE cup", "REINDEX TABLE cup"):
+        result = auto.session.execute(sql)
+        assert (result.tag, result.notices) == (sql.split()[0], ())
