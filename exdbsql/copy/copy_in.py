@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from exdbsql.cancellation import StatementCancelled
+from exdbsql.copy.advice import BLANK_LINE
 from exdbsql.copy.reading import RowReader, place, type_mismatch
 from exdbsql.copy.statement import Copy
 from exdbsql.copy.writing import RowWriter
@@ -99,6 +100,8 @@ class CopyIn:
             raise type_mismatch([column.name for column in self._columns])
         rows = self._wanted_rows()
         count = self._session.insert_rows(planned, rows, self._inserting(planned))
+        for notice in self._reader.notices():
+            self._session.notice(notice)
         return Shape("COPY"), None, count, None
 
     def abort(self, reason: str) -> None:
@@ -142,6 +145,8 @@ class CopyIn:
                     transaction.rollback_to(mark)
                     if at is not None:
                         error.context = place(self._copy.table, self._reader.lines[at], value=self._text_of(rows[at]))
+                        if self._copy.options.is_csv and all(value is None for value in rows[at]):
+                            error.hint = BLANK_LINE
                 raise
 
         return insert

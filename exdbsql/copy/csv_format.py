@@ -84,7 +84,8 @@ def csv_writer(options: CopyOptions, name: str, *, alone: bool) -> Callable[[Fie
     """A function that writes the fields of the column `name`; `alone`: it is the only one."""
     quote, escape, null = options.quote, options.escape, options.null
     always = options.force_quote == EVERY or name in options.force_quote
-    special = re.compile("[" + re.escape(f"{options.delimiter}{quote}\r\n") + "]")
+    # Without quotes, U+FEFF at the start of the output would be read back as a byte order mark.
+    special = re.compile("[" + re.escape(f"{options.delimiter}{quote}\ufeff\r\n") + "]")
     escaped = {ord(quote): escape + quote, ord(escape): escape + escape}
 
     plain = not always and not alone

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import codecs
-import re
 from dataclasses import dataclass
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.encodings import python_encoding
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 
 TEXT: Final = "text"
@@ -25,6 +24,8 @@ class CopyOptions:
     Attributes:
         format: "text" or "csv".
         header: "false", "true" or "match".
+        header_lines: how many records at the start are not data.
+        skip_blank_lines: whether records of only spaces and delimiters are omitted.
         delimiter, quote, escape: one character each.
         null: what stands for NULL.
         force_quote: columns that are always quoted, or `EVERY`.
@@ -43,6 +44,8 @@ class CopyOptions:
     force_null: tuple[str, ...] = ()
     force_not_null: tuple[str, ...] = ()
     encoding: str = "utf-8"
+    header_lines: int = 0
+    skip_blank_lines: bool = False
 
     @property
     def is_csv(self) -> bool:
@@ -59,9 +62,12 @@ def options_of(given: dict[str, Any], *, is_from: bool) -> CopyOptions:
     csv = given.get("format", TEXT) == CSV
     delimiter = given.get("delimiter", "," if csv else "\t")
     quote = given.get("quote", '"')
+    header = given.get("header", 0)
     options = CopyOptions(
         format=given.get("format", TEXT),
-        header=given.get("header", "false"),
+        header="match" if header == "match" else "true" if header else "false",
+        header_lines=1 if header == "match" else header,
+        skip_blank_lines=given.get("skip_blank_lines", False),
         delimiter=delimiter,
         null=given.get("null", "" if csv else "\\N"),
         quote=quote,
@@ -76,17 +82,18 @@ def options_of(given: dict[str, Any], *, is_from: bool) -> CopyOptions:
     _check_null(options)
     if options.header == "match" and not is_from:
         raise NotSupportedError('cannot use "match" with HEADER in COPY TO')
+    if options.header_lines > 1 and not is_from:
+        raise NotSupportedError("cannot use a header of several lines in COPY TO")
+    if options.skip_blank_lines and not is_from:
+        raise NotSupportedError("COPY skip blank lines only available using COPY FROM")
     return options
 
 
 def _encoding(name: str) -> str:
-    """Python's name of an encoding, which has PostgreSQL's names too but for those of Windows."""
-    try:
-        found = codecs.lookup(re.sub(r"(?i)^win-?(?=\d)", "cp", name))
-        "".encode(found.name)  # refuses what is no encoding of text
-    except LookupError:
-        raise _wrong('argument to option "encoding" must be a valid encoding name') from None
-    return found.name
+    found = python_encoding(name)
+    if found is None:
+        raise _wrong('argument to option "encoding" must be a valid encoding name')
+    return found
 
 
 def _wrong(message: str) -> ProgrammingError:
@@ -95,7 +102,8 @@ def _wrong(message: str) -> ProgrammingError:
 
 def _check_characters(options: CopyOptions, given: dict[str, Any]) -> None:
     if len(options.delimiter) != 1 or not options.delimiter.isascii():
-        raise NotSupportedError("COPY delimiter must be a single one-byte character")
+        hint = "Write a tab as E'\\t'." if options.delimiter == "\\t" else None
+        raise NotSupportedError("COPY delimiter must be a single one-byte character", hint=hint)
     if options.delimiter in "\r\n":
         raise _wrong("COPY delimiter cannot be newline or carriage return")
     if "\r" in options.null or "\n" in options.null:

@@ -6,13 +6,15 @@ also finds which field is wrong: its line and column are in the error's context,
 
 from __future__ import annotations
 
-import codecs
+import re
 from array import array
 from collections.abc import Iterable, Sequence
 from typing import Any
 
+from exdbsql.copy import advice
 from exdbsql.copy.columns import Fields, column_reader, columns_of_rows, columns_of_text, read_column
 from exdbsql.copy.csv_format import quick_reader, split_csv
+from exdbsql.copy.decoding import Decoder
 from exdbsql.copy.options import CopyOptions
 from exdbsql.copy.records import END_OF_DATA, Records, check_ends
 from exdbsql.copy.text_format import invalid_bytes, split_text, unescaped
@@ -46,11 +48,12 @@ class RowReader:
         self._names = names
         self._kinds = kinds
         self._options = options
-        self._decoder = codecs.getincrementaldecoder(options.encoding)()
+        self._decoder = Decoder(options.encoding)
+        self._sample = ""
         self._records = Records(options)
         self._readers = [column_reader(kind) for kind in kinds]
         self._quick_csv = quick_reader(options) if options.is_csv else None
-        self._header_is_due = options.header != "false"
+        self._header_lines = options.header_lines
         self._has_ended = False
         self._line = 0
 
@@ -64,9 +67,10 @@ class RowReader:
         if self._has_ended:
             return
         try:
-            text = data if isinstance(data, str) else self._decoder.decode(data, last)
-        except UnicodeDecodeError as error:
-            raise self._placed(invalid_bytes(self._options.encoding, error), self._line + 1) from None
+            text = self._decoder.decode(data, last)
+        except UnicodeError as error:
+            raise self._undecodable(error) from None
+        self._sample += text[: advice.SAMPLE_SIZE - len(self._sample)]
         try:
             block = self._records.feed(text)
             if block:
@@ -77,6 +81,20 @@ class RowReader:
                     self._take(rest)
         except Error as error:
             raise self._placed(error, self._line + 1) from None
+
+    def _undecodable(self, problem: UnicodeError) -> Error:
+        if not isinstance(problem, UnicodeDecodeError):  # UTF-16 without a byte order mark
+            return DataError(
+                str(problem), sqlstate=states.CHARACTER_NOT_IN_REPERTOIRE, hint=advice.encoding_hint(b"\0")
+            )
+        error = invalid_bytes(self._decoder.encoding, problem)
+        error.hint = advice.encoding_hint(problem.object)
+        before = self._records.rest.count("\n") + problem.object.count(b"\n", 0, problem.start)
+        return self._placed(error, self._line + 1 + before)
+
+    def notices(self) -> list[str]:
+        """Notices about rows that were probably not meant as data."""
+        return advice.notices(self.rows, self.lines, self._sample, self._names, self._options)
 
     def _finish(self) -> str:
         rest = self._records.rest.rstrip("\n")
@@ -109,7 +127,7 @@ class RowReader:
     # --- the quick way -------------------------------------------------------------------------------------------------
 
     def _take(self, block: str) -> None:
-        rows = None if self._header_is_due else self._quickly(block)
+        rows = None if self._header_lines else self._quickly(block)
         if rows is None:
             self._step_by_step(block)
             return
@@ -141,6 +159,8 @@ class RowReader:
             return None
         if not block.endswith("\n"):
             block += "\n"
+        if options.skip_blank_lines and re.search(rf"(?m)^[ \t{re.escape(options.delimiter)}]*\n", block):
+            return None
         if self._quick_csv is not None:
             if options.quote in block:
                 rows = self._quick_csv(block)
@@ -171,15 +191,18 @@ class RowReader:
             try:
                 self._check_record(record)
             except Error as error:
+                if "\0" in record:
+                    error.hint = advice.encoding_hint(b"\0")
                 raise self._placed(error, line) from None
             try:
                 fields = self._split(record)
-                if self._header_is_due:
+                if self._header_lines:
                     self._take_header(fields)
-                else:
+                elif not (self._options.skip_blank_lines and advice.is_blank(record, self._options)):
                     self.rows.append(self._values(fields, line))
                     self.lines.append(line)
             except Error as error:
+                error.hint = advice.record_hint(record, line, self._sample, self._names, self._options) or error.hint
                 raise self._placed(error, line, value=record) from None
             self._line = line
 
@@ -204,7 +227,7 @@ class RowReader:
         ]
 
     def _take_header(self, fields: Sequence[str | None]) -> None:
-        self._header_is_due = False
+        self._header_lines -= 1
         if self._options.header != "match":
             return
         if len(fields) != len(self._names):
@@ -232,6 +255,7 @@ class RowReader:
             try:
                 values.append(None if field is None else kind.parse(field))
             except Error as error:
+                error.hint = advice.value_hint(field or "") or error.hint
                 raise self._placed(error, line, name, field) from None
         self._check_number(fields)
         return tuple(values)

@@ -162,7 +162,7 @@ def _older_option(reader: TokenReader) -> tuple[str, Any]:
     if reader.accept("csv"):
         return "format", CSV
     if reader.accept("header"):
-        return "header", "true"
+        return "header", _header(reader) if reader.next_is_number() else 1
     for name in ("delimiter", "null", "quote", "escape", "encoding"):
         if reader.accept(name):
             reader.accept("as")
@@ -173,8 +173,8 @@ def _older_option(reader: TokenReader) -> tuple[str, Any]:
         return "force_not_null", _names(reader)
     if reader.accept("force", "null"):
         return "force_null", _names(reader)
-    if reader.accept("freeze"):
-        return "freeze", True
+    if flag := reader.accept_one_of("freeze", "skip_blank_lines"):
+        return flag.value, True
     if reader.next_is("binary"):
         raise reader.not_supported("COPY ... BINARY")
     raise reader.syntax_error(expected="an option of COPY")
@@ -213,15 +213,18 @@ def _format(reader: TokenReader) -> str:
     return name
 
 
-def _header(reader: TokenReader) -> str:
+def _header(reader: TokenReader) -> int | str:
+    """The number of header lines, or "match"."""
     if reader.next_is_symbol(",") or reader.next_is_symbol(")"):
-        return "true"
+        return 1
     at = reader.offset
     word = _word_or_string(reader).lower()
-    if word in ("true", "on", "1"):
-        return "true"
-    if word in ("false", "off", "0"):
-        return "false"
+    if word in ("true", "on"):
+        return 1
+    if word in ("false", "off"):
+        return 0
+    if word.isdecimal() and len(word) < 10:
+        return int(word)
     if word == "match":
         return word
     with reader.at(at):
@@ -244,6 +247,7 @@ def _list_or_star(reader: TokenReader) -> tuple[str, ...]:
 _NEWER: Final[dict[str, Callable[[TokenReader], Any]]] = {
     "format": _format,
     "header": _header,
+    "skip_blank_lines": _boolean,
     "freeze": _boolean,  # has no effect
     "delimiter": _string,
     "null": _string,

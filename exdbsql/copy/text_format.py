@@ -76,6 +76,7 @@ def invalid_bytes(encoding: str, error: UnicodeDecodeError) -> DataError:
 def text_writer(options: CopyOptions) -> Callable[[Fields], Sequence[str]]:
     """A function that writes the fields of one column."""
     table = {ord(options.delimiter): "\\" + options.delimiter} | _WRITTEN
+    table[0xFEFF] = "\\\ufeff"  # unescaped at the start of the output, it would be read back as a byte order mark
     special = re.compile("[" + re.escape("".join(map(chr, table))) + "]")
     null = options.null
 
