@@ -8,7 +8,9 @@ so there is one list to learn. What a file cannot hold is left out: callbacks. R
 """
 
 import difflib
+import re
 import tomllib
+import unicodedata
 from collections.abc import Callable
 from pathlib import Path
 from typing import Annotated, Any, Literal
@@ -24,6 +26,7 @@ from exdbsql.cluster.parameters import (
     TcpParameters,
 )
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.encodings import decode_file
 from exdbsql.schema.errors import InterfaceError, InvalidParameterError
 
 
@@ -201,16 +204,28 @@ def load_config(path: str | Path) -> NodeConfig:
     """
     path = Path(path)
     try:
-        text = path.read_text(encoding="utf-8")
+        text = decode_file(path.read_bytes())
     except FileNotFoundError:
         raise _wrong(path, "no such file", hint="`exdbsql init --nodes 3 DIR` writes configurations") from None
-    except (OSError, UnicodeDecodeError) as error:
+    except (OSError, UnicodeError) as error:
         raise _wrong(path, f"cannot be read: {error}") from None
     try:
-        values = tomllib.loads(text)
+        values = tomllib.loads(text.replace("\r\n", "\n").replace("\r", "\n"))
     except tomllib.TOMLDecodeError as error:
-        raise _wrong(path, f"not TOML: {error}") from None
+        raise _wrong(path, f"not TOML: {error}", hint=_syntax_hint(text, error)) from None
     return check_config(values, path)
+
+
+def _syntax_hint(text: str, error: tomllib.TOMLDecodeError) -> str | None:
+    """Names a character in the faulty line that word processors or Windows paths introduce."""
+    place = re.search(r"at line (\d+)", str(error))
+    line = re.split(r"\r\n?|\n", text)[int(place[1]) - 1] if place else ""
+    if odd := re.search("[\0\u00a0\u200b\u2018-\u201e\ufeff]", line):
+        name = unicodedata.name(odd[0], "null").lower()
+        return (
+            f"The line contains U+{ord(odd[0]):04X} ({name}). Use plain quotes and spaces, and save the file as UTF-8."
+        )
+    return "A backslash in double quotes begins an escape. Write a path in single quotes." if "\\" in line else None
 
 
 def check_config(values: dict[str, Any], path: Path) -> NodeConfig:

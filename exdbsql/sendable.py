@@ -10,7 +10,7 @@ from exdbsql.schema import codec
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import InterfaceError, InternalError, ProgrammingError
 
-_SPACE: Final = r"(?:\s|--[^\n]*\n|/\*.*?\*/)"
+_SPACE: Final = r"(?:\s|--[^\r\n]*[\r\n]|/\*.*?\*/)"
 _COMMIT: Final = re.compile(rf"{_SPACE}*(?:commit|end)\b", re.IGNORECASE | re.DOTALL)
 _CHANGE: Final = re.compile(
     rf"{_SPACE}*(?:(?:insert\s+into|update|delete\s+from|merge\s+into)\s+([^\s(]+)|(with\s+[^\s(]+))",

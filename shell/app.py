@@ -4,6 +4,7 @@ Exit codes, psql's: 0 everything went well; 1 a statement failed (``-c``, or a s
 2 the connection could not be made or was lost; 3 a script ended at its first error, or could not be read.
 """
 
+import io
 import os
 import sys
 from dataclasses import dataclass
@@ -35,7 +36,10 @@ class ExitCode(IntEnum):
 
 @dataclass(frozen=True)
 class ShellOptions:
-    """The command line: what to connect to, what to run, how to write."""
+    """The command line: what to connect to, what to run, how to write.
+
+    `order` has "commands" or "files" for each ``-c`` and ``-f`` as they were given. Without it, commands run first.
+    """
 
     target: str | None = None
     commands: tuple[str, ...] = ()
@@ -43,6 +47,7 @@ class ShellOptions:
     stop_on_error: bool = True
     format: str | None = None
     read_only: bool = False
+    order: tuple[str, ...] = ()
 
 
 def run_shell(options: ShellOptions) -> int:
@@ -95,14 +100,15 @@ def _run(context: Context, options: ShellOptions) -> int:
     if not options.commands and not options.files:
         return _run_input(context, dispatcher)
     result = ExitCode.DONE
-    for text in options.commands:
-        outcome = run_lines(context, text.splitlines(keepends=True), "", dispatcher.run, data=sys.stdin)
-        result = _worse(result, _code(outcome, ExitCode.SQL_ERROR))
-        if result is not ExitCode.DONE and _ends(context, outcome):
-            return result
-    for path in options.files:
-        result = _worse(result, _run_script(context, path, dispatcher))
-        if result is not ExitCode.DONE and (context.stop_on_error or result is ExitCode.NO_CONNECTION):
+    commands, files = iter(options.commands), iter(options.files)
+    for kind in options.order or ("commands",) * len(options.commands) + ("files",) * len(options.files):
+        if kind == "commands":
+            lines = io.StringIO(next(commands), newline="")
+            code = _code(run_lines(context, lines, "", dispatcher.run, data=sys.stdin), ExitCode.SQL_ERROR)
+        else:
+            code = _run_script(context, next(files), dispatcher)
+        result = max(result, code)
+        if code in (ExitCode.NO_CONNECTION, ExitCode.INTERRUPTED) or (code and context.stop_on_error):
             return result
     return result
 
@@ -151,17 +157,10 @@ def _code(outcome: Outcome, failed: ExitCode) -> ExitCode:
     return {
         Outcome.DONE: ExitCode.DONE,
         Outcome.FAILED: failed,
+        Outcome.UNREADABLE: ExitCode.SCRIPT_ERROR,
         Outcome.DISCONNECTED: ExitCode.NO_CONNECTION,
         Outcome.INTERRUPTED: ExitCode.INTERRUPTED,
     }[outcome]
-
-
-def _worse(one: ExitCode, other: ExitCode) -> ExitCode:
-    return max(one, other)
-
-
-def _ends(context: Context, outcome: Outcome) -> bool:
-    return context.stop_on_error or outcome is not Outcome.FAILED
 
 
 def _settings(options: ShellOptions, output: Output, typed: bool) -> Settings:

@@ -5,6 +5,8 @@ and an exit code: 1 where the request was wrong, 2 where nothing answered. Modul
 so that ``exdbsql --version`` does not load a database.
 """
 
+import codecs
+import io
 import sys
 from collections.abc import Callable
 from importlib.metadata import version
@@ -26,6 +28,19 @@ _BUILD = " (compiled)" if find_spec("exdbsql__mypyc") else ""
 @click.version_option(version("exdbsql"), prog_name="exdbsql", message=f"%(prog)s %(version)s{_BUILD}")
 def main() -> None:
     """A SQL database for Python programs whose nodes form a cluster of equals."""
+    for stream in (sys.stdin, sys.stdout, sys.stderr):
+        # The C locale names no encoding beyond ASCII, so UTF-8 is used, as for files.
+        if isinstance(stream, io.TextIOWrapper) and codecs.lookup(stream.encoding).name == "ascii":
+            stream.reconfigure(encoding="utf-8", errors=stream.errors)
+
+
+class _OrderedCommand(click.Command):
+    """Records the order of ``-c`` and ``-f``, which click loses when it groups values by option."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        _, _, given = self.make_parser(ctx).parse_args(list(args))
+        ctx.meta["order"] = tuple(option.name for option in given if option.name in ("commands", "files"))
+        return super().parse_args(ctx, args)
 
 
 @main.command()
@@ -60,7 +75,7 @@ def serve(config: Path) -> None:
     _or_exit(lambda: run_node(load_config(config)))
 
 
-@main.command()
+@main.command(cls=_OrderedCommand)
 @click.argument("target", required=False)
 @click.option(
     "-c", "--command", "commands", multiple=True, metavar="SQL", help="Run SQL or a \\command, and end; repeatable."
@@ -104,6 +119,7 @@ def shell(
         stop_on_error=on_error == "stop",
         format=format_,
         read_only=readonly,
+        order=click.get_current_context().meta["order"],
     )
     sys.exit(run_shell(options))
 

@@ -3,13 +3,14 @@
 Everything that runs (statements, commands, scripts) gets this one object; there are no module globals.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from enum import Enum
 
 from exdbsql.shell.catalog import CatalogKeeper
 from exdbsql.shell.link import Link
 from exdbsql.shell.output import Output
+from exdbsql.shell.script_lines import Lines
 from exdbsql.shell.settings import Settings
 
 
@@ -18,6 +19,7 @@ class Outcome(Enum):
 
     DONE = "done"
     FAILED = "failed"
+    UNREADABLE = "unreadable"
     DISCONNECTED = "disconnected"
     INTERRUPTED = "interrupted"
 
@@ -42,6 +44,8 @@ class Context:
         last_error: the newest error and the statement that caused it, for ``\\errverbose``.
         last_statement: the newest SQL, for ``\\g``, ``\\e`` and ``\\watch``.
         data: the lines behind the statement in the script that it is in, for COPY ... FROM STDIN.
+        script: the script that is running.
+        restrict_key: the key of ``\\restrict``, while the shell's commands are refused.
         depth: how many scripts lie inside one another.
         history: the statements typed, oldest first, for ``\\s``.
     """
@@ -58,5 +62,7 @@ class Context:
     history: Callable[[], list[str]] = list
     last_error: tuple[Exception, str] | None = None
     last_statement: str = ""
-    data: Iterator[str] | None = None
+    data: Lines | None = None
+    script: Lines | None = None
+    restrict_key: str | None = None
     depth: int = 0

@@ -21,9 +21,11 @@ from exdbsql.copy.records import END_OF_DATA
 from exdbsql.copy.replaced_file import replacing
 from exdbsql.copy.statement import Copy
 from exdbsql.result import Result, result_of
+from exdbsql.schema.encodings import BYTE_ORDER_MARK
 from exdbsql.schema.errors import Error
 from exdbsql.schema.tokens import TokenKind, tokenize
 from exdbsql.shell.context import CommandError, Context
+from exdbsql.shell.script_lines import Lines
 
 _PIECE = 64 * 1024
 _LARGE = 1024 * 1024
@@ -43,7 +45,7 @@ def run_stream_copy(context: Context, copy: Copy, sql: str) -> Result:
     """Run it with the stream that belongs to the statement."""
     if not copy.is_from:
         return copy_to(context, sql, lambda data: context.output.write(data.decode(copy.options.encoding)))
-    lines = _lines(context)
+    lines = _lines(context, copy.options.encoding)
     try:
         return copy_from(context, sql, _pieces(lines))
     finally:
@@ -51,20 +53,26 @@ def run_stream_copy(context: Context, copy: Copy, sql: str) -> Result:
             pass
 
 
-def _lines(context: Context) -> Iterator[str]:
-    """The lines of data, without the one that ends them."""
-    source: Iterable[str] = sys.stdin
+def _lines(context: Context, encoding: str) -> Iterator[str]:
+    """The lines of data, without the one that ends them. `encoding` is the statement's option."""
     if context.interactive and not context.data:
         context.output.say(
             "Enter data to be copied followed by a newline.\n"
             "End with a backslash and a period on a line by itself, or an EOF signal."
         )
-    elif context.data is not None:
-        source = context.data
-    for line in source:
-        if line.rstrip("\r\n") == END_OF_DATA:
-            return
-        yield line
+    source = context.data or Lines(sys.stdin)
+    before, first = source.encoding, source.number + 1
+    if encoding != "utf-8":
+        source.encoding = encoding
+    try:
+        for line in source:
+            if line.rstrip("\r\n") == END_OF_DATA:
+                return
+            if source.number == first and line.startswith(BYTE_ORDER_MARK):
+                yield BYTE_ORDER_MARK  # COPY removes one mark, but inside a script the character is data
+            yield line
+    finally:
+        source.encoding = before
 
 
 def _pieces(lines: Iterable[str]) -> Iterator[str]:
@@ -93,7 +101,7 @@ def copy_from(context: Context, sql: str, pieces: Iterable[str | bytes]) -> Resu
             with contextlib.suppress(Exception):
                 link.call(lambda _: copying.abort(reason), sql)
         raise
-    return result_of(link.call(lambda _: copying.finish(), sql))
+    return link.call(lambda connection: result_of(copying.finish(), tuple(connection.session.take_notices())), sql)
 
 
 def copy_to(context: Context, sql: str, write: Callable[[bytes], object]) -> Result:
@@ -125,6 +133,8 @@ def copy_with_file(context: Context, argument: str) -> None:
         with _opened(name, replacing) as file:
             result = copy_to(context, sql, file.write)
         result = replace(result, tag=f"COPY {result.rowcount}")
+    for notice in result.notices:
+        context.output.complain(notice)
     if result.tag:
         context.output.say(result.tag)
 
@@ -166,7 +176,7 @@ def _with_stream(argument: str) -> tuple[str, str | None, bool]:
             continue
         is_from = token.is_word("from")
         start, end = following.start, following.end
-        if following.kind is TokenKind.STRING:
+        if following.kind in (TokenKind.STRING, TokenKind.QUOTED_NAME):
             name: str | None = following.value
         else:
             while end < len(argument) and not argument[end].isspace():

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from exdbsql.schema.errors import Error
-from exdbsql.schema.statements import split_statements
+from exdbsql.schema.statements import is_complete, split_statements
 from exdbsql.shell import executor
 from exdbsql.shell.commands import registry
 from exdbsql.shell.commands.registry import Command, Invocation
@@ -37,6 +37,8 @@ class Dispatcher:
         text = f"\\{invocation.name} {invocation.argument}".rstrip()
         try:
             command = registry.find(self.commands, invocation.name)
+            if context.restrict_key is not None and command.name != "unrestrict":
+                raise CommandError(f"\\{command.name} is refused between \\restrict and \\unrestrict")
             outcome = None if executor.is_blank(statement) else _take_statement(context, command, statement, where)
             if outcome in (None, Outcome.DONE):
                 outcome = command.run(context, invocation.argument)
@@ -48,7 +50,7 @@ class Dispatcher:
         except (CannotConnectError, ConnectionLostError) as error:
             executor.report(context, error, text, where)
             return Outcome.DISCONNECTED
-        except (Error, CommandError, OSError, LookupError) as error:
+        except (Error, CommandError, OSError, LookupError, UnicodeError) as error:
             if isinstance(error, Error):
                 error.position = None  # it points into a statement that the user did not write
             executor.report(context, error, "", where)
@@ -59,6 +61,8 @@ class Dispatcher:
 def _take_statement(context: Context, command: Command, text: str, where: str) -> Outcome:
     """Make ready what stands before `command`: the last statement is the command's to run, those before it run here."""
     if not command.behind:
+        if is_complete(text):
+            return executor.run_sql(context, text, where)
         raise CommandError(
             f"\\{command.name} stands behind a statement: end that with a semicolon, or drop it with \\r"
         )

@@ -10,6 +10,8 @@ import time
 from collections.abc import Sequence
 from typing import Any
 
+from exdbsql.control import SetVariable, parse_control
+from exdbsql.schema.encodings import python_encoding
 from exdbsql.schema.errors import Error
 from exdbsql.schema.statements import split_statements
 from exdbsql.shell import guard
@@ -59,7 +61,7 @@ def run_statement(context: Context, sql: str, where: str = "") -> Outcome:
     except (CannotConnectError, ConnectionLostError) as error:
         report(context, error, sql, where)
         return Outcome.DISCONNECTED
-    except (Error, OSError, CommandError) as error:
+    except (Error, OSError, CommandError, UnicodeError) as error:
         report(context, error, sql, where)
         return Outcome.FAILED
     if context.settings.timing:
@@ -67,6 +69,10 @@ def run_statement(context: Context, sql: str, where: str = "") -> Outcome:
         write(f"Time: {seconds * 1000:.3f} ms")
     if result.tag.partition(" ")[0] in _CHANGES_NAMES:
         context.catalog.refresh(context.link)
+    if result.tag in ("SET", "RESET") and context.script is not None:
+        match parse_control(sql):
+            case SetVariable("client_encoding" | "all", value):
+                context.script.encoding = python_encoding(value or "") or "utf-8"
     return Outcome.DONE
 
 

@@ -43,6 +43,9 @@ def error_text(error: Exception, statement: str, *, verbosity: str = "default", 
         return f"{where}ERROR: {visible(str(error))}"
     if isinstance(error, ConnectionLostError):
         return f"{where}ERROR: {visible(str(error))}\n{error.fate}"
+    if isinstance(error, UnicodeEncodeError):
+        character = ord(error.object[error.start])
+        return f"{where}ERROR: the locale's encoding ({error.encoding}) has no character U+{character:04X}; set PYTHONUTF8=1"
     if not isinstance(error, Error):
         return f"{where}ERROR: {visible(str(error)) or type(error).__name__}"
     lines = [f"{where}ERROR {error.sqlstate}: {_lines(error.message)}"]

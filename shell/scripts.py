@@ -7,16 +7,21 @@ INSERT costs one look, not one per line. What is left at the end of the text run
 """
 
 import os
+import re
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 
-from exdbsql.schema.statements import is_complete
+from exdbsql.schema.encodings import BYTE_ORDER_MARK
+from exdbsql.schema.tokens import scan
 from exdbsql.shell.commands import registry
 from exdbsql.shell.context import CommandError, Context, Outcome
-from exdbsql.shell.executor import is_blank
+from exdbsql.shell.executor import is_blank, report
+from exdbsql.shell.script_lines import Lines, ScriptEncodingError
 from exdbsql.shell.words import command_place
 
 _DEEPEST_INCLUDE = 16
+_DOS_END_OF_FILE = "\x1a"
 
 Run = Callable[[Context, str, str], Outcome]
 
@@ -29,55 +34,46 @@ class ScriptInput:
     line: int
 
 
-class Lines:
-    """Lines that are counted: a COPY ... FROM STDIN takes those behind it as its data.
-
-    Attributes:
-        number: of the line that was given last.
-    """
-
-    def __init__(self, lines: Iterable[str]) -> None:
-        self._lines = iter(lines)
-        self.number = 0
-
-    def __iter__(self) -> Iterator[str]:
-        return self
-
-    def __next__(self) -> str:
-        line = next(self._lines)
-        self.number += 1
-        return line
-
-
 def inputs(lines: Iterable[str]) -> Iterator[ScriptInput]:
     """Cut lines into inputs."""
     gathered: list[str] = []
+    unscanned: list[str] = []  # the end of `gathered`, from the start of a token
     started = 1
     counted = lines if isinstance(lines, Lines) else Lines(lines)
-    for line in counted:
-        number = counted.number
+    for read in counted:
+        line = read
         if not gathered:
-            if not line.strip():
+            line = read.removeprefix(BYTE_ORDER_MARK)  # concatenated files have one each
+            if not line.strip() or line.lstrip().startswith("--") or line == _DOS_END_OF_FILE:
                 continue
             if line.lstrip().startswith("\\") or (line.startswith(".") and registry.parse(line) is not None):
-                yield ScriptInput(line, number)
+                yield ScriptInput(line, counted.number)
                 continue
-            started = number
+            started = counted.number
         gathered.append(line)
-        if _may_end(line) and _ends("".join(gathered)):
-            yield ScriptInput("".join(gathered), started)
-            gathered.clear()
+        unscanned.append(line)
+        if not _may_end(line):
+            continue
+        text = "".join(unscanned)
+        last = deque(scan(text), maxlen=1)
+        if not last or last[0].is_symbol(";") or command_place(text) is not None:
+            yield _input("".join(gathered), started)
+            gathered, unscanned = [], []
+        else:
+            unscanned = [text[last[0].start :]]
     rest = "".join(gathered)
     if not is_blank(rest):
-        yield ScriptInput(rest, started)
+        yield _input(rest, started)
+
+
+def _input(text: str, line: int) -> ScriptInput:
+    """The input for a text that begins at `line`. Comments before its first token do not count."""
+    first = next(scan(text), None)
+    return ScriptInput(text, line + len(re.findall(r"\r\n?|\n", text[: first.start if first else 0])))
 
 
 def _may_end(line: str) -> bool:
     return ";" in line or command_place(line) is not None
-
-
-def _ends(text: str) -> bool:
-    return command_place(text) is not None or is_complete(text)
 
 
 def run_lines(
@@ -96,20 +92,23 @@ def run_lines(
     Raises:
         QuitRequest: the script wants to leave the shell.
     """
-    before, source = context.data, Lines(lines)
-    context.data = source if data is None else iter(data)
+    before, source = (context.script, context.data), Lines(lines, name)
+    context.script, context.data = source, source if data is None else Lines(data)
     try:
         return _run_inputs(context, source, name, run)
+    except ScriptEncodingError as error:
+        report(context, error, "")
+        return Outcome.UNREADABLE
     finally:
-        context.data = before
+        context.script, context.data = before
 
 
 def _run_inputs(context: Context, lines: Lines, name: str, run: Run) -> Outcome:
     result = Outcome.DONE
     for item in inputs(lines):
         outcome = run(context, item.text, f"{name}:{item.line}: " if name else "")
-        if outcome is Outcome.FAILED:
-            result = Outcome.FAILED
+        if outcome in (Outcome.FAILED, Outcome.UNREADABLE):
+            outcome = result = Outcome.FAILED
             if not context.stop_on_error:
                 continue
         if outcome is not Outcome.DONE:
@@ -127,12 +126,10 @@ def run_file(context: Context, path: str, run: Run) -> Outcome:
         raise CommandError(f"{path}: scripts lie more than {_DEEPEST_INCLUDE} deep inside each other")
     context.depth += 1
     try:
-        with open(os.path.expanduser(path), encoding="utf-8-sig") as file:
+        with open(os.path.expanduser(path), encoding="utf-8") as file:
             return run_lines(context, file, path, run)
-    except UnicodeDecodeError as error:
-        raise CommandError(
-            f"cannot read {path}: it is not UTF-8 text ({error.reason} at byte {error.start})"
-        ) from error
+    except BrokenPipeError:
+        raise  # the output was closed, which is not the script's fault
     except OSError as error:
         raise CommandError(f"cannot read {path}: {error.strerror}") from error
     finally:

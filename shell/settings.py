@@ -12,6 +12,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from exdbsql.schema.encodings import decode_file
+
 FORMATS = ("table", "vertical", "csv", "tsv", "json", "jsonl", "markdown")
 HUMAN_FORMATS = frozenset({"table", "vertical"})
 
@@ -113,10 +115,10 @@ def change(settings: Settings, name: str, text: str) -> None:
 def load(settings: Settings, path: Path) -> list[str]:
     """Apply the configuration file at `path`; returns what was wrong in it, one sentence each."""
     try:
-        conf = tomllib.loads(path.read_text(encoding="utf-8"))
+        conf = tomllib.loads(decode_file(path.read_bytes()))
     except FileNotFoundError:
         return []
-    except (OSError, UnicodeDecodeError, tomllib.TOMLDecodeError) as error:
+    except (OSError, UnicodeError, tomllib.TOMLDecodeError) as error:
         return [f"{path}: {error}"]
     complaints = []
     for name, value in conf.items():

@@ -46,7 +46,8 @@ or  TABLE name""",
     "COPY": (
         "load rows from a file or standard input, or write them; \\copy uses files of yours",
         """COPY {table [(column, ...)] | (query)} {FROM | TO} {'file' | STDIN | STDOUT}
-    [(FORMAT {text | csv}, HEADER [MATCH], DELIMITER 'c', NULL 'text', QUOTE 'c', ESCAPE 'c', ENCODING 'name', ...)]
+    [(FORMAT {text | csv}, HEADER [MATCH | lines], SKIP_BLANK_LINES, DELIMITER 'c', NULL 'text',
+      QUOTE 'c', ESCAPE 'c', ENCODING 'name', ...)]
     [WHERE condition]""",
     ),
     "CREATE TABLE": (

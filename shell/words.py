@@ -13,7 +13,7 @@ from dataclasses import dataclass
 _WORD = re.compile(
     r"""
       (?P<space>\s+)
-    | (?P<comment>--[^\n]*|/\*.*?(?:\*/|\Z))
+    | (?P<comment>--[^\r\n]*|/\*.*?(?:\*/|\Z))
     | (?P<string>[eE]'(?:[^'\\]|\\.|'')*(?:'|\Z)|'(?:[^']|'')*(?:'|\Z)|\$(?P<tag>[A-Za-z_]\w*)?\$.*?(?:\$(?P=tag)\$|\Z)|\$\$.*?(?:\$\$|\Z))
     | (?P<quoted>"(?:[^"]|"")*(?:"|\Z))
     | (?P<name>[^\W\d]\w*)

@@ -55,6 +55,8 @@ def set_variable(context: Context, argument: str) -> None:
     if not name.isidentifier():
         raise CommandError(f'a variable cannot be called "{name}": letters, digits and _ only')
     variables[name] = _value(value.strip())
+    if name == "ON_ERROR_STOP":
+        context.stop_on_error = _unquote(value.strip()).lower() not in ("off", "false", "no", "0")
 
 
 def unset_variable(context: Context, argument: str) -> None:

@@ -1,5 +1,6 @@
 """Commands that read and write files: scripts, output, the editor, the history."""
 
+import os
 from collections.abc import Callable
 from pathlib import Path
 
@@ -13,10 +14,38 @@ from exdbsql.shell.copying import copy_with_file
 _GROUP = "Files"
 
 
+def _file_name(argument: str) -> str:
+    """A file's name, which may be in single quotes."""
+    is_quoted = len(argument) > 1 and argument[0] == argument[-1] == "'"
+    return argument[1:-1].replace("''", "'") if is_quoted else argument
+
+
+def restrict(context: Context, argument: str) -> None:
+    """``\\restrict KEY``: a dump uses it so that nothing in its contents can run as a command of the shell."""
+    if not argument:
+        raise CommandError("\\restrict takes a key")
+    context.restrict_key = argument
+
+
+def unrestrict(context: Context, argument: str) -> None:
+    """``\\unrestrict KEY``"""
+    if context.restrict_key is None:
+        raise CommandError("\\unrestrict has no \\restrict before it")
+    if argument != context.restrict_key:
+        raise CommandError("\\unrestrict takes the key that \\restrict was given")
+    context.restrict_key = None
+
+
+def set_encoding(context: Context, argument: str) -> Outcome:
+    """``\\encoding [NAME]``"""
+    name = _file_name(argument).replace("'", "''")
+    return executor.run_statement(context, f"SET client_encoding = '{name}'" if name else "SHOW client_encoding")
+
+
 def output_to(context: Context, argument: str) -> None:
     """``\\o [FILE]``"""
     try:
-        context.output.redirect(argument or None)
+        context.output.redirect(_file_name(argument) or None)
     except OSError as error:
         raise CommandError(f"cannot write to {argument}: {error.strerror}") from error
 
@@ -28,7 +57,7 @@ def edit(context: Context, argument: str) -> Outcome:
     try:
         if argument:
             click.edit(filename=argument)
-            text: str | None = Path(argument).read_text(encoding="utf-8")
+            text: str | None = Path(argument).read_text(encoding="utf-8-sig")
         else:
             text = click.edit(context.last_statement, extension=".sql")
     except (OSError, UnicodeDecodeError, click.ClickException) as error:
@@ -53,8 +82,28 @@ def history(context: Context, argument: str) -> None:
 
 def commands(run_file: Callable[[Context, str], Outcome]) -> tuple[Command, ...]:
     """The rows of this module; `run_file` runs a script, for ``\\i``."""
+
+    def include(context: Context, argument: str) -> Outcome:
+        return run_file(context, _file_name(argument))
+
+    def include_relative(context: Context, argument: str) -> Outcome:
+        folder = Path(context.script.name if context.script else "").parent
+        return run_file(context, argument and str(folder / os.path.expanduser(_file_name(argument))))
+
     return (
-        Command("i", "FILE", "run a script", _GROUP, run_file, ("include", "read"), "file"),
+        Command("i", "FILE", "run a script", _GROUP, include, ("include", "read"), "file"),
+        Command(
+            "ir",
+            "FILE",
+            "the same, relative to the running script",
+            _GROUP,
+            include_relative,
+            ("include_relative",),
+            "file",
+        ),
+        Command("encoding", "[NAME]", "the encoding of the rest of the script", _GROUP, set_encoding),
+        Command("restrict", "KEY", "refuse the shell's commands until \\unrestrict", _GROUP, restrict),
+        Command("unrestrict", "KEY", "allow them again", _GROUP, unrestrict),
         Command(
             "o", "[FILE]", "write results to a file; alone, back to the terminal", _GROUP, output_to, ("out",), "file"
         ),

@@ -6,6 +6,7 @@ completion and the "did you mean" of a mistyped name are made from the same rows
 """
 
 import difflib
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Literal
@@ -71,7 +72,7 @@ def parse(text: str) -> Invocation | None:
         return Invocation(bare, "")
     if not (line.startswith("\\") or (line.startswith(".") and line[1:2].isalpha())):
         return None
-    name, _, argument = line[1:].partition(" ")
+    name, argument, *_ = *re.split(r"[ \t]", line[1:], maxsplit=1), ""
     if not argument:
         name = name.rstrip(";") or name
     return Invocation(name, argument.strip().removesuffix(";").rstrip())
