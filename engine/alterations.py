@@ -12,6 +12,7 @@ time the transaction makes writes of its own (:mod:`exdbsql.engine.new_columns`)
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final
 
 from exdbsql.engine.catalog import Definitions
@@ -20,6 +21,7 @@ from exdbsql.engine.rebuilds import RowChange, has_labels_of
 from exdbsql.engine.table import TableStore
 from exdbsql.engine.versions import Row
 from exdbsql.schema.array import Array
+from exdbsql.schema.date_style import ISO_ONLY
 from exdbsql.schema.ddl_actions import SetType
 from exdbsql.schema.ddl_statements import AlterTable, AlterType, DdlStatement, RenameLabel
 from exdbsql.schema.dictionary import Dictionary
@@ -55,6 +57,8 @@ def row_change(
     `transaction`: whom expressions may ask, where it is one that computes the rows.
     """
     change = _row_change(statement, before, old, made, new, transaction)
+    if transaction is None:  # every node computes the rows for itself
+        change = partial(ISO_ONLY.run, change)
     return with_known_errors(f"an expression of table {new.name}", change)
 
 
@@ -160,7 +164,9 @@ def change_by_names(before: Dictionary, old: Table, made: Dictionary, new: Table
     relabelled = _relabelling(old, typed, {})
     change = change_function(typed, Definitions(before, _NO_TABLES), parts, new.column_names)
     accepted = _accepted(made, new)
-    return with_known_errors(f"an expression of table {new.name}", lambda row: accepted(change(relabelled(row))))
+    return with_known_errors(
+        f"an expression of table {new.name}", partial(ISO_ONLY.run, lambda row: accepted(change(relabelled(row))))
+    )
 
 
 def _first_value(default: str | None) -> str:
@@ -189,7 +195,9 @@ def check_first_values(before: Dictionary, old: Table, made: Dictionary, new: Ta
     def first_row(row: Row) -> Row:
         return accepted(values(row))
 
-    with_known_errors(f"an expression of table {new.name}", first_row)((None,) * len(old.columns))
+    with_known_errors(f"an expression of table {new.name}", partial(ISO_ONLY.run, first_row))(
+        (None,) * len(old.columns)
+    )
 
 
 def check_expressions(before: Dictionary, made: Dictionary) -> None:
@@ -207,8 +215,8 @@ def check_expressions(before: Dictionary, made: Dictionary) -> None:
     ):
         from exdbsql.engine.query.view_checks import check_views
 
-        check_views(made)
+        ISO_ONLY.run(check_views, made)
     if made.tables != before.tables or made.indexes != before.indexes:
         from exdbsql.engine.query.definition_checks import check_definitions
 
-        check_definitions(before, made)
+        ISO_ONLY.run(check_definitions, before, made)
