@@ -2,14 +2,14 @@
 
 from functools import lru_cache
 
-import sqlglot
 from sqlglot import exp
 from sqlglot.errors import ParseError, SqlglotError
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.canonical import canonical_text, shadow, types_before_strings
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.expressions import identifier_name, parse_error, types_below
+from exdbsql.schema.sql_parser import parse_text
 
 
 def canonical_query(text: str) -> str:
@@ -46,10 +46,12 @@ def types_in_query(query: str) -> frozenset[str]:
 
 def _parse(text: str) -> exp.Expr:
     try:
-        found = sqlglot.parse(shadow(text), read="postgres")
+        found = parse_text(shadow(text))
     except ParseError as problem:
         raise parse_error(problem, text) from problem
-    except (SqlglotError, RecursionError) as problem:
+    except RecursionError:
+        raise OperationalError("the statement is nested too deeply", sqlstate=sqlstate.STATEMENT_TOO_COMPLEX) from None
+    except SqlglotError as problem:
         message = f"cannot read this query: {problem}"
         raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR, position=0, statement=text) from problem
     root = found[0] if len(found) == 1 else None

@@ -28,6 +28,7 @@ from exdbsql.engine.query.plan import (
 from exdbsql.engine.query.scope import Scope, Source, Visible, table_source
 from exdbsql.engine.query.system_views import CATALOG, find_system_view
 from exdbsql.schema import sqlstate
+from exdbsql.schema.recursion import recursive
 from exdbsql.schema.table import View
 from exdbsql.schema.types import TEXT, SqlType
 
@@ -71,6 +72,7 @@ class FromBinder:
 
     # relations
 
+    @recursive
     def relation(self, node: exp.Expr) -> Plan:
         """One item of FROM, added to the scope."""
         if isinstance(node, exp.Table):

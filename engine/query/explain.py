@@ -73,6 +73,7 @@ from exdbsql.engine.query.plan import (
 )
 from exdbsql.engine.query.statements import BoundStatement, Change, Delete, Insert, Merge, Update
 from exdbsql.schema.dictionary import Dictionary
+from exdbsql.schema.recursion import recursive
 
 ACCUMULATOR: Final = "\0"
 
@@ -113,6 +114,7 @@ class _Printer:
         names = {Insert: "Insert on", Update: "Update on", Delete: "Delete on", Merge: "Merge on"}
         return [f"{names[type(change)]} {change.row.table.name}", *_below(self.tree(_qualified(change.source)))]
 
+    @recursive
     def tree(self, plan: Plan) -> list[str]:
         """A node with its details, the subqueries in its expressions, and the nodes below it."""
         if isinstance(plan, (Project, Cut, Filter)):
@@ -332,6 +334,7 @@ def _show_chain(expr: Fold) -> str:
     return f"({''.join(parts)})"
 
 
+@recursive
 def show(expr: Any) -> str:
     """An expression as text for people."""
     match expr:

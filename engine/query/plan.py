@@ -15,6 +15,7 @@ from dataclasses import dataclass, fields, replace
 from typing import Any, Final
 
 from exdbsql.engine.query.expressions import Column, Expr
+from exdbsql.schema.recursion import recursive
 from exdbsql.schema.types import SqlType
 
 
@@ -421,6 +422,7 @@ class Recursive(Plan):
     columns: tuple[OutputColumn, ...]
 
 
+@recursive
 def output_columns(plan: Plan) -> tuple[OutputColumn, ...]:
     """The visible columns of a rows node."""
     match plan:
@@ -437,6 +439,7 @@ def output_columns(plan: Plan) -> tuple[OutputColumn, ...]:
     raise AssertionError(plan)
 
 
+@recursive
 def rewrite(value: Any, change: Callable[[Expr], Expr | None]) -> Any:
     """`value` (an expression, a plan, or a tuple of them) with every expression for which `change` gives another replaced.
 
@@ -549,3 +552,9 @@ CHILD_FIELDS: Final[dict[type, tuple[str, ...]]] = {
 
 HOLDERS: Final = frozenset((tuple, *(cls for cls, names in CHILD_FIELDS.items() if names)))
 """The classes of values in which there may be other nodes."""
+
+# The comparison and hash methods that dataclasses generate recurse over the whole tree.
+for _holder in HOLDERS - {tuple}:
+    for _method in ("__eq__", "__hash__"):
+        if vars(_holder).get(_method) is not None:
+            setattr(_holder, _method, recursive(getattr(_holder, _method)))

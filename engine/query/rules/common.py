@@ -9,6 +9,7 @@ from typing import Any, Protocol, TypeAlias
 from exdbsql.engine.query.expressions import Expr
 from exdbsql.engine.query.index_matching import BoundIndex, Matcher
 from exdbsql.engine.query.plan import CHILD_FIELDS, HOLDERS, Plan, Scan
+from exdbsql.schema.recursion import recursive
 from exdbsql.schema.table import IndexDef, Table
 
 
@@ -52,6 +53,7 @@ class Statistics(Protocol):
 Rule: TypeAlias = Callable[[Plan, Statistics], Plan]
 
 
+@recursive
 def map_plans(value: Any, change: Callable[[Plan], Plan]) -> Any:
     """`value` with `change` applied to every plan node in it, the innermost first."""
     if isinstance(value, tuple):

@@ -29,6 +29,7 @@ from exdbsql.engine.query.plan import (
     walk,
 )
 from exdbsql.engine.query.rules.common import Statistics
+from exdbsql.schema.recursion import recursive
 
 OTHER_ROWS = 1000.0
 """Rows of what nothing is known of."""
@@ -37,6 +38,7 @@ OTHER_SHARE = 1 / 3
 """What a condition leaves of which nothing is known."""
 
 
+@recursive
 def estimate(plan: Plan, statistics: Statistics) -> float:
     """Roughly how many rows a node gives; at least one."""
     return max(1.0, _rows(plan, statistics))
