@@ -6,13 +6,14 @@ costs a few additions a row. They are kept beside their list, go with it when th
 
 from array import array
 from collections.abc import Callable, Sequence
-from decimal import Context, Decimal, localcontext
+from decimal import Decimal, localcontext
 from fractions import Fraction
 from math import ceil, floor, inf
 from operator import itemgetter
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.collector import untrack
+from exdbsql.schema.decimal_context import new_context
 
 if TYPE_CHECKING:
     from exdbsql.engine.table import TableStore
@@ -24,7 +25,7 @@ LEAST_ROWS: Final = 256
 BYTES: Final = 40
 """What an integer of such a list takes, with its place in the list."""
 
-_CONTEXT: Final = Context(prec=4 * MOST_DIGITS)
+_CONTEXT: Final = new_context(prec=4 * MOST_DIGITS)
 
 
 def integers(

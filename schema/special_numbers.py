@@ -11,7 +11,9 @@ from collections.abc import Callable
 from decimal import Context, Decimal
 from typing import Any, Final, Self
 
-_QUIET: Final = Context(prec=40, traps=[])
+from exdbsql.schema.decimal_context import new_context
+
+_QUIET: Final = new_context(prec=40, traps=[])
 _HASH: Final = hash("NaN")
 
 

@@ -15,6 +15,7 @@ from typing import Any, Final
 from exdbsql.engine.query.own_aggregates import Accumulator, OwnAggregate, OwnRun
 from exdbsql.engine.query.signatures import Function
 from exdbsql.schema import sqlstate
+from exdbsql.schema.decimal_context import in_host_context
 from exdbsql.schema.errors import DataError, Error, InterfaceError
 from exdbsql.schema.identifiers import fold
 from exdbsql.schema.type_names import parse_type
@@ -70,7 +71,7 @@ class OwnFunctions:
         kind = parse_type(result)
 
         def guard(function: Callable[..., Any]) -> Callable[..., Any]:
-            return _known_errors(name, function)
+            return _known_errors(name, in_host_context(function))
 
         run = OwnRun(accumulator, len(args), guard, kind.coerce)
         self.aggregates = {**self.aggregates, name: OwnAggregate(name, args, kind, run)}
@@ -87,8 +88,8 @@ def _checked(name: str, function: object) -> str:
 
 def _guarded(name: str, function: Callable[..., Any], result: SqlType) -> Callable[..., Any]:
     """`function` with its result converted, and its exceptions as errors of ours."""
-    coerce = result.coerce
-    return _known_errors(name, lambda *values: coerce(function(*values)))
+    coerce, call = result.coerce, in_host_context(function)
+    return _known_errors(name, lambda *values: coerce(call(*values)))
 
 
 def _known_errors(name: str, function: Callable[..., Any]) -> Callable[..., Any]:
