@@ -16,7 +16,6 @@ from typing import Any, Final
 
 from exdbsql.schema.c_module import c_calls
 
-_NONBLOCK_CLOEXEC: Final = os.O_NONBLOCK | getattr(os, "O_CLOEXEC", 0)
 _SETTING: Final = struct.Struct("4l")
 """struct itimerspec: the interval, which stays 0, and the time until it rings; each in s and ns."""
 
@@ -35,7 +34,7 @@ class TimerDescriptor:
         self.descriptor = -1
         library = ctypes.PyDLL(None, use_errno=True)  # the calls are short, and keep the interpreter's lock
         self._set_time: Any = library.timerfd_settime
-        self.descriptor = library.timerfd_create(time.CLOCK_MONOTONIC, _NONBLOCK_CLOEXEC)
+        self.descriptor = library.timerfd_create(time.CLOCK_MONOTONIC, os.O_NONBLOCK | os.O_CLOEXEC)
         if self.descriptor < 0:
             raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 

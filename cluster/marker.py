@@ -15,7 +15,6 @@ itself, as that of the first node of a cluster that grew, and without the others
 """
 
 import json
-import os
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, Final
@@ -23,6 +22,7 @@ from typing import Any, Final
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.ready import Marker
 from exdbsql.schema import sqlstate
+from exdbsql.schema.disk_sync import sync_file, sync_folder
 from exdbsql.schema.errors import ClusterError
 
 FORMAT: Final = 2
@@ -94,9 +94,9 @@ class MarkerFile:
                 json.dump(content, file, indent=2)
                 file.write("\n")
                 file.flush()
-                os.fsync(file.fileno())
+                sync_file(file.fileno())
             aside.replace(self.path)
-            _sync_folder(self.path.parent)
+            sync_folder(self.path.parent)
         except OSError as error:
             hint = (
                 "The node keeps it in its state_dir, which has to be a folder that the user of this process may change."
@@ -108,7 +108,7 @@ class MarkerFile:
         try:
             self.path.unlink(missing_ok=True)
             if self.path.parent.exists():
-                _sync_folder(self.path.parent)
+                sync_folder(self.path.parent)
         except OSError as error:
             raise self._unusable(str(error)) from error
 
@@ -147,11 +147,3 @@ def _members(content: Iterable[Any]) -> tuple[Member, ...]:
             raise ValueError("wrong member")
         members.append(Member(member_id, addr, rank))
     return tuple(members)
-
-
-def _sync_folder(folder: Path) -> None:
-    descriptor = os.open(folder, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)

@@ -30,7 +30,7 @@ import errno
 import logging
 import os
 import re
-import threading
+import sys
 import zlib
 from collections.abc import Iterator
 from pathlib import Path
@@ -38,12 +38,14 @@ from struct import Struct
 from typing import Final
 
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.disk_sync import sync_data, sync_file, sync_folder
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.locks import new_lock
 
-try:
+if sys.platform == "win32":
+    import msvcrt
+else:
     import fcntl
-except ImportError:  # no POSIX system: nothing keeps a second process out
-    fcntl = None  # type: ignore[assignment]
 
 log = logging.getLogger("exdbsql.engine")
 
@@ -63,7 +65,8 @@ MAX_RECORD: Final = 2**32 - 1
 _SEGMENT: Final = ".wal"
 _CHECKPOINT: Final = ".checkpoint"
 _UNFINISHED: Final = ".new"
-_sync_file: Final = getattr(os, "fdatasync", os.fsync)
+_OPEN_FLAGS: Final = os.O_RDWR | os.O_CREAT | getattr(os, "O_BINARY", 0)
+_sync_file: Final = sync_data
 
 
 def framed(record: bytes, synced: int = 0) -> bytes:
@@ -117,7 +120,7 @@ class WriteAheadLog:
         self._file = -1
         self._number = self._number_read = 0
         self._length = 0
-        self._syncing = threading.Lock()
+        self._syncing = new_lock()
         self._failure: OperationalError | None = None
         self._lock = -1
         try:
@@ -258,9 +261,9 @@ class WriteAheadLog:
         raise self._failure
 
     def _write(self, data: bytes, place: int) -> None:
-        written = os.pwrite(self._file, data, place)
+        written = _write_at(self._file, data, place)
         while written < len(data):
-            written += os.pwrite(self._file, memoryview(data)[written:], place + written)
+            written += _write_at(self._file, memoryview(data)[written:], place + written)
 
     def _take_back(self, length: int) -> None:
         """Shorten the segment; further interrupts meanwhile only start this again."""
@@ -340,14 +343,14 @@ class WriteAheadLog:
         path = self._path(number, _SEGMENT)
         file, is_new = -1, not path.exists()
         try:
-            file = os.open(path, os.O_RDWR | os.O_CREAT | getattr(os, "O_CLOEXEC", 0), 0o600)
+            file = os.open(path, _OPEN_FLAGS, 0o600)
             length = os.fstat(file).st_size
             if length < _HEADER.size:
                 os.ftruncate(file, 0)
-                if os.pwrite(file, _HEADER.pack(MAGIC, self.made_as), 0) < _HEADER.size:
+                if _write_at(file, _HEADER.pack(MAGIC, self.made_as), 0) < _HEADER.size:
                     raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
                 length = _HEADER.size
-                os.fsync(file)
+                sync_file(file)
                 sync_folder(self.folder)
             self._file, self._number, self._length = file, number, length
         except BaseException as problem:
@@ -417,7 +420,7 @@ class CheckpointFile:
             OperationalError: 53100, 58030.
         """
         try:
-            os.fsync(self._file.fileno())
+            sync_file(self._file.fileno())
             self._file.close()
             self._aside.rename(self._path)
             sync_folder(self._path.parent)
@@ -441,7 +444,7 @@ def is_free(folder: Path) -> bool:
 def is_left(folder: Path) -> bool:
     """Whether a database is kept in a folder whose process has ended, as far as can be seen without its lock, which would be in the way of
     one that opens it now."""
-    if fcntl is None:  # nor does signal 0 only ask there
+    if sys.platform == "win32":  # Signal 0 is Ctrl-C there.
         return False
     try:
         os.kill(int((folder / "lock").read_text()), 0)
@@ -450,6 +453,14 @@ def is_left(folder: Path) -> bool:
     except (ValueError, OverflowError, OSError):
         pass  # it is about to say who it is; or is another user's, or was never there
     return False
+
+
+def _write_at(descriptor: int, data: bytes | memoryview, offset: int) -> int:
+    """``os.pwrite``, also on systems without it. One thread writes to a file at a time."""
+    if hasattr(os, "pwrite"):
+        return os.pwrite(descriptor, data, offset)
+    os.lseek(descriptor, offset, os.SEEK_SET)
+    return os.write(descriptor, data)
 
 
 def _make_folder(folder: Path) -> None:
@@ -463,15 +474,6 @@ def _make_folder(folder: Path) -> None:
         sync_folder(folder.parent)
 
 
-def sync_folder(folder: Path) -> None:
-    """Have the names of new files survive a crash of the machine."""
-    descriptor = os.open(folder, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
-
-
 def _unusable(folder: Path, problem: OSError) -> OperationalError:
     """The folder cannot be had: what stands in the way, which may be one above it."""
     hint = (
@@ -480,22 +482,33 @@ def _unusable(folder: Path, problem: OSError) -> OperationalError:
     return io_error(Path(problem.filename or folder), problem, hint)
 
 
+def _try_lock(descriptor: int) -> bool:
+    """Lock a file until it is closed. Return False if it is locked already."""
+    try:
+        if sys.platform == "win32":
+            os.lseek(descriptor, 1024, os.SEEK_SET)  # The lock blocks readers, so it must not cover the process ID.
+            msvcrt.locking(descriptor, msvcrt.LK_NBLCK, 1)
+        else:
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except (BlockingIOError, PermissionError):
+        os.lseek(descriptor, 0, os.SEEK_SET)
+        return False
+    return True
+
+
 def _locked(path: Path) -> int:
     """The lock of a folder; raises OperationalError where another process has it."""
-    descriptor = os.open(path, os.O_RDWR | os.O_CREAT | getattr(os, "O_CLOEXEC", 0), 0o600)
-    if fcntl is not None:
-        try:
-            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            owner = os.pread(descriptor, 20, 0).decode("ascii", "replace").strip()
-            os.close(descriptor)
-            raise OperationalError(
-                f"the database in {path.parent} is open already" + (f", in process {owner}" if owner else ""),
-                sqlstate=states.OBJECT_IN_USE,
-                hint="One process opens a durable database; others reach it over the network: exdbsql serve.",
-            ) from None
+    descriptor = os.open(path, _OPEN_FLAGS, 0o600)
+    if not _try_lock(descriptor):
+        owner = os.read(descriptor, 20).decode("ascii", "replace").strip()
+        os.close(descriptor)
+        raise OperationalError(
+            f"the database in {path.parent} is open already" + (f", in process {owner}" if owner else ""),
+            sqlstate=states.OBJECT_IN_USE,
+            hint="One process opens a durable database; others reach it over the network: exdbsql serve.",
+        )
     os.ftruncate(descriptor, 0)
-    os.pwrite(descriptor, f"{os.getpid()}\n".encode(), 0)
+    _write_at(descriptor, f"{os.getpid()}\n".encode(), 0)
     return descriptor
 
 

@@ -5,7 +5,6 @@ before it was started again, all replicated rows, where it joins another cluster
 that was altered while it was away, where it cannot be told how (:class:`~exdbsql.detachment.KeptTables`).
 """
 
-import os
 import time
 from collections.abc import Iterable, Iterator
 from pathlib import Path
@@ -14,9 +13,9 @@ from exdbsql.cluster.attachment import refuse_another_cluster
 from exdbsql.engine.atomic import copy_of
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.table import TableStore
-from exdbsql.engine.wal import sync_folder
 from exdbsql.local_changes import LocalChange, script_of
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.disk_sync import sync_file, sync_folder
 from exdbsql.schema.errors import ClusterError, Error, NotSupportedError, OperationalError
 from exdbsql.schema.table import TableKind
 
@@ -108,7 +107,7 @@ def write_script(folder: Path, what: str, statements: Iterable[str], tables: str
             file.write(f"-- The {what} of {tables} that this node gave up when it joined, {moment} UTC.\n")
             file.writelines(f"{statement}\n" for statement in statements)
             file.flush()
-            os.fsync(file.fileno())
+            sync_file(file.fileno())
         sync_folder(folder)
     except OSError as error:
         raise OperationalError(
