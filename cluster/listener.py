@@ -8,7 +8,6 @@ application would otherwise keep each message waiting for 5 ms, and a commit nee
 """
 
 import asyncio
-import sys
 import threading
 import time
 from collections.abc import Callable
@@ -22,6 +21,7 @@ from exdbsql.cluster.helm_loop import HelmLoop, HelmSelector
 from exdbsql.cluster.lines import Lines
 from exdbsql.cluster.proposals import DETACH
 from exdbsql.cluster.runtime import Runtime, carry_out
+from exdbsql.cluster.switch_interval import switch_interval
 from exdbsql.schema.errors import ClusterError, ClusterStoppedError, Error, InternalError
 
 SWITCH_INTERVAL_S: Final = 0.0002
@@ -93,8 +93,7 @@ class Listener:
                 raise ClusterError("listen() runs already in another thread of this process")
             self._thread = get_ident()
             self._changed.notify_all()
-        interval = sys.getswitchinterval()
-        sys.setswitchinterval(min(interval, SWITCH_INTERVAL_S))
+        switch_interval.lower(self, SWITCH_INTERVAL_S)
         self._helm.lock.acquire()
         try:
             with asyncio.Runner(loop_factory=self._make_loop) as runner:
@@ -103,7 +102,7 @@ class Listener:
             self.runtime.failure = error
             raise
         finally:
-            sys.setswitchinterval(interval)
+            switch_interval.restore(self)
             self._helm.board(None)
             self._end()
             self._helm.abandon()
