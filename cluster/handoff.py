@@ -15,6 +15,7 @@ from greenlet import getcurrent
 
 from exdbsql.cluster.fibers import Fiber
 from exdbsql.schema.errors import ClusterStoppedError
+from exdbsql.schema.locks import new_lock
 
 LOOK_UP_S: Final = 1.0
 """A sleeping thread sees for itself after so long whether its result is there: whoever was about to wake it may have been hit by Ctrl-C."""
@@ -227,7 +228,7 @@ class Mailbox:
         self._loop: asyncio.AbstractEventLoop | None = None
         self._open: Callable[[], None] = lambda: None
         self._closed = False
-        self._guard = threading.Lock()
+        self._guard = new_lock()
 
     def put(self, letter: Submission | Request) -> None:
         """Give the listener something to do, and wake it. Never blocks."""

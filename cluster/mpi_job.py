@@ -15,7 +15,6 @@ import atexit
 import contextlib
 import functools
 import os
-import threading
 import time
 from collections.abc import Callable
 from dataclasses import replace
@@ -24,6 +23,7 @@ from typing import Any, Final, NamedTuple
 from exdbsql.cluster.parameters import ClusterNodeParams, ClusterParams, wrong
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterError, NotSupportedError
+from exdbsql.schema.locks import new_lock, new_reentrant_lock
 
 TAG: Final = 32_600
 """Of all our messages. Every MPI has tags up to 32,767."""
@@ -67,8 +67,8 @@ class MpiJob:
         self._mpi = MPI
         self._world = MPI.COMM_WORLD
         self._status = MPI.Status()
-        self._guard = threading.RLock()
-        self._in_use = threading.Lock()
+        self._guard = new_reentrant_lock()
+        self._in_use = new_lock()
         self._process = os.getpid()
         self._farewell: Callable[[], None] | None = None
         self.rank: int = self._world.Get_rank()

@@ -1,8 +1,9 @@
 """`DEBUG_OUTPUT`: all that the logger ``exdbsql.cluster`` says goes to stderr while a node of this process asks for that."""
 
 import logging
-import threading
 from typing import Final
+
+from exdbsql.schema.locks import new_reentrant_lock
 
 log = logging.getLogger("exdbsql.cluster")
 
@@ -11,7 +12,7 @@ class Tracing:
     """The logger is the process's, so the first node that asks begins the trace, and the last one leaves the logger as it was found."""
 
     def __init__(self) -> None:
-        self._lock = threading.RLock()  # the handler of a signal may close a node
+        self._lock = new_reentrant_lock()  # the handler of a signal may close a node
         self._askers: set[object] = set()
         self._handler: logging.Handler | None = None
         self._former_level = logging.NOTSET

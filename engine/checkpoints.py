@@ -6,12 +6,12 @@ database, and a start takes in proportion to its size.
 """
 
 import logging
-import threading
 from collections.abc import Callable, Generator
 from typing import Final
 
 from exdbsql.engine.wal import CheckpointFile, WriteAheadLog
 from exdbsql.schema.errors import Error
+from exdbsql.schema.locks import new_lock
 
 log = logging.getLogger("exdbsql.engine")
 
@@ -36,7 +36,7 @@ class Checkpoints:
         self.is_under_way = False
         self._log = log
         self._rest: tuple[CheckpointFile, Generator[bytes, None, None]] | None = None
-        self._writing = threading.Lock()
+        self._writing = new_lock()
         self._written_for = 0
         self._put_off = 0
 

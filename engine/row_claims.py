@@ -10,7 +10,6 @@ row that nobody has" get different rows, instead of the same one and a conflict 
 Claims last until the end of their transaction, and are those of one node. Between nodes there are none; there the commit decides.
 """
 
-from threading import Lock
 from typing import Final
 
 from exdbsql.engine.single_change import SingleChange
@@ -18,6 +17,7 @@ from exdbsql.engine.snapshots import SnapshotRegistry
 from exdbsql.engine.table import TableStore
 from exdbsql.engine.transaction import Transaction
 from exdbsql.engine.versions import Key
+from exdbsql.schema.locks import new_lock
 
 _SOME: Final = 64
 """So many claims may be of transactions that have ended, before they are looked through."""
@@ -30,7 +30,7 @@ class RowClaims:
         self._snapshots = snapshots
         self._holders: dict[tuple[TableStore, Key], Transaction] = {}
         self._most = _SOME
-        self._lock = Lock()
+        self._lock = new_lock()
 
     def take(self, transaction: Transaction, store: TableStore, key: Key) -> bool:
         """Claim a row for a transaction; False where it is taken."""

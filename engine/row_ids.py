@@ -5,10 +5,11 @@ an id is (node id + 1) << 52, plus milliseconds since 2025 << 12 at the start of
 node would have to have inserted more than 4,096 rows in every millisecond of its former life to meet its own ids again.
 """
 
-import threading
 import time
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Final
+
+from exdbsql.schema.locks import new_lock
 
 if TYPE_CHECKING:
     from exdbsql.engine.table import TableStore
@@ -22,7 +23,7 @@ class RowIds:
     __slots__ = ("_lock", "_next")
 
     def __init__(self) -> None:
-        self._lock = threading.Lock()
+        self._lock = new_lock()
         self._next = 1
 
     def take(self, number: int) -> int:

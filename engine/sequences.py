@@ -14,7 +14,6 @@ A durable database writes ahead too: where a start would go on, for `AHEAD` valu
 A sequence that a transaction has made itself is its own until it commits; where it has got to goes with the commit.
 """
 
-import threading
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final, Protocol
@@ -24,6 +23,7 @@ from exdbsql.schema.ddl_actions import SetIdentity
 from exdbsql.schema.ddl_statements import AlterSequence, AlterTable, DdlStatement
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import DataError, OperationalError
+from exdbsql.schema.locks import new_lock
 from exdbsql.schema.sqlstate import (
     NUMERIC_VALUE_OUT_OF_RANGE,
     OBJECT_NOT_IN_PREREQUISITE_STATE,
@@ -102,8 +102,8 @@ class SequenceValues:
         self.keep: Callable[[int, int], None] | None = None
         self._kept: dict[int, _Kept] = {}
         self._blocks: dict[int, _Block] = {}
-        self._lock = threading.Lock()
-        self._asking = threading.Lock()
+        self._lock = new_lock()
+        self._asking = new_lock()
 
     def next(self, sequence: Sequence, log: SequenceLog | None = None) -> int:
         """The next value; from a block of this node's where there is a `log`.

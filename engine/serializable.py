@@ -12,7 +12,6 @@ listed (:class:`RecentChanges`) only while a transaction of this kind is open.
 
 from collections import deque
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from threading import Lock
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine import constraints
@@ -23,6 +22,7 @@ from exdbsql.engine.table import TableStore
 from exdbsql.engine.transaction import Transaction
 from exdbsql.engine.versions import Key, Row
 from exdbsql.schema.errors import IntegrityError
+from exdbsql.schema.locks import new_lock
 from exdbsql.schema.table import TableKind
 
 if TYPE_CHECKING:
@@ -47,7 +47,7 @@ class RecentChanges:
     def __init__(self) -> None:
         self.entries: deque[tuple[int, Changed]] | None = None
         self._open: dict[SerializableTransaction, None] = {}
-        self.lock = Lock()
+        self.lock = new_lock()
 
     def watch(self, transaction: "SerializableTransaction") -> None:
         """List what is committed from now on; call it under the commit lock, before the snapshot is taken."""

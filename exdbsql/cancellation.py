@@ -15,6 +15,7 @@ from time import monotonic, sleep
 from typing import ClassVar, Final
 
 from exdbsql import swallowed
+from exdbsql.schema.locks import new_lock
 from exdbsql.schema.sqlstate import QUERY_CANCELED
 
 _send = ctypes.pythonapi["PyThreadState_SetAsyncExc"]
@@ -66,7 +67,7 @@ class Cancellation:
         self._sent_at = 0.0
         self._lost: type[StatementCancelled] | None = None
         self._followed = False
-        self._lock = threading.Lock()
+        self._lock = new_lock()
 
     def end(self) -> None:
         """The session has ended."""

@@ -11,7 +11,6 @@ DDL is refused while detached: the numbers of tables must be the same on all nod
 """
 
 import logging
-import threading
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -28,6 +27,7 @@ from exdbsql.local_changes import LocalChange, list_of, script_of
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ClusterError, DdlNotSupportedError, OperationalError
+from exdbsql.schema.locks import new_lock
 from exdbsql.schema.table import TableKind
 
 log = logging.getLogger("exdbsql.cluster")
@@ -47,7 +47,7 @@ class Detachment:
     def __init__(self, engine: Engine) -> None:
         self._engine = engine
         self._before: dict[TableStore, dict[Key, Row | None]] = {}
-        self._lock = threading.Lock()
+        self._lock = new_lock()
         self._is_over = False
         engine.leave_cluster()
 

@@ -6,7 +6,6 @@ the same one, as programs expect that use a connection per thread. It is closed 
 A folder is made where there is none. One that holds something else is refused, because whoever names it has most likely mistyped.
 """
 
-import threading
 from pathlib import Path
 from typing import Any, Final
 
@@ -17,6 +16,7 @@ from exdbsql.engine.storage import Storage
 from exdbsql.engine.wal import is_free
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import InterfaceError, OperationalError
+from exdbsql.schema.locks import new_reentrant_lock
 
 TARGETS: Final = "connect() opens a database in memory, connect('path/to/folder') a durable one, connect('exdb://host:port/') a node over the network"
 
@@ -43,7 +43,7 @@ class _FolderDatabase(Database):
 
 
 _open: dict[Path, _FolderDatabase] = {}
-_guard = threading.RLock()
+_guard = new_reentrant_lock()
 
 
 def connect_folder(target: str | Path) -> Connection:

@@ -25,6 +25,7 @@ from typing import Final
 from exdbsql.cancellation import Cancellation, StatementCancelled
 from exdbsql.engine.atomic import copy_of
 from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.locks import new_lock
 from exdbsql.schema.size_limits import MEMORY_CHECKS
 from exdbsql.schema.sqlstate import OUT_OF_MEMORY
 
@@ -85,7 +86,7 @@ class StatementWatch:
     def __init__(self) -> None:
         self._limits: dict[Cancellation, Limits] = {}
         self._seen: dict[Cancellation, _Seen] = {}
-        self._lock = threading.Lock()
+        self._lock = new_lock()
         self._changed = threading.Event()
         self._thread: threading.Thread | None = None
 

@@ -11,8 +11,10 @@ import threading
 from collections.abc import Callable
 from typing import Any, Final
 
+from exdbsql.schema.locks import new_lock
+
 _under_way: Final[dict[int, Callable[[type[Any]], None]]] = {}
-_lock: Final = threading.Lock()
+_lock: Final = new_lock()
 
 
 class _Hook:

@@ -10,7 +10,6 @@ is cut off. What counts is time spent waiting: a client that was itself paused b
 import contextlib
 import select
 import socket
-import threading
 from collections import deque
 from time import monotonic
 from typing import Any, Final
@@ -20,6 +19,7 @@ from exdbsql.address import Address, SharedName
 from exdbsql.protocol import FrameReader
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
+from exdbsql.schema.locks import new_lock
 from exdbsql.shared_socket import connect_as
 
 CHUNK: Final = 256 * 1024
@@ -83,7 +83,7 @@ class WireSocket:
         self._advice = advice
         self._reader = FrameReader(protocol.DEFAULT_FRAME_LIMIT)
         self._received: deque[list[Any]] = deque()
-        self._sending = threading.Lock()
+        self._sending = new_lock()
         self._leaving: tuple[int, memoryview, list[int]] | None = None
         """The request that was sent last: its id, its bytes, and how many of them went each time."""
         self._interval_s = self._limit_s = 0.0
