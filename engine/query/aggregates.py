@@ -86,7 +86,7 @@ def find_aggregate(name: str, argument: SqlType | None) -> AggregateFunction | N
 def _over_numbers(name: str, argument: SqlType) -> AggregateFunction | None:
     if name == "sum":
         if argument.is_float:
-            return AggregateFunction(REAL if argument == REAL else DOUBLE, "sum_float({0})")
+            return AggregateFunction(argument, "sum_real({0})" if argument == REAL else "sum_float({0})")
         if argument.name in ("smallint", "integer"):
             return AggregateFunction(BIGINT, "sum_bigint({0})")
         return AggregateFunction(NUMERIC, "sum_numeric({0})")

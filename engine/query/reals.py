@@ -4,37 +4,29 @@ A real is stored as the Python float that equals its four bytes: 4.7 is 4.699999
 Output uses the shortest decimal number that reads back as the same real, as in PostgreSQL.
 """
 
-import struct
 from collections.abc import Callable, Sequence
 from functools import lru_cache
-from typing import Any, Final
+from math import isfinite
+from typing import Any
 
 from exdbsql.engine.coercion_rules import uses_old_rules
 from exdbsql.engine.query.expressions import Call, Expr
 from exdbsql.engine.query.library.array_values import map_array
 from exdbsql.schema.array import Array
+from exdbsql.schema.float_digits import real_digits
 from exdbsql.schema.types import REAL, SqlType
-
-_pack: Final = struct.Struct("f").pack
-_SMALLEST_NORMAL: Final = 2.0**-126
-_OVERFLOW: Final = 2.0**128
 
 
 def shortest_real(value: Any) -> Any:
     """The output form of a real, an array of reals or NULL."""
     if type(value) is float:
-        return _shortest(value) if 0 < abs(value) < _OVERFLOW else value
+        return _shortest(value) if value and isfinite(value) else value
     return map_array(value, shortest_real) if isinstance(value, Array) else value
 
 
 @lru_cache(maxsize=4096)
 def _shortest(value: float) -> float:
-    packed = _pack(value)
-    for digits in range(6 if abs(value) >= _SMALLEST_NORMAL else 1, 9):
-        candidate = float(f"{value:.{digits}g}")
-        if _pack(candidate) == packed:
-            return candidate
-    return float(f"{value:.9g}")
+    return float(real_digits(value))
 
 
 def holds_reals(t: SqlType | None) -> bool:

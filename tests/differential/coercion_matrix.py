@@ -1,6 +1,7 @@
 """Statements that combine every pair of types with every operator in every form, and their comparison with PostgreSQL."""
 
 import math
+import re
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
 from itertools import product
@@ -35,7 +36,9 @@ TYPES = {
     "date": Type("date", "moment", ["2025-05-01", "2025-05-02"], (date(2025, 5, 1), date(2025, 5, 2))),
     "timestamp": Type("timestamp", "moment", MOMENTS, (MIDNIGHT, MORNING)),
     "timestamp3": Type("timestamp(3)", "moment", MOMENTS),
-    "timestamptz": Type("timestamptz", "moment", MOMENTS, (MIDNIGHT.replace(tzinfo=UTC), datetime.fromisoformat("2025-05-01 11:30+02"))),
+    "timestamptz": Type(
+        "timestamptz", "moment", MOMENTS, (MIDNIGHT.replace(tzinfo=UTC), datetime.fromisoformat("2025-05-01 11:30+02"))
+    ),
     "time": Type("time", "time", ["09:30", "00:00"], (time(9, 30), time(1))),
     "interval": Type("interval", "time", ["09:30", "1 day", "25:00"], (timedelta(hours=9.5), timedelta(1))),
     "boolean": Type("boolean", "boolean", ["true", "false"], (True, False)),
@@ -74,24 +77,45 @@ def statements(left, right):
             if related or parameters:
                 yield f"SELECT id, ({value} {op} v)::text FROM {a}", parameters
     for op in ("UNION", "UNION ALL", "INTERSECT", "EXCEPT") if related else ("UNION",):
-        yield f"SELECT v::text FROM (SELECT v FROM {a} {op} SELECT v FROM {b}) s".replace("v::text", canonical(kind)), ()
+        yield (
+            f"SELECT v::text FROM (SELECT v FROM {a} {op} SELECT v FROM {b}) s".replace("v::text", canonical(kind)),
+            (),
+        )
     if not related:
         for condition in ("a.v = b.v", "a.v < ANY (ARRAY[b.v])", f"a.v IN (SELECT v FROM {b})"):
             yield f"SELECT a.id, b.id FROM {a}, {b} WHERE {condition}", ()
         for value in kind.parameters[:1]:
             yield f"SELECT id FROM {a} WHERE v < ?", (value,)
         return
-    for value in ("coalesce(a.v, b.v)", "nullif(a.v, b.v)", "greatest(a.v, b.v)", "CASE WHEN a.id > 1 THEN a.v ELSE b.v END"):
+    for value in (
+        "coalesce(a.v, b.v)",
+        "nullif(a.v, b.v)",
+        "greatest(a.v, b.v)",
+        "CASE WHEN a.id > 1 THEN a.v ELSE b.v END",
+    ):
         yield f"SELECT x, y, {canonical(kind)} FROM (SELECT a.id x, b.id y, {value} v FROM {a}, {b}) s", ()
     for value in kind.parameters:
         yield f"SELECT id, coalesce(v, ?)::text, nullif(v, ?)::text FROM {a}", (value, value)
-    yield f"SELECT a.id, b.id, CASE a.v WHEN b.v THEN 1 ELSE 0 END, a.v IN (b.v, NULL), (a.v, 1) < (b.v, 2) FROM {a}, {b}", ()
+    yield (
+        f"SELECT a.id, b.id, CASE a.v WHEN b.v THEN 1 ELSE 0 END, a.v IN (b.v, NULL), (a.v, 1) < (b.v, 2) FROM {a}, {b}",
+        (),
+    )
     yield f"SELECT id, {shown(f'v::{kind.sql}')} FROM {a} WHERE id = 1", ()
     for tables in ("plain", "indexed"):
         yield from filters(f"{tables}_{left} a", f"{tables}_{right} b", kind)
     if left == right:
-        for value in ("to_jsonb(v)", "to_json(a)", "concat(v, '|')", "format('%s|', v)", "ARRAY[v]", "array_to_string(ARRAY[v], '')"):
+        for value in (
+            "to_jsonb(v)",
+            "to_json(a)",
+            "concat(v, '|')",
+            "format('%s|', v)",
+            "ARRAY[v]",
+            "array_to_string(ARRAY[v], '')",
+        ):
             yield f"SELECT id, ({value})::text FROM {a} WHERE id = 1", ()
+        if kind.family == "number":
+            yield f"SELECT sum(v)::float8 FROM {a} WHERE id < 4", ()
+            yield f"SELECT id, sum(v) OVER (ORDER BY id) FROM {a}", ()
         if kind.family in ("number", "text", "moment"):
             yield f"SELECT v FROM {a}", ()
             yield f"SELECT min(v), max(v), json_agg(v)::text FROM {a} WHERE id = 1", ()
@@ -171,17 +195,26 @@ def differences(ours, theirs, cases):
         expected = outcome(theirs, theirs.Error, text, parameters)
         for _ in range(1 if isinstance(expected, str) else 3):
             found = outcome(ours, exdbsql.Error, sql, parameters)
-            if not agrees(found, expected, parameters):
+            if not agrees(found, expected, sql, parameters):
                 if isinstance(found, list) and isinstance(expected, list):
                     found, expected = [r for r in found if r not in expected], [r for r in expected if r not in found]
                 yield f"{sql} {parameters}: {str(found)[:90]}, PostgreSQL {str(expected)[:90]}"
                 break
 
 
-def agrees(found, expected, parameters):
+def is_extension(sql, parameters):
+    """Whether exdbsql may accept a statement whose types PostgreSQL refuses."""
+    if parameters:  # a parameter whose own type has no operator takes the type of its context
+        return True
+    types = set(re.findall(r"(?:plain|indexed)_(\w+)", sql))
+    if types == {"time", "interval"} or (types == {"time"} and " + " in sql):  # a time is read as an interval
+        return True
+    return "||" in sql and {TYPES[name].family for name in types} == {"text", "integers"}  # the array becomes text
+
+
+def agrees(found, expected, sql, parameters):
     if found == "XX000":
         return False
     if isinstance(expected, str):
-        # A parameter whose own type has no operator takes the type of its context, where PostgreSQL refuses it.
-        return isinstance(found, str) or (bool(parameters) and expected.startswith("42"))
+        return isinstance(found, str) or (expected.startswith("42") and is_extension(sql, parameters))
     return found == expected

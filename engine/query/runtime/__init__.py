@@ -19,6 +19,7 @@ from exdbsql.engine.query.runtime import (
     text,
     windows,
 )
+from exdbsql.engine.query.runtime.real_sums import sum_real
 from exdbsql.schema.types import GUARD_NAMES
 
 ALL_NAMES: Final[dict[str, object]] = {
@@ -27,6 +28,7 @@ ALL_NAMES: Final[dict[str, object]] = {
     **text.NAMES,
     **regular_expressions.NAMES,
     **moments.NAMES,
+    "sum_real": sum_real,
     **aggregation.NAMES,
     **relations.NAMES,
     **ordering.NAMES,

@@ -21,6 +21,7 @@ from exdbsql.engine.query.runtime.arithmetic import (
     numeric_square_root,
     out_of_range,
 )
+from exdbsql.engine.query.runtime.real_sums import running_reals
 from exdbsql.engine.query.runtime.window_frames import Frames, places_of
 from exdbsql.engine.query.runtime.window_ranges import (
     OVER_RANGES,
@@ -270,6 +271,7 @@ _RUNNING: Final[dict[str, Callable[[Sequence[Any]], list[Any]]]] = {
     "count": _running_counts,
     "sum_bigint": _running_bigints,
     "sum_float": _running_floats,
+    "sum_real": lambda mine: checked_floats(running_reals(mine), mine),
     "sum_numeric": _running_numerics,
     "avg_float": _running_means,
     "avg_numeric": _running_numeric_means,

@@ -21,6 +21,7 @@ from exdbsql.engine.query.runtime.arithmetic import (
     numeric_square_root,
     out_of_range,
 )
+from exdbsql.engine.query.runtime.real_sums import sum_real
 
 
 class Skipped:
@@ -194,6 +195,7 @@ OVER_RANGES: Final[dict[str, Callable[[Sequence[Any]], Reader]]] = {
     "sum_bigint": _sum_reader("sum_bigint"),
     "sum_numeric": _sum_reader("sum_numeric"),
     "avg_numeric": _sum_reader("avg_numeric"),
+    "sum_real": _tree_reader(add, lambda total, n: sum_real([total])),
     "sum_float": _tree_reader(add, lambda total, n: total),
     "avg_float": _tree_reader(add, lambda total, n: total / n),
     "min_value": _tree_reader(smaller, lambda found, n: found),
