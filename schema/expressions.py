@@ -11,15 +11,15 @@ from decimal import Decimal
 from functools import lru_cache
 from typing import Any, Final
 
-import sqlglot
 from sqlglot import exp
 from sqlglot.errors import ParseError, SqlglotError
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.canonical import called_name, canonical_text, shadow, types_before_strings, without_disguise
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.identifiers import did_you_mean, fold, quote_name, quote_text
 from exdbsql.schema.number_types import read_numeric
+from exdbsql.schema.sql_parser import parse_text
 from exdbsql.schema.tokens import TokenKind, tokenize
 from exdbsql.schema.types import SqlType
 
@@ -155,10 +155,12 @@ def _parse(text: str) -> exp.Expr:
     if not text.strip():
         raise ProgrammingError("an expression is missing", sqlstate=sqlstate.SYNTAX_ERROR, position=0, statement=text)
     try:
-        first, *others = sqlglot.parse(shadow(text, expression=True), read="postgres")
+        first, *others = parse_text(shadow(text, expression=True))
     except ParseError as problem:
         raise parse_error(problem, text) from problem
-    except (SqlglotError, RecursionError) as problem:
+    except RecursionError:
+        raise OperationalError("the statement is nested too deeply", sqlstate=sqlstate.STATEMENT_TOO_COMPLEX) from None
+    except SqlglotError as problem:
         message = f"cannot read this expression: {problem}"
         raise ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR, position=0, statement=text) from problem
     if first is None or others:
