@@ -5,7 +5,6 @@ exchange of DISTRIBUTED tables brings, the state that a joining node receives. `
 replaced as one value, so that a snapshot knows which position of the log it saw. A database alone never moves the position.
 """
 
-import threading
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
@@ -45,6 +44,7 @@ from exdbsql.engine.write_set import TableWrites, WriteSet, write_set_of
 from exdbsql.schema.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error, InterfaceError, InternalError, NotSupportedError, ProgrammingError
+from exdbsql.schema.locks import new_lock
 from exdbsql.schema.sqlstate import UNDEFINED_TABLE
 from exdbsql.schema.table import TableKind
 
@@ -96,7 +96,7 @@ class Database:
         self.unpruned: dict[TableStore, None] = {}
         self.recent = RecentChanges()
         self.pending_reads: dict[PreparedCommit, ReadSet] = {}
-        self.commit_lock = threading.Lock()
+        self.commit_lock = new_lock()
         self.node_id = node_id
         self.memory_limit = memory_limit
         self.memory_used = 0
