@@ -13,6 +13,8 @@ from exdbsql.cancellation import BUSY, Cancellation, StatementCancelled
 from exdbsql.cluster import callbacks
 from exdbsql.forking import hint_after_fork
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.date_style import DEFAULT
+from exdbsql.schema.date_style import current as current_date_style
 from exdbsql.schema.errors import Error, InterfaceError, InternalError, OperationalError
 from exdbsql.schema.number_types import numeric_overflow
 from exdbsql.transaction_block import TransactionBlock
@@ -23,6 +25,7 @@ class Turns:
 
     Attributes:
         block: the transaction, which fails where what runs does.
+        date_style: the setting DateStyle, which is in force while something runs.
 
     Args:
         in_cluster: whether the database has a node of a cluster, which waits for its callbacks.
@@ -31,6 +34,7 @@ class Turns:
     block: TransactionBlock
 
     def __init__(self, *, in_cluster: bool) -> None:
+        self.date_style = DEFAULT
         self._running = Cancellation()
         self._in_cluster = in_cluster
 
@@ -50,6 +54,8 @@ class Turns:
         running.thread = BUSY
         try:
             try:
+                if self.date_style is not current_date_style.get():
+                    return self.date_style.run(work, first, second)
                 return work(first, second)
             finally:
                 running.thread = BUSY  # nothing is delivered after this
