@@ -5,7 +5,7 @@ which also tells `cancel` whom to stop.
 """
 
 from collections.abc import Callable
-from decimal import Overflow
+from decimal import Overflow, getcontext, setcontext
 from threading import get_ident
 from typing import Any
 
@@ -15,6 +15,7 @@ from exdbsql.forking import hint_after_fork
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.date_style import DEFAULT
 from exdbsql.schema.date_style import current as current_date_style
+from exdbsql.schema.decimal_context import SessionContext
 from exdbsql.schema.errors import Error, InterfaceError, InternalError, OperationalError
 from exdbsql.schema.number_types import numeric_overflow
 from exdbsql.transaction_block import TransactionBlock
@@ -37,6 +38,7 @@ class Turns:
         self.date_style = DEFAULT
         self._running = Cancellation()
         self._in_cluster = in_cluster
+        self._decimal_context = SessionContext()
 
     def carry_out(self, work: Callable[[Any, Any], Any], first: Any, second: Any) -> Any:
         """Run ``work(first, second)`` as what the session does now; it says itself where it can be cancelled. An error fails the transaction.
@@ -46,7 +48,7 @@ class Turns:
             ClusterError: the caller is a callback of the cluster.
             Error: what `work` raises, as one of ours.
         """
-        running = self._running
+        running, context, host_context = self._running, self._decimal_context, getcontext()
         if running.thread:
             raise self._why_not()
         if callbacks.inside and self._in_cluster:
@@ -54,6 +56,8 @@ class Turns:
         running.thread = BUSY
         try:
             try:
+                context.host = host_context
+                setcontext(context)
                 if self.date_style is not current_date_style.get():
                     return self.date_style.run(work, first, second)
                 return work(first, second)
@@ -71,6 +75,7 @@ class Turns:
             raise as_error(problem) from problem
         finally:
             running.thread = running.at_rest
+            setcontext(host_context)
 
     def carry_out_cancellable(self, work: Callable[..., Any], *arguments: Any) -> Any:
         """The same for work that can be cancelled throughout."""

@@ -195,7 +195,7 @@ def _normal(value: object, depth: int) -> Any:
         return int(value) if value.bit_length() <= _MAX_INT_BITS else integer_to_numeric(value)
     if isinstance(value, (float, Decimal)):
         text = format_double(value) if isinstance(value, float) else str(value)
-        if not Decimal(value).is_finite():
+        if not Decimal(text).is_finite():
             raise DataError(f"JSON has no number {text}", sqlstate=sqlstate.INVALID_TEXT_REPRESENTATION)
         return number_of(text)
     if depth == 0:
