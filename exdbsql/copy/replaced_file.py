@@ -28,7 +28,9 @@ def replacing(path: Path) -> Iterator[BinaryIO]:
         return
     fresh = path.with_name(f".{secrets.token_hex(8)}.copy")
     try:
-        with open(os.open(fresh, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o666), "wb") as file:
+        with open(
+            os.open(fresh, os.O_CREAT | os.O_EXCL | os.O_WRONLY | getattr(os, "O_BINARY", 0), 0o666), "wb"
+        ) as file:
             if present is not None:
                 path.open("r+b").close()  # raises for a file that may not be written
                 os.fchmod(file.fileno(), stat.S_IMODE(present.st_mode))
@@ -50,5 +52,7 @@ def _status(path: Path) -> os.stat_result | None:
 def _can_be_replaced(path: Path, present: os.stat_result | None) -> bool:
     if present is None:
         return True
+    if not hasattr(os, "geteuid"):  # The owner and permissions cannot be preserved.
+        return False
     is_own = stat.S_ISREG(present.st_mode) and present.st_uid == os.geteuid() and present.st_nlink == 1
     return is_own and os.access(path.parent, os.W_OK)
