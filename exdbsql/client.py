@@ -11,7 +11,6 @@ its table is known to be of another kind. `resume` goes on as a new session with
 """
 
 import itertools
-import threading
 import warnings
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -41,6 +40,7 @@ from exdbsql.schema.errors import (
     ProtocolError,
 )
 from exdbsql.schema.identifiers import quote_name, quote_text
+from exdbsql.schema.locks import new_lock
 from exdbsql.sendable import changed_by, check_text, may_commit, no_sql_value, packed, sendable
 from exdbsql.wire_socket import WireSocket
 
@@ -76,7 +76,7 @@ class RemoteSession:
         self._autocommit = False
         self._notices: list[str] = []
         self._request_ids = itertools.count(1)
-        self._busy = threading.Lock()
+        self._busy = new_lock()
         self._cluster = RemoteCalls(lambda name, arguments: self._ask("call", name, arguments))
         self._begin(hosts.first())
         close_in_children(self)
