@@ -58,7 +58,7 @@ STRING_CONTINUATION = r"[ \t\f]*+(?:--[^\n\r]*+)?[\n\r](?:\s|--[^\n\r]*+)*+"
 
 _LEXICON = re.compile(
     r"""
-      (?P<blank> (?: \s+ | --[^\n]* )+ )
+      (?P<blank> (?: \s+ | --[^\r\n]* )+ )
     | (?P<comment> /\* )
     | (?P<escaped> [eE]'(?:[^'\\]|\\.|'')*(?P<escaped_end>')? )
     | (?P<string> [bBxXnN]?'(?:[^']|'')*(?P<string_end>')? )

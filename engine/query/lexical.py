@@ -23,7 +23,7 @@ _ESCAPED = r"'(?:[^'\\]|\\.|'')*'"
 _NUMBER = r"(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?"
 _PLAIN: Final = re.compile(rf"({_STRING}|(?<![\w$.\x80-\U0010ffff]){_NUMBER}(?![\w$.]))")
 _CAREFUL: Final = re.compile(
-    r"(\"(?:[^\"]|\"\")*\"|--[^\n]*|/\*.*?\*/|\$((?:[A-Za-z_]\w*)?)\$.*?\$\2\$|\$\d+"
+    r"(\"(?:[^\"]|\"\")*\"|--[^\r\n]*|/\*.*?\*/|\$((?:[A-Za-z_]\w*)?)\$.*?\$\2\$|\$\d+"
     rf"|[eE]{_ESCAPED}(?:{STRING_CONTINUATION}{_ESCAPED})*|(?:[bBxXnN]|[uU]&){_STRING}(?:{STRING_CONTINUATION}{_STRING})*|[^\W\d][\w$]*"
     rf"|{_STRING}(?P<continued>{STRING_CONTINUATION}{_STRING})*|{_NUMBER}(?![\w$.]))",
     re.DOTALL,
