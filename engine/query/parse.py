@@ -30,6 +30,7 @@ from exdbsql.engine.query.tokens import SPECIAL_FORMS, rewritten, without_catalo
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.identifiers import did_you_mean
+from exdbsql.schema.sql_parser import parse_tokens
 
 CALLED_PLAINLY: Final = frozenset({*_FUNCTIONS, *AGGREGATE_NAMES, *WINDOW_FUNCTIONS, *SPECIAL_FORMS})
 _VERBS: Final = frozenset(
@@ -158,7 +159,7 @@ def parse_statement(
     tokens, placeholders = _number_placeholders(tokens, text)
     try:
         with _quietly():
-            trees = _POSTGRES.parser().parse(tokens, text)
+            trees = parse_tokens(tokens, text)
     except ParseError as error:
         _raise_syntax_error(text, tokens, error)
     if len(trees) != 1 or trees[0] is None:
