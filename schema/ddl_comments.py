@@ -13,7 +13,9 @@ _WHOLE = ("table", "index", "sequence", "type", "view")
 def read_comment(reader: TokenReader) -> CommentOn | NoEffect:
     """What follows COMMENT."""
     reader.expect("on")
-    if reader.accept_new("schema", "public") or reader.accept_new("extension", "plpgsql"):
+    target = tuple(token.value for token in (reader.peek(), reader.peek(1)) if token is not None)
+    if target in (("schema", "public"), ("extension", "plpgsql")) and reader.accept_new(target[0]):
+        reader.name()
         _read_text(reader)
         return NoEffect("COMMENT")
     if whole := reader.accept_one_of(*_WHOLE):

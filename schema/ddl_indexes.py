@@ -90,9 +90,9 @@ def _read_direction(reader: TokenReader) -> tuple[bool, bool]:
 def _read_other_method(reader: TokenReader, *, unique: bool) -> None:
     token = reader.take()
     method = f'index method "{token.value}"'
-    if not token.is_word("gin", "gist", "spgist", "brin"):
+    if token.value not in ("btree", "hash", "gin", "gist", "spgist", "brin"):
         raise reader.not_supported(method, at=token, hint="Leave USING out: an index serves equality and ranges.")
-    if unique:
+    if unique and token.value != "btree":
         raise reader.not_supported(f"a unique index with {method}", at=token)
     reader.uses(method)
 

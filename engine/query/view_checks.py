@@ -22,8 +22,8 @@ def check_views(dictionary: Dictionary) -> None:
             check_view(view, dictionary)
 
 
-def check_view(view: View, dictionary: Dictionary) -> None:
-    """Bind the query of one view; raises what `check_views` raises."""
+def check_view(view: View, dictionary: Dictionary) -> list[str]:
+    """Bind the query of one view and return its column names; raises what `check_views` raises."""
     parsed = parse_statement(view.query, types=dictionary.types)
     context = StatementContext.of(parsed, dictionary, ())
     names = [column.name for column in output_columns(settle(context, QueryBinder(context).bind(parsed.tree, None)))]
@@ -39,3 +39,4 @@ def check_view(view: View, dictionary: Dictionary) -> None:
         if key.kind == "COLUMN" and key.name == view.name and key.part not in names:
             message = f'column "{key.part}" of relation "{view.name}" does not exist'
             raise ProgrammingError(message, sqlstate=UNDEFINED_COLUMN, detail="A comment refers to this column.")
+    return names

@@ -97,6 +97,9 @@ class ModelNode:
     def require_quorum(self) -> None:
         pass
 
+    def require_level(self, level: int, feature: str) -> None:
+        pass
+
     def wait_ready(self, timeout: float | None = None) -> None:
         pass
 

@@ -180,10 +180,10 @@ def test_views_hold_what_they_read(made: Dictionary) -> None:
     ("marked", "state"),
     [
         ("alter table t add constraint c ^exclude using gist (a with =)", "0A000"),
-        ("alter table t add check (a > 0) ^not valid", "0A000"),
+        ("alter table t add unique (a) ^not valid", "0A000"),
         ("alter table t ^owner to me", "0A000"),
-        ("alter table t alter a ^set statistics 5", "0A000"),
-        ("alter table t alter a ^restart", "0A000"),
+        ("alter table t alter a ^drop expression", "0A000"),
+        ("alter table t ^enable row level security", "0A000"),
         ("alter table t alter a type ^nope", "42704"),
         ("alter table t alter a set default ^b", "0A000"),
         ("alter table t add a int check (a ^> )", "42601"),

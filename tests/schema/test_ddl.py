@@ -158,21 +158,21 @@ MISTAKES = [
 ]
 
 UNSUPPORTED = [
-    ("create table t (a text ^collate \"C\")", "COLLATE"),
+    ("create table t (a text ^collate \"de_DE\")", "COLLATE"),
     ("create table t (a int, ^exclude using gist (a with =))", "an EXCLUDE constraint"),
     ("create table t (^like u)", "LIKE"),
     ("create table t (a int default ^b)", "a column reference in a DEFAULT"),
     ("create table t (a int check (a in (select ^1)))", "a subquery in check constraints"),
-    ("create ^unlogged table t (a int)", "CREATE UNLOGGED TABLE"),
+    ("^create foreign table t (a int)", "CREATE FOREIGN TABLE"),
     ("create table t (a int) ^partition by range (a)", "PARTITION BY"),
     ("create table t (a int) ^inherits (u)", "INHERITS"),
-    ("create table t (a int) ^with (fillfactor = 10)", "WITH (...)"),
+    ("create table t (a int) with (^oids = true)", "WITH OIDS"),
     ("create table ^app.t (a int)", "a schema other than public"),
-    ("create index i on t (a ^text_ops)", "operator class"),
-    ("create index i on t using ^gin (a)", "this index method"),
-    ("create index ^concurrently i on t (a)", "CONCURRENTLY"),
+    ("create index i on t (a ^backwards)", "operator class"),
+    ("create index i on t using ^hnsw (a)", "index method"),
+    ("create unique index i on t using ^gin (a)", "a unique index"),
     ("^create or replace function f()", "CREATE FUNCTION"),
-    ("^create materialized view v", "CREATE VIEW"),
+    ("^create materialized view v", "CREATE MATERIALIZED VIEW"),
     ("^drop schema s", "DROP SCHEMA"),
     ("^truncate t", "TRUNCATE"),
 ]  # fmt: skip

@@ -239,13 +239,19 @@ def _descriptions(dictionary: Dictionary) -> Callable[..., str | None]:
 
 
 def _column_descriptions(dictionary: Dictionary) -> Callable[[int, int], str | None]:
-    names = {oids.oid_of("class", name): table for name, table in dictionary.tables.items()}
+    from exdbsql.engine.query.view_checks import check_view  # The binder imports this module.
+
+    commented = {oids.oid_of("class", key.name): key.name for key in dictionary.comments if key.kind == "COLUMN"}
 
     def described(relation: int, number: int) -> str | None:
-        table = names.get(relation)
-        if table is None or not 1 <= number <= len(table.columns):
+        name = commented.get(relation)
+        if name is None:
             return None
-        return dictionary.comments.get(CommentKey("COLUMN", table.name, table.columns[number - 1].name))
+        view = dictionary.views.get(name)
+        columns = dictionary.tables[name].column_names if view is None else check_view(view, dictionary)
+        if not 1 <= number <= len(columns):
+            return None
+        return dictionary.comments.get(CommentKey("COLUMN", name, columns[number - 1]))
 
     return described
 

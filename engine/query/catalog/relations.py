@@ -251,10 +251,11 @@ def _constraint(dictionary: Dictionary, views: ViewColumns) -> Iterator[Row]:
             kind = "p" if key == primary else "u"
             yield row(key.name, kind, key, index=key.name, columns=_numbers(table, key.columns))
         for check in table.checks:
-            yield row(check.name, "c", None, expression=check.expression)
+            yield row(check.name, "c", None, expression=check.expression, is_valid=check.is_valid)
         for foreign in table.foreign_keys:
             parent = dictionary.tables[foreign.parent]
-            target = next((k for k in parent.unique_keys if set(k.columns) == set(foreign.parent_columns)), None)
+            unique = (index for index in all_indexes(dictionary, parent) if index.unique and index.is_plain)
+            target = next((index for index in unique if set(index.column_names) == set(foreign.parent_columns)), None)
             yield row(
                 foreign.name,
                 "f",
@@ -262,6 +263,7 @@ def _constraint(dictionary: Dictionary, views: ViewColumns) -> Iterator[Row]:
                 index=None if target is None else target.name,
                 columns=_numbers(table, foreign.columns),
                 parent=parent,
+                is_valid=foreign.is_valid,
             )
 
 
@@ -279,6 +281,7 @@ def _constraint_row(
     columns: Array | None = None,
     parent: Table | None = None,
     expression: str | None = None,
+    is_valid: bool = True,
 ) -> Row:
     actions, parent_columns = (" ", " ", " "), None
     if isinstance(key, ForeignKey) and parent is not None:
@@ -286,7 +289,7 @@ def _constraint_row(
         parent_columns = _numbers(parent, key.parent_columns)
     return (
         *(oids.oid_of("constraint", f"{table.name}.{name}"), name, namespace_of(table), kind),
-        *(key is not None and key.deferrable, key is not None and key.initially_deferred, True),
+        *(key is not None and key.deferrable, key is not None and key.initially_deferred, is_valid),
         *(oids.oid_of("class", table.name), 0, 0 if index is None else oids.oid_of("class", index), 0),
         *(0 if parent is None else oids.oid_of("class", parent.name), *actions, True, 0, True, columns),
         *(parent_columns, expression),
