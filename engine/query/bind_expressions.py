@@ -55,6 +55,7 @@ from exdbsql.engine.query.tokens import MARK
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.identifiers import did_you_mean
+from exdbsql.schema.recursion import recursive
 from exdbsql.schema.type_names import parse_type
 from exdbsql.schema.types import (
     BIGINT,
@@ -103,6 +104,7 @@ class ExpressionBinder:
         self.sets = sets
         self.windows = windows
 
+    @recursive
     def bind(self, node: exp.Expr) -> Expr:
         """The typed expression for a node."""
         kind = type(node)

@@ -50,6 +50,7 @@ from exdbsql.engine.query.plan import (
 from exdbsql.engine.query.runs import NotUsable
 from exdbsql.engine.query.scope import Scope
 from exdbsql.schema import sqlstate
+from exdbsql.schema.recursion import recursive
 from exdbsql.schema.types import BIGINT, TEXT, SqlType
 
 _SET_OPERATIONS = {exp.Union: "UNION", exp.Intersect: "INTERSECT", exp.Except: "EXCEPT"}
@@ -79,6 +80,7 @@ class QueryBinder:
         self.context = context
         self.ctes = dict(ctes or {})
 
+    @recursive
     def bind(self, node: exp.Expr, parent: Scope | None) -> Plan:
         """The plan of a query whose expressions may use the columns of `parent`."""
         with_ = node.args.get("with_")

@@ -29,12 +29,14 @@ from exdbsql.engine.query.library.row_order import ordered_as
 from exdbsql.engine.query.outputs import comparable_with_query
 from exdbsql.engine.query.plan import output_columns
 from exdbsql.schema import sqlstate
+from exdbsql.schema.recursion import recursive
 from exdbsql.schema.types import BOOLEAN, TEXT
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.bind_expressions import ExpressionBinder
 
 
+@recursive
 def is_row(node: exp.Expr) -> bool:
     """Whether a node is a row of values."""
     if isinstance(node, exp.Paren):

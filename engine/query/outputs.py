@@ -28,6 +28,7 @@ from exdbsql.engine.query.plan import (
     output_columns,
 )
 from exdbsql.engine.query.tokens import MARK
+from exdbsql.schema.recursion import recursive
 from exdbsql.schema.types import TEXT, SqlType
 
 
@@ -85,6 +86,7 @@ def output_name(node: exp.Expr) -> str:
     return _named(node)[0]
 
 
+@recursive
 def _named(node: exp.Expr) -> tuple[str, bool]:
     """The name, and whether it stands against a cast around it: one of a column or function does, one of a type does not."""
     if isinstance(node, exp.Alias):
