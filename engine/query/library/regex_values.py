@@ -184,8 +184,31 @@ def substring_pattern(text: str, pattern: str) -> str | None:
 @lru_cache(maxsize=512)
 def similar_matcher(pattern: str, escape: str) -> Expression:
     """A pattern of SIMILAR TO as an expression: % and _, and the operators of regular expressions."""
+    return regular_expression(_similar_source(pattern, escape), re.DOTALL)
+
+
+def similar_to_escape(pattern: str, escape: str = "\\") -> str:
+    """The regular expression for a SIMILAR TO pattern. PostgreSQL prints SIMILAR TO as a call of this function."""
+    return f"^{_similar_source(pattern, escape)}$"
+
+
+def like_escape(pattern: str, escape: str) -> str:
+    """The LIKE pattern with a backslash as its escape character. PostgreSQL prints ESCAPE as a call of this function."""
+    _require_escape(escape)
+    out, escaped = [], False
+    for c in pattern:
+        out.append(c if escaped else "\\" if c == escape else c * 2 if c == "\\" else c)
+        escaped = not escaped and c == escape
+    return "".join(out)
+
+
+def _require_escape(escape: str) -> None:
     if len(escape) > 1:
         raise DataError("invalid escape string", sqlstate="22019", hint="it must be empty or one character")
+
+
+def _similar_source(pattern: str, escape: str) -> str:
+    _require_escape(escape)
     out, i, in_class = [], 0, False
     while i < len(pattern):
         c = pattern[i]
@@ -206,7 +229,7 @@ def similar_matcher(pattern: str, escape: str) -> Expression:
             out.append(".*" if c == "%" else "." if c == "_" else c if c in "()|*+?{}," else re.escape(c))
         i += 1
     source = "".join(out)
-    return regular_expression(f"(?:{source})", re.DOTALL)
+    return f"(?:{source})"
 
 
 def similar_to(text: str, pattern: str, escape: str = "\\") -> bool:
