@@ -39,6 +39,7 @@ from exdbsql.read_committed import ATTEMPTS, STALE, kept_rows, pause
 from exdbsql.replication import Replication
 from exdbsql.result import Answer, Parameters, Result, result_of
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.date_style import DEFAULT, parse_date_style
 from exdbsql.schema.errors import (
     ConflictError,
     Error,
@@ -440,7 +441,7 @@ class Session(SessionDefinitions):
             raise InterfaceError("a stream is for COPY ... FROM STDIN and COPY ... TO STDOUT")
         try:
             self.block.check_not_failed()
-            return kind(self, statement)
+            return self.date_style.run(kind, self, statement)
         except BaseException:
             self.block.fail()
             raise
@@ -488,6 +489,8 @@ class Session(SessionDefinitions):
         try:
             if not isinstance(statement, (Commit, Rollback, RollbackTo)):
                 self.block.check_not_failed()
+            if self.date_style is not DEFAULT:
+                return self.date_style.run(run_own, self, self._database, statement)
             return run_own(self, self._database, statement)
         except BaseException:
             self.block.fail()
@@ -498,6 +501,10 @@ class Session(SessionDefinitions):
         if not self.block.is_open:  # what is set for transactions is for the next one
             self.block.modes.refresh()
         self.guarantees.refresh(self.settings)
+        style = parse_date_style(self.settings.get("datestyle"))
+        if style != self.date_style:
+            self.date_style = style
+            self._choose_catalog()
         self.block.given_values.settings_changed()
         self.limit_statements()
 

@@ -19,6 +19,7 @@ from exdbsql.engine.table import TableStore
 from exdbsql.engine.temporary import SessionCatalog, for_temporary
 from exdbsql.engine.transaction import Transaction
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.date_style import DEFAULT
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import NoQuorumError, NotSupportedError, ProgrammingError
 from exdbsql.session_commits import SessionCommits
@@ -209,13 +210,14 @@ class SessionDefinitions(SessionCommits):
         transaction = self.block.transaction
         private = None if transaction is None else transaction.catalog
         temporary = self.block.temporary.catalog if transaction is None else transaction.temporary
-        if private is None and temporary is None:
+        if private is None and temporary is None and self.date_style is DEFAULT:
             self._catalog, self._statements = self.engine, self._database.statements
         else:
             below = private or self.engine
             self._catalog = below if temporary is None else SessionCatalog(below, temporary)
             self._statements = StatementCache(self._catalog, self._database.statements.own)
-        self._planned = self._statements.planned
+        # Shortcuts run outside `carry_out`, where only the default DateStyle is in force.
+        self._planned = self._statements.planned if self.date_style is DEFAULT else {}
 
     def _prepare(self, sql: str, parameters: Any = None) -> PlannedStatement | Control | DdlText:
         """Look up or plan; an error here fails the transaction just as one of the running statement does."""

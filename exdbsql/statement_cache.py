@@ -18,6 +18,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.query.codegen.read_shortcut import ReadShortcut
 from exdbsql.engine.query.codegen.write_shortcut import FirstWrite, WriteShortcut
 from exdbsql.engine.query.context import ASSIGN
+from exdbsql.engine.query.definition_dates import with_iso_dates
 from exdbsql.engine.query.own_functions import OwnFunctions
 from exdbsql.engine.query.parameter_types import NeedsTypedPlan, ParameterTypes, own_type, wanted_types
 from exdbsql.engine.query.parameters import in_order
@@ -348,6 +349,7 @@ def _remember(cache: dict[Any, Any], key: Any, entry: Any, limit: int | None = N
 
 
 def _read_ddl(sql: str, dictionary: Dictionary) -> DdlText:
+    sql = with_iso_dates(sql, dictionary)
     statements: Sequence[DdlStatement] = parse_ddl(sql, dictionary.types)
     if len(statements) != 1:
         raise ProgrammingError(
