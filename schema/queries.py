@@ -21,6 +21,11 @@ def canonical_query(text: str) -> str:
     return canonical_text(text)
 
 
+def is_values_list(query: str) -> bool:
+    """Whether a canonical query is a bare VALUES list."""
+    return "VALUES" in query and isinstance(_parse(query), exp.Values)
+
+
 @lru_cache(maxsize=256)
 def read_relations(query: str) -> frozenset[str]:
     """The tables and views that a canonical query reads, those of its WITH clauses left out where they hide others."""
