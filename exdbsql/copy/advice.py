@@ -27,6 +27,17 @@ def is_blank(record: str, options: CopyOptions) -> bool:
     return not record.strip(" \t" + options.delimiter)
 
 
+def _may_be_utf16(text: str) -> bool:
+    return text.count("\0") * 3 > len(text)
+
+
+def line_end_hint(record: str, otherwise: str) -> str:
+    """The hint for a record with a stray CR or LF."""
+    if _may_be_utf16(record):
+        return _UTF16
+    return f"{otherwise} If the file mixes LF and CRLF line ends, convert it to one kind."
+
+
 def encoding_hint(data: bytes) -> str:
     """The hint for bytes that could not be decoded."""
     if data.startswith(_SIGNATURES):
@@ -38,10 +49,10 @@ def encoding_hint(data: bytes) -> str:
 
 def record_hint(record: str, line: int, sample: str, names: Sequence[str], options: CopyOptions) -> str | None:
     """The hint for a refused record, which ends at `line` of a file that begins with `sample`."""
-    if sample.count("\0") * 3 > len(sample):
+    if _may_be_utf16(sample):
         return _UTF16
     layout = _layout_hint(line, sample, names, options) if line <= _SAMPLE_RECORDS else None
-    if layout is None and is_blank(record, options):
+    if is_blank(record, options) and "HEADER" not in (layout or ""):
         return BLANK_LINE
     return layout
 
@@ -75,6 +86,12 @@ def _layout_hint(line: int, sample: str, names: Sequence[str], options: CopyOpti
     elif not header and options.header != "match" and first > max(1, options.header_lines) and line <= first:
         causes.append(f"The table appears to begin at line {first}, below a title or blank line.")
         remedies.append(f"HEADER {first if options.header_lines else first - 1}")
+    elif len(widths := {len(fields) for fields in records}) == 1 and len(records) > 1 and len(names) not in widths:
+        causes.append(f"The lines have {widths.pop()} fields, but COPY expects {len(names)}.")
+        if not any("".join(fields[-1:]) for fields in records):
+            causes.append("Remove the delimiter at the end of each line.")
+        else:
+            causes.append("List the file's columns after the table's name, or check the option DELIMITER.")
     if remedies:
         causes.append(f"Use the option{'s' if len(remedies) > 1 else ''} {', '.join(remedies)}.")
     return " ".join(causes) or None
@@ -103,7 +120,7 @@ def notices(
     """Notices about a CSV file that was read without an error, but probably not as its user meant."""
     if not options.is_csv or not sample:
         return []
-    found = []
+    found = [f"NOTICE: {_UTF16}"] if _may_be_utf16(sample) else []
     for row, line in zip(rows[:_SAMPLE_RECORDS], lines, strict=False):
         if _is_header(row, names):
             found.append(

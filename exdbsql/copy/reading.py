@@ -191,8 +191,8 @@ class RowReader:
             try:
                 self._check_record(record)
             except Error as error:
-                if "\0" in record:
-                    error.hint = advice.encoding_hint(b"\0")
+                if error.hint:
+                    error.hint = advice.line_end_hint(record, error.hint)
                 raise self._placed(error, line) from None
             try:
                 fields = self._split(record)

@@ -60,6 +60,22 @@ def test_the_hinted_option_loads_the_file(con, data, cause, option):
         assert load(con, data, option if "HEADER" in option else f"HEADER, {option}", size) == ROWS
 
 
+@pytest.mark.parametrize(
+    ("data", "cause"),
+    [
+        ("name,n,\na,1,\n", "delimiter at the end"),
+        ("name,n,more\na,1,x\n", "3 fields"),
+        ("name,n\na,1\r\n", "mixes LF and CRLF"),
+        ('name,n\na,"1,500"\n', "group separators"),
+        ("name,n\na,n/a\n", "NULL 'n/a'"),
+    ],
+)
+def test_the_hint_names_the_cause(con, data, cause):
+    with pytest.raises(exdbsql.DataError) as caught:
+        load(con, data, "HEADER")
+    assert cause in caught.value.hint
+
+
 def test_an_undecodable_byte_is_reported_at_its_line(con):
     with pytest.raises(exdbsql.DataError) as caught:
         load(con, TEXT.encode("cp1252"), "HEADER")
