@@ -168,7 +168,7 @@ _HONOURED: Final = {
     "application_name": Setting("", _text),
     "client_encoding": Setting("UTF8", _encoding),
     "client_min_messages": Setting("notice", _one_of(*MESSAGE_LEVELS, fatal="error", panic="error")),
-    "datestyle": _only("ISO, MDY", "ISO", reason="Dates are written in the ISO style."),
+    "datestyle": Setting("ISO, MDY", _text),  # checked by Settings.set, because a new value builds on the old one
     "default_transaction_isolation": Setting(REPEATABLE_READ, check_isolation),
     "default_transaction_read_only": Setting("off", _boolean),
     "read_consistency": Setting("local", _one_of("local", "linearizable")),

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.date_style import parse_date_style
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.setting_definitions import CUSTOM, MESSAGE_LEVELS, SETTINGS, find_setting, unknown_setting
 
@@ -80,6 +81,8 @@ class Settings:
                 f'parameter "{name}" cannot be changed', sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE
             )
         new = None if value is None else setting.check(name, value)
+        if name == "datestyle" and new is not None:
+            new = str(parse_date_style(new, parse_date_style(self.get(name))))
         if setting is CUSTOM and name not in self._custom:
             self._custom |= {name}
         if local:

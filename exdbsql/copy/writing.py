@@ -11,6 +11,7 @@ from exdbsql.copy.columns import format_column
 from exdbsql.copy.csv_format import csv_writer
 from exdbsql.copy.options import CopyOptions
 from exdbsql.copy.text_format import text_writer
+from exdbsql.schema import date_style
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types import SqlType
@@ -24,6 +25,7 @@ class RowWriter:
     def __init__(self, names: Sequence[str], kinds: Sequence[SqlType], options: CopyOptions) -> None:
         self._names = names
         self._kinds = kinds
+        self._date_style = date_style.current.get()
         self._options = options
         self._encoder = codecs.getincrementalencoder(options.encoding)()  # writes a mark of byte order once
         alone = len(names) == 1
@@ -54,7 +56,7 @@ class RowWriter:
         if not self._names:
             return b"\n" * len(rows)
         columns = [
-            write(format_column(kind, values))
+            write(self._date_style.run(format_column, kind, values))
             for kind, write, values in zip(self._kinds, self._writers, zip(*rows, strict=True), strict=True)
         ]
         return self._encoded("\n".join(map(self._options.delimiter.join, zip(*columns, strict=True))) + "\n")
