@@ -46,6 +46,7 @@ from exdbsql.engine.query.expressions import (
 )
 from exdbsql.engine.query.plan import used_rels
 from exdbsql.engine.query.runtime.arithmetic import INT_LIMITS
+from exdbsql.schema.recursion import recursive
 from exdbsql.schema.types import BOOLEAN, NUMERIC
 
 if TYPE_CHECKING:
@@ -79,6 +80,7 @@ class ExpressionCompiler:
         """Source that is truthy exactly where the value is FALSE."""
         return self._levelled("is_false", self._false, expr)
 
+    @recursive
     def _levelled(self, wish: str, compiled: Callable[[Expr], str], expr: Expr) -> str:
         """The source of a level of an expression; what is too deep becomes a function."""
         if self.level >= deep.MOST_LEVELS and not isinstance(expr, (Column, Param, Const, Accumulator)):

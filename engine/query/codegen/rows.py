@@ -29,6 +29,7 @@ from exdbsql.engine.query.plan import (
     With,
     provided_rels,
 )
+from exdbsql.schema.recursion import recursive
 
 
 class RowsCompiler:
@@ -41,6 +42,7 @@ class RowsCompiler:
         self.iterators = IteratorCompiler(module, self)
         self.aggregates = AggregateCompiler(module, self.streams)
 
+    @recursive
     def rows(self, plan: Plan, frame: Frame) -> str:
         """Source of the list of output tuples; lines that it needs are added to `frame`."""
         match plan:

@@ -36,6 +36,7 @@ from exdbsql.engine.query.plan import (
     used_rels,
 )
 from exdbsql.engine.query.runtime.pipelines import Spool
+from exdbsql.schema.recursion import recursive
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.rows import RowsCompiler
@@ -55,6 +56,7 @@ class StreamCompiler:
         """A compiler of expressions that see the relations of `frame`."""
         return ExpressionCompiler(frame, self.rows.subqueries)
 
+    @recursive
     def stream(self, plan: Plan, frame: Frame, *, once: bool = False) -> list[str]:
         """The clauses of a stream node; `once` promises that they run once for each run of the lines of `frame`."""
         match plan:
