@@ -7,7 +7,6 @@ that run are stopped, open transactions rolled back, clients told; then the node
 the others go on without waiting for a time-out.
 """
 
-import resource
 import signal
 import sys
 import threading
@@ -20,11 +19,15 @@ from typing import Any, Final
 from exdbsql.address import parse_address
 from exdbsql.api import open_durable, open_in_memory
 from exdbsql.cluster.information import NodeInfo
+from exdbsql.cluster.switch_interval import switch_interval
 from exdbsql.config import NodeConfig
 from exdbsql.database import Database
 from exdbsql.output import Output
 from exdbsql.service import SqlService
 from exdbsql.startup_schema import load_startup_schema
+
+if sys.platform != "win32":
+    import resource
 
 SWITCH_INTERVAL_S: Final = 0.001
 """How long a statement's thread may hold the interpreter while the listener waits: the default, 5 ms, is much for a
@@ -76,7 +79,13 @@ class NodeProcess:
 
     def run(self) -> None:
         """Serve until the end; see :func:`serve`."""
-        sys.setswitchinterval(SWITCH_INTERVAL_S)
+        try:
+            switch_interval.lower(self, SWITCH_INTERVAL_S)
+            self._serve()
+        finally:
+            switch_interval.restore(self)
+
+    def _serve(self) -> None:
         wanted = self._config.sql.max_connections
         self.service.max_connections = min(wanted, allow_clients(wanted))
         with _signals(self._stop_on_signal):
@@ -160,6 +169,8 @@ def allow_clients(wanted: int) -> int:
     Each client takes one, and the usual limit of 1024 is below the usual `max_connections`. A node without any left could not take the connections
     of other nodes.
     """
+    if sys.platform == "win32":
+        return wanted
     files = wanted + FILES_BESIDE_CLIENTS
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft == resource.RLIM_INFINITY or soft >= files:
@@ -172,7 +183,7 @@ def allow_clients(wanted: int) -> int:
 @contextmanager
 def _signals(handler: Callable[[int, FrameType | None], Any]) -> Iterator[None]:
     numbers = [signal.SIGTERM, signal.SIGINT]
-    if signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # as nohup has it
+    if hasattr(signal, "SIGHUP") and signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # as nohup has it
         numbers.append(signal.SIGHUP)
     before = [signal.signal(number, handler) for number in numbers]
     try:
