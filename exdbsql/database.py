@@ -5,7 +5,6 @@ replicated log (:mod:`exdbsql.replication`). A database that is in no cluster, a
 replicated table, take the local way without a look at the network.
 """
 
-import threading
 from time import monotonic
 from typing import Final, Self
 
@@ -22,6 +21,7 @@ from exdbsql.node_storage import NodeStorage
 from exdbsql.replication import Replication
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import IntegrityError, InterfaceError
+from exdbsql.schema.locks import new_reentrant_lock
 from exdbsql.session import Session
 from exdbsql.statement_cache import DdlText, StatementCache
 from exdbsql.statement_watch import StatementWatch
@@ -59,7 +59,7 @@ class Database:
         self.storage = storage
         self.waits_at_commit = replication is not None or storage is not None
         self._sessions: set[Session] = set()
-        self._lock = threading.RLock()  # a forgotten connection may be collected, and forgets its session, inside it
+        self._lock = new_reentrant_lock()  # a forgotten connection may be collected, and forgets its session, inside it
         self._closed = False
         close_in_children(self)
 
@@ -244,7 +244,7 @@ class Database:
 
     def after_fork(self) -> None:
         """In a forked process: close without a word."""
-        self._lock = threading.RLock()
+        self._lock = new_reentrant_lock()
         self._closed = True
         for session in list(self._sessions):
             session.after_fork()
