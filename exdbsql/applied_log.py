@@ -21,6 +21,7 @@ from exdbsql import commit_names, early_data
 from exdbsql.cluster.state_machine import Origin, Part
 from exdbsql.detachment import KeptTables
 from exdbsql.engine.atomic import copy_of
+from exdbsql.engine.coercion_rules import marked, under_rules_of
 from exdbsql.engine.commits import PreparedCommit
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.query.nesting import with_room
@@ -161,6 +162,8 @@ class AppliedLog:
                 statements = self._read_ddl(text)
                 outcome = with_room(
                     partial(
+                        under_rules_of,
+                        texts,
                         self._engine.apply_ddl_and_rows,
                         index,
                         origin.node_id,
@@ -175,7 +178,7 @@ class AppliedLog:
         raise ProtocolError("an entry of the log is neither a transaction nor DDL")
 
     def _apply_ddl(self, index: int, text: str) -> Error | None:
-        return self._engine.apply_ddl(index, self._read_ddl(text))
+        return under_rules_of([text], self._engine.apply_ddl, index, self._read_ddl(text))
 
     def _read_ddl(self, text: str) -> Iterator[DdlStatement]:
         """The statements, read when the engine asks for them: what is wrong with one makes the entry void like the rest."""
@@ -232,8 +235,9 @@ def transaction_command(token: bytes, prepared: PreparedCommit) -> bytes:
     definitions = prepared.definitions
     if definitions is None:
         return _TRANSACTION + token + prepared.to_bytes()
+    texts = list(map(marked, definitions.texts))
     moved = sorted(definitions.sequences.items())
-    return codec.pack([_DDL_AND_ROWS, token, definitions.base, list(definitions.texts), moved, prepared.to_bytes()])
+    return codec.pack([_DDL_AND_ROWS, token, definitions.base, texts, moved, prepared.to_bytes()])
 
 
 def closing_command(name: commit_names.BoundName, over: Iterable[commit_names.Life]) -> bytes:
@@ -243,7 +247,7 @@ def closing_command(name: commit_names.BoundName, over: Iterable[commit_names.Li
 
 def ddl_command(text: str) -> bytes:
     """What is proposed to the log for a DDL statement that is a transaction of its own."""
-    return codec.pack([_DDL, text])
+    return codec.pack([_DDL, marked(text)])
 
 
 def _read_definitions(texts: list[Any], moved: list[Any]) -> tuple[str, dict[int, int]]:
