@@ -31,10 +31,11 @@ from exdbsql.node_storage import NodeStorage
 from exdbsql.own_parts import OWN_PART, OwnParts, command_in
 from exdbsql.schema import codec
 from exdbsql.schema.ddl import parse_ddl
+from exdbsql.schema.ddl_features import new_definition
 from exdbsql.schema.ddl_statements import DdlStatement
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.difference import Sides
-from exdbsql.schema.errors import Error, ProtocolError
+from exdbsql.schema.errors import Error, NotSupportedError, ProtocolError
 
 TAKE: Final = "take"
 SET: Final = "set"
@@ -42,6 +43,8 @@ CLOSE: Final = "close"
 _TRANSACTION: Final = b"T"
 _HEAD_BYTES: Final = 1 + commit_names.NAME_BYTES
 _DDL: Final = "ddl"
+_EXTENDED_DDL: Final = "ddl1"
+"""DDL that was proposed after the feature level EXTENDED_DDL had been activated."""
 _DDL_AND_ROWS: Final = "ddl+txn"
 _MAX_SNAPSHOT_BYTES: Final = 1024 * 1024
 
@@ -126,8 +129,8 @@ class AppliedLog:
     def _apply_other(self, index: int, origin: Origin, command: object) -> object:
         """An entry that is no plain transaction. Raises ProtocolError where it is nothing that can be read."""
         match command:
-            case [str(kind), str(text)] if kind == _DDL:
-                return with_room(partial(self._apply_ddl, index, text))
+            case [str(kind), str(text)] if kind in (_DDL, _EXTENDED_DDL):
+                return with_room(partial(self._apply_ddl, index, text, kind))
             case [str(kind), bytes(ahead), bytes(data)] if kind == early_data.PART:
                 return self._parts.add(index, ahead, data)
             case [str(kind), bytes(ahead)] if kind == early_data.DROP:
@@ -177,8 +180,19 @@ class AppliedLog:
                 return self._noted(index, token, outcome)
         raise ProtocolError("an entry of the log is neither a transaction nor DDL")
 
-    def _apply_ddl(self, index: int, text: str) -> Error | None:
-        return under_rules_of([text], self._engine.apply_ddl, index, self._read_ddl(text))
+    def _apply_ddl(self, index: int, text: str, kind: str) -> Error | None:
+        statements = self._read_ddl(text)
+        if kind == _DDL:
+            statements = map(self._require_level_0, statements)
+        return under_rules_of([text], self._engine.apply_ddl, index, statements)
+
+    def _require_level_0(self, statement: DdlStatement) -> DdlStatement:
+        """Reject what a node of feature level 0 rejects, so that an entry has the same outcome in every version."""
+        feature = new_definition(statement, self._engine.dictionary)
+        if feature is not None:
+            message = f"{feature} requires feature level 1 on every member of the cluster"
+            raise NotSupportedError(message, hint="Run the statement again on an upgraded node.")
+        return statement
 
     def _read_ddl(self, text: str) -> Iterator[DdlStatement]:
         """The statements, read when the engine asks for them: what is wrong with one makes the entry void like the rest."""
@@ -245,9 +259,9 @@ def closing_command(name: commit_names.BoundName, over: Iterable[commit_names.Li
     return codec.pack([CLOSE, name.name, name.node_id, name.incarnation, [[*life] for life in over]])
 
 
-def ddl_command(text: str) -> bytes:
+def ddl_command(text: str, *, extended: bool = False) -> bytes:
     """What is proposed to the log for a DDL statement that is a transaction of its own."""
-    return codec.pack([_DDL, marked(text)])
+    return codec.pack([_EXTENDED_DDL if extended else _DDL, marked(text)])
 
 
 def _read_definitions(texts: list[Any], moved: list[Any]) -> tuple[str, dict[int, int]]:

@@ -5,20 +5,24 @@ replicated log (:mod:`exdbsql.replication`). A database that is in no cluster, a
 replicated table, take the local way without a look at the network.
 """
 
+from functools import partial
 from time import monotonic
 from typing import Final, Self
 
 from exdbsql.async_connection import AsyncConnection
 from exdbsql.cluster import callbacks
+from exdbsql.cluster.features import EXTENDED_DDL
 from exdbsql.connection import Connection
 from exdbsql.engine.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.query.nesting import with_room
 from exdbsql.engine.single_change import SingleChange
 from exdbsql.engine.storage import Storage
 from exdbsql.engine.transaction import Transaction
 from exdbsql.forking import close_in_children, hint_after_fork
 from exdbsql.node_storage import NodeStorage
 from exdbsql.replication import Replication
+from exdbsql.schema.ddl_features import new_feature
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import IntegrityError, InterfaceError
 from exdbsql.schema.locks import new_reentrant_lock
@@ -196,6 +200,13 @@ class Database:
         is_member = replication is None or replication.is_ready or replication.is_detached
         return is_member and not self.engine.commit_lock.locked()
 
+    def require_ddl_level(self, ddl: DdlText, dictionary: Dictionary) -> bool:
+        """Call `require_level` if a statement over `dictionary` needs EXTENDED_DDL, and return whether it does."""
+        feature = None if self.replication is None else with_room(partial(new_feature, ddl.text, dictionary))
+        if feature is not None:
+            self.require_level(EXTENDED_DDL, feature)
+        return feature is not None
+
     def execute_ddl(self, ddl: DdlText) -> None:
         """Run a DDL statement as a transaction of its own, on all nodes where there are several.
 
@@ -208,7 +219,7 @@ class Database:
             self.engine.execute_ddl(ddl.statement, ddl.text)
         else:
             self.engine.check_ddl_growth(ddl.statement)
-            self.replication.execute_ddl(ddl.text)
+            self.replication.execute_ddl(ddl.text, extended=self.require_ddl_level(ddl, self.dictionary))
         if self.storage is not None:
             self.storage.settle()
         self.statements.forget()

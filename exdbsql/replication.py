@@ -395,8 +395,8 @@ class Replication:
             with contextlib.suppress(ClusterError):
                 self.node.wait_applied_everywhere()
 
-    def execute_ddl(self, text: str) -> None:
-        """Put a DDL statement into the log.
+    def execute_ddl(self, text: str, *, extended: bool = False) -> None:
+        """Put a DDL statement into the log. `extended` means that it needs the feature level EXTENDED_DDL.
 
         Raises:
             ProgrammingError, IntegrityError: what applying it found.
@@ -406,7 +406,7 @@ class Replication:
         if self._detachment is not None:
             raise refuse_ddl()
         self.require_quorum()
-        outcome = self.node.submit(ddl_command(text))
+        outcome = self.node.submit(ddl_command(text, extended=extended))
         if isinstance(outcome, Error):
             raise outcome
 
