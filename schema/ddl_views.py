@@ -10,7 +10,7 @@ from exdbsql.schema.ddl_constraints import within
 from exdbsql.schema.ddl_names import read_column_names, read_relation_name
 from exdbsql.schema.ddl_statements import CreateView
 from exdbsql.schema.ddl_storage import accept_parameters
-from exdbsql.schema.queries import canonical_query
+from exdbsql.schema.queries import canonical_query, is_values_list
 from exdbsql.schema.table import View
 from exdbsql.schema.table_rules import require_new_column
 from exdbsql.schema.token_reader import TokenReader
@@ -30,8 +30,6 @@ def read_create_view(reader: TokenReader, *, or_replace: bool, is_temporary: boo
     reader.expect("as")
     if not any(reader.next_is(word) for word in ("select", "with", "values")) and not reader.next_is_symbol("("):
         raise reader.syntax_error(expected="a query")
-    if reader.next_is("values"):
-        reader.uses("a view of VALUES")
     start = reader.offset
     while reader.peek() is not None:
         if (
@@ -43,4 +41,6 @@ def read_create_view(reader: TokenReader, *, or_replace: bool, is_temporary: boo
         reader.take()
     with within(reader, start):
         query = canonical_query(reader.slice(start, reader.previous_end()))
+    if is_values_list(query):
+        reader.uses("a view of VALUES")
     return CreateView(View(name, query, tuple(columns), is_temporary), or_replace)
