@@ -75,7 +75,7 @@ class AsyncConnection(AsyncClusterCalls):
 
     # --- where things run --------------------------------------------------------------------------------------------
 
-    def answers_at_once(self, sql: str) -> bool:
+    def answers_at_once(self, sql: str, parameters: Parameters = None) -> bool:
         """Whether this statement may run here and now: it is the connection's turn, and there is nothing to wait for."""
         self._share -= 1
         session = self._here
@@ -84,7 +84,7 @@ class AsyncConnection(AsyncClusterCalls):
             and self._share > 0
             and not self._turn.locked()
             and _get_running_loop() is self._loop
-            and session.answers_at_once(sql)
+            and session.answers_at_once(sql, parameters)
         )
 
     async def run(self, work: Callable[[], T], *, statement: tuple[str, Parameters] | None = None) -> T:

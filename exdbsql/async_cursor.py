@@ -30,7 +30,7 @@ class AsyncCursor:
 
     async def execute(self, sql: str, parameters: Parameters = None) -> Self:
         """Run one statement; errors as :meth:`Cursor.execute`."""
-        if self.connection.answers_at_once(sql):
+        if self.connection.answers_at_once(sql, parameters):
             self._cursor.execute(sql, parameters)
         else:
             await self.connection.run(partial(self._cursor.execute, sql, parameters), statement=(sql, parameters))
