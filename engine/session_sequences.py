@@ -217,7 +217,7 @@ class Sequences:
 
 def plain_name(text: str) -> str:
     """The name that a text means: folded unless quoted, ``public.`` taken away."""
-    name = text.strip().removeprefix("public.")
+    name = text.strip().removeprefix("public.").removeprefix('"public".')
     if len(name) > 1 and name[0] == name[-1] == '"':
         return name[1:-1].replace('""', '"')
     return fold(name)
