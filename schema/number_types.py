@@ -18,6 +18,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.conversion import Conversions, mismatch, out_of_range, unreadable
 from exdbsql.schema.decimal_context import new_context
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.float_digits import double_digits, real_digits
 from exdbsql.schema.special_numbers import DECIMAL_NAN, NAN, special
 
 INTEGER_BITS = {"smallint": 16, "integer": 32, "bigint": 64}
@@ -259,16 +260,14 @@ def float_conversions(name: str) -> Conversions:
 
 def format_double(value: float) -> str:
     """Shortest text that reads back as the same double."""
-    return _format_float(value, repr(value), 15)
+    return _format_float(value, double_digits(value), 15)
 
 
 def format_real(value: float) -> str:
     """Shortest text that reads back as the same 4-byte float."""
     if not math.isfinite(value):
         return _format_float(value, "", 6)
-    packed = struct.pack("f", value)
-    shortest = next(text for n in range(1, 10) if struct.pack("f", float(text := f"{value:.{n}g}")) == packed)
-    return _format_float(value, shortest, 6)
+    return _format_float(value, real_digits(value), 6)
 
 
 def _format_float(value: float, shortest: str, plain_digits: int) -> str:

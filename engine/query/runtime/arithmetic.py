@@ -213,7 +213,7 @@ def real_to_numeric(x: float) -> Decimal:
 def float_to_real(x: float | Decimal) -> float:
     """`x` as the nearest float of 4 bytes."""
     try:
-        value: float = struct.unpack("f", struct.pack("f", float(x)))[0]
+        value: float = struct.unpack("<f", struct.pack("<f", float(x)))[0]
     except OverflowError:
         raise DataError("value out of range: overflow", sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE) from None
     if value == 0 and x:
