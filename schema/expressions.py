@@ -118,7 +118,7 @@ def with_renamed_sequence(expression: str, name: str, new_name: str) -> str:
 
 
 def _sequence_name(text: str) -> str:
-    last = text.removeprefix("public.")
+    last = text.removeprefix("public.").removeprefix('"public".')
     return last[1:-1].replace('""', '"') if last.startswith('"') else fold(last)
 
 
