@@ -15,6 +15,9 @@ from exdbsql.schema.errors import NotSupportedError
 _STEPS: Final = 2**20
 """So many steps may a search with `re` take, which nothing can interrupt: some hundredths of a second."""
 
+_UNROLLED_STEPS: Final = 2**24
+"""A second bound, for repetitions that take steps without consuming text."""
+
 _ENOUGH_BITS: Final = 64
 _LONGEST_TEXT: Final = 2**31
 
@@ -35,7 +38,7 @@ def plain_length(tree: Tree, flags: int) -> int:
     length = 0
     while length < _LONGEST_TEXT and _steps(tree, flags, max(1, 2 * length)) <= _STEPS:
         length = max(1, 2 * length)
-    return length
+    return min(length, _UNROLLED_STEPS // max(1, unrolled_size(tree)) - 1)
 
 
 def _steps(tree: Tree, flags: int, length: int) -> float:

@@ -105,7 +105,7 @@ class Expression:
     def _for_long_texts(self) -> regex.Pattern[str]:
         if self._limited is None:
             tree = parsed(self._source, self._flags)
-            if unrolled_size(tree) > _MAX_UNROLLED:
+            if unrolled_size(tree) > _MAX_UNROLLED + 2 * len(self._source):
                 raise DataError("invalid regular expression: regular expression is too complex", sqlstate="2201B")
             translated = Translator(self._flags).text(tree)
             flags = self._flags & (re.IGNORECASE | re.MULTILINE | re.DOTALL)
