@@ -15,6 +15,7 @@ from exdbsql.engine.query.context import name_of
 from exdbsql.engine.query.conversions import convert
 from exdbsql.engine.query.expressions import Call, Expr
 from exdbsql.engine.query.library.json_values import RawJson, Record, RowJson, json_text, to_jsonb
+from exdbsql.engine.query.reals import for_output
 from exdbsql.engine.query.scope import Source
 from exdbsql.engine.query.tokens import MARK
 from exdbsql.schema import sqlstate
@@ -90,7 +91,7 @@ def document(binder: ExpressionBinder, node: exp.Expr, name: str) -> Expr | None
     # a document made of the row at once: its type says which of the two kinds it is in
     make, result = (to_jsonb, JSONB) if name.startswith(("jsonb", "to_jsonb")) else (json_text, JSON)
     template = f"{make.__name__}(Record.of(columns, ({slots})))"
-    args = [_as_json(column) if column.type == JSON else column for column in columns]
+    args = [_as_json(column) if column.type == JSON else for_output(column) for column in columns]
     if result == JSON:
         template = f"RowJson({template})"
     names: tuple[tuple[str, Any], ...] = (
@@ -128,7 +129,7 @@ def _unnamed_row(binder: ExpressionBinder, node: exp.Anonymous, name: str) -> Ex
     parts = [operators.resolved(binder.context, node, p, TEXT) if p.type is None else p for p in parts]
     names = tuple(f"f{i + 1}" for i in range(len(parts)))
     slots = "".join(f"{{{i}}}, " for i in range(len(parts)))
-    args = tuple(_as_json(p) if p.type == JSON else p for p in parts)
+    args = tuple(_as_json(p) if p.type == JSON else for_output(p) for p in parts)
     made: tuple[tuple[str, Any], ...] = (("Record", Record), ("json_text", json_text), ("columns", names))
     text = Call(JSON, False, "row", f"json_text(Record.of(columns, ({slots})))", args, strict=False, names=made)
     return convert(text, JSONB) if name == "to_jsonb" else text

@@ -212,7 +212,13 @@ class ExpressionCompiler:
             else:
                 code = self.value(arg)
             codes.append(code)
-        result = self._checked(expr, self.module.fill(expr.template, codes, expr.names))
+        operands = []
+        if expr.checked and expr.known_type.is_float:  # an infinite result is no overflow if an operand is infinite
+            for i, code in enumerate(codes):
+                if expr.args[i].known_type.is_float:
+                    operands.append(code if _SIMPLE.fullmatch(code) else self.module.temporary())
+                    codes[i] = code if operands[-1] == code else f"({operands[-1]} := {code})"
+        result = self._checked(expr, self.module.fill(expr.template, codes, expr.names), operands)
         return f"(None if {' or '.join(tests)} else {result})" if tests else result
 
     def _hoisted_float(self, param: Param, template: str) -> str:
@@ -254,7 +260,7 @@ class ExpressionCompiler:
         test, code = self._tested(text)
         return f"(None if {test} is None else {code}[{part}])"
 
-    def _checked(self, expr: Call, code: str) -> str:
+    def _checked(self, expr: Call, code: str, operands: list[str]) -> str:
         if not expr.checked:
             return code
         name = self.module.temporary()
@@ -263,7 +269,7 @@ class ExpressionCompiler:
             limit = INT_LIMITS[type_name]
             error = f"out_of_range({self.module.constant(type_name)})"
             return f"({name} if {-limit - 1} <= ({name} := {code}) <= {limit} else {error})"
-        return f"({name} if -1e308 < ({name} := {code}) < 1e308 else check_float({name}))"
+        return f"({name} if -1e308 < ({name} := {code}) < 1e308 else check_float({', '.join([name, *operands])}))"
 
     def _case(self, expr: Case) -> str:
         parts = "".join(f"{self.value(result)} if {self.true(when)} else " for when, result in expr.whens)
