@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.plan import Cut, Distinct, Limit, Plan, Project, Recursive, SetOperation, With
 from exdbsql.engine.query.runtime.pipelines import Spool, distinct_rows
+from exdbsql.schema.recursion import recursive
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.rows import RowsCompiler
@@ -20,6 +21,7 @@ class IteratorCompiler:
         self.module = module
         self.rows = rows
 
+    @recursive
     def iterator(self, plan: Plan, frame: Frame) -> str:
         """Source of an iterator over the output tuples, or of their list if the node is not pipelined."""
         if plan not in self.module.pipelined:

@@ -7,6 +7,8 @@ INTERSECT, EXCEPT, a full join or the build side of a hash join. Other nodes bui
 
 from __future__ import annotations
 
+from typing import Final
+
 from exdbsql.engine.query.expressions import Call, Exists, Expr
 from exdbsql.engine.query.library.series import ITERATORS
 from exdbsql.engine.query.plan import (
@@ -27,6 +29,10 @@ from exdbsql.engine.query.plan import (
     walk,
 )
 from exdbsql.engine.query.statements import BoundStatement, Update
+from exdbsql.schema.recursion import recursive
+
+_MOST_SUBQUERIES: Final = 100
+"""Nested generators use the stack, so a statement with more pipelined subqueries than this builds lists instead."""
 
 
 class Pipelining:
@@ -50,17 +56,22 @@ class Pipelining:
         parts: list[object] = [bound.query, *self._ctes.values()]
         for change in bound.changes:
             parts += [change.source, change.new_row if isinstance(change, Update) else None]
-        for node in walk(tuple(parts)):
+        nodes = list(walk(tuple(parts)))
+        for node in nodes:
             if isinstance(node, With):
                 self._define(node)
             elif isinstance(node, Limit) and node.limit is not None:
                 self._visit(node.child)
             elif isinstance(node, Exists):
                 self._visit(node.plan)
+        if sum(node in self for node in nodes if isinstance(node, (Derived, CteScan))) > _MOST_SUBQUERIES:
+            self._decided.clear()
+            self.spooled.clear()
 
     def _define(self, plan: With) -> None:
         self._ctes.update((number, cte) for number, _, cte in plan.ctes)
 
+    @recursive
     def _visit(self, plan: Plan) -> bool:
         if id(plan) not in self._decided:
             self._decided[id(plan)] = self._reaches_source(plan)
