@@ -10,7 +10,9 @@ A connection has one in `row_factory` for its new cursors; ``con.cursor(row_fact
 from collections import namedtuple
 from collections.abc import Callable, Sequence
 from functools import lru_cache
+from keyword import iskeyword
 from typing import Any
+from unicodedata import normalize
 
 from exdbsql.result import Row
 
@@ -44,4 +46,7 @@ def namedtuple_row(names: Sequence[str]) -> RowMaker:
 
 @lru_cache(maxsize=256)
 def _row_class(names: tuple[str, ...]) -> Any:
-    return namedtuple("Row", names, rename=True)  # the names come with the result
+    # namedtuple compiles the names. Python compares identifiers in NFKC form, but namedtuple checks them as written.
+    normal = [normalize("NFKC", name) for name in names]
+    fields = ["" if iskeyword(form) or form in normal[:i] else names[i] for i, form in enumerate(normal)]
+    return namedtuple("Row", fields, rename=True)  # the names come with the result

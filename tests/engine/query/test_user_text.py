@@ -83,3 +83,8 @@ def test_a_string_in_a_template_is_bound(text):
 def test_source_with_text_is_not_compiled(code):
     with pytest.raises(AssertionError, match="not bound"):
         Namespace().function("run", [f"def run(): return {code}"])
+
+
+def test_named_tuples_with_names_that_python_normalises():
+    row = exdbsql.namedtuple_row(["fi", "\ufb01", "\uff2eone", "\xb5g"])((1, 2, 3, 4))
+    assert row._asdict() == {"fi": 1, "_1": 2, "_2": 3, "\xb5g": 4}
