@@ -75,11 +75,13 @@ class SessionDefinitions(SessionCommits):
             return
         if block.alone:
             if needs_transaction(ddl.statement, self.dictionary):
+                self._database.require_ddl_level(ddl, self.dictionary)
                 self.change_as_one(lambda transaction: transaction.execute_ddl(ddl.statement, ddl.text))
             else:
                 self._database.execute_ddl(ddl)
             return
         self._database.require_quorum()
+        self._database.require_ddl_level(ddl, self.dictionary)
         self.enter_anew(replicated=True).execute_ddl(ddl.statement, ddl.text)
         if block.log is not None:
             block.log.give_up()
