@@ -20,6 +20,7 @@ from exdbsql.engine.query import operators
 from exdbsql.engine.query.bind_expressions import ExpressionBinder
 from exdbsql.engine.query.bind_query import QueryBinder
 from exdbsql.engine.query.context import StatementContext
+from exdbsql.engine.query.corrected_indexes import is_corrected
 from exdbsql.engine.query.expressions import (
     Call,
     Column,
@@ -66,11 +67,13 @@ class BoundIndex:
         parts: for each part of the key the expression, or None for a column.
         where: the parts of the condition that AND joins.
         contexts: in which each of `parts`, and at the end the condition, was bound: they know the values of its literals.
+        unique: whether no two stored rows share a key.
     """
 
     parts: tuple[Expr | None, ...]
     where: tuple[Expr, ...]
     contexts: tuple[StatementContext | None, ...]
+    unique: bool
 
     def over(self, rel: int) -> tuple[Expr | None, ...]:
         """The parts over relation `rel`, with their literals as constants."""
@@ -95,6 +98,7 @@ def bound_index(table: Table, index: IndexDef, dictionary: Dictionary) -> BoundI
         tuple(None if one is None else one[1] for one in bound),
         () if condition is None else tuple(conjuncts(condition[1])),
         (*(None if one is None else one[0] for one in bound), None if condition is None else condition[0]),
+        index.unique and not is_corrected(table, index, dictionary),
     )
 
 

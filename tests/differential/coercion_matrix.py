@@ -217,4 +217,6 @@ def agrees(found, expected, sql, parameters):
         return False
     if isinstance(expected, str):
         return isinstance(found, str) or (expected.startswith("42") and is_extension(sql, parameters))
+    if found == "22008":  # dates are limited to the years 1 to 9999
+        return re.search(r"\d{5}-\d\d-\d\d| BC", str(expected)) is not None
     return found == expected

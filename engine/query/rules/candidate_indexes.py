@@ -120,8 +120,7 @@ def _computed(
         else:
             parts.append(KeyPart(part, column.descending, nulls_first, _comparison(statistics, scan.rel, own, within)))
     entries = statistics.entries(scan.table, index.name)
-    unique = index.unique
-    return Candidate(index.name, tuple(parts), unique, tuple(predicate), index.where is not None, entries)
+    return Candidate(index.name, tuple(parts), bound.unique, tuple(predicate), index.where is not None, entries)
 
 
 def _comparison(
