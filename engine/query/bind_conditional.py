@@ -10,6 +10,7 @@ from sqlglot import exp
 from exdbsql.engine.coercion_rules import uses_old_rules
 from exdbsql.engine.query import operators
 from exdbsql.engine.query.bind_once import evaluated_once
+from exdbsql.engine.query.context import OPERAND
 from exdbsql.engine.query.conversions import comparison_types, convert, promoted, retyped
 from exdbsql.engine.query.expressions import Call, Case, Coalesce, Compare, Expr, null
 from exdbsql.schema.types import BPCHAR, INTERVAL, TEXT, SqlType
@@ -73,6 +74,10 @@ def coalesce(binder: ExpressionBinder, node: exp.Coalesce) -> Expr:
 def nullif(binder: ExpressionBinder, node: exp.Nullif) -> Expr:
     """NULLIF."""
     left, right = binder.bind(node.this), binder.bind(node.expression)
+    if left.type is not None and left.type.is_numeric and right.type is None:
+        right = operators.resolved(binder.context, node, right, left.type, OPERAND)  # its type affects the result's
+    elif left.type is None and right.type is not None and right.type.is_numeric:
+        left = operators.resolved(binder.context, node, left, right.type, OPERAND)
 
     def case_of(operand: Expr) -> Expr:
         equal = operators.comparison(binder.context, node, "==", operand, right)

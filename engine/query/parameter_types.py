@@ -6,7 +6,8 @@ A statement is first planned without its values, and each parameter takes the ty
 """
 
 from collections.abc import Iterator, Sequence
-from datetime import datetime
+from datetime import date, datetime, timedelta
+from decimal import Decimal
 from typing import Any, Final, TypeAlias
 
 from exdbsql.engine.query.context import ASSIGN, COMPARE, OPERAND, Slot
@@ -17,6 +18,7 @@ from exdbsql.schema.types import (
     BIGINT,
     DOUBLE,
     INTEGER,
+    INTERVAL,
     NUMERIC,
     REAL,
     TEXT,
@@ -34,6 +36,7 @@ _DOUBLE_DIGITS: Final = 15
 _EXACT_IN_DOUBLE: Final = 2**53
 _EXACT_IN_REAL: Final = 2**24
 _SEQUENCES: Final = (list, tuple, Array)
+_BY_CLASS: Final[dict[type, SqlType]] = {float: DOUBLE, Decimal: NUMERIC, timedelta: INTERVAL}
 _MOST_TRIED_SINGLY: Final = 16
 
 
@@ -48,7 +51,7 @@ def own_type(value: Any) -> SqlType | None:
     if value is None or isinstance(value, str):
         return None
     if not isinstance(value, _SEQUENCES):
-        return type_of_value(value)
+        return _BY_CLASS.get(type(value)) or type_of_value(value)
     try:
         element = common_type(map(type_of_value, _samples(value)))
     except TypeError:
@@ -105,6 +108,19 @@ def _number_fits(slot: Slot, t: SqlType, own: SqlType, value: Any) -> bool:
     return slot.precision is not None and slot.precision <= _DOUBLE_DIGITS
 
 
+def _fitting_classes(slot: Slot) -> set[type]:
+    """Classes whose values all fit the slot, so that binding need not look at the value."""
+    t = slot.type
+    classes: set[type] = {str}
+    if t is None or t.is_integer:
+        return classes
+    if t.exact is datetime:
+        return {str, date, datetime} if slot.mode == COMPARE else classes
+    if t.is_numeric:
+        classes |= {type(value) for value in (2**64, 0.5, Decimal(1)) if _fits(slot, value)}
+    return classes if t.exact is None else classes | {t.exact}
+
+
 def generic_converter(slot: Slot) -> Converter | None:
     """The slot's converter in a generic plan. It raises NeedsTypedPlan for a value that the plan does not serve."""
     convert, t = converter(slot), slot.type
@@ -113,14 +129,14 @@ def generic_converter(slot: Slot) -> Converter | None:
     low, high = (t and t.integer_range) or (1, 0)
     if t is not None and t.is_numeric and not t.is_integer and slot.mode == COMPARE:
         low, high = -_EXACT_IN_REAL, _EXACT_IN_REAL
-    usual = None if t is None or t.exact in (int, datetime) else t.exact
+    usual = _fitting_classes(slot)
     unchanged = str if t == TEXT else None
 
     def checked(value: Any) -> Any:
         kind = type(value)
         if (kind is int and low <= value <= high) or kind is unchanged:
             return value
-        if kind is not usual and not _fits(slot, value):
+        if kind not in usual and not _fits(slot, value):
             raise NeedsTypedPlan
         return value if convert is None else convert(value)
 

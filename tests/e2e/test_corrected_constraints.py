@@ -1,0 +1,83 @@
+"""Rows that the release accepted stay, although they violate a constraint whose operators were corrected since."""
+
+import json
+
+import pytest
+import released
+
+import exdbsql
+import loopback
+
+RULE = "name NOT LIKE ALL (ARRAY['sys%', 'bot%'])"
+WRITTEN = [
+    f"CREATE TABLE handle (id integer PRIMARY KEY, name text CHECK ({RULE}), code char(3), n integer)",
+    "CREATE UNIQUE INDEX early ON handle (n) WHERE code NOT LIKE '%O'",
+    "INSERT INTO handle VALUES (1, 'bot7', 'NO', 1), (2, 'sys1', 'NO', 1)",
+    "ALTER TABLE handle ADD CHECK (name !~ ALL (ARRAY['^sys', '^bot']))",
+    "CREATE UNIQUE INDEX late ON handle ((CASE WHEN code LIKE '%O' THEN id ELSE n END))",
+    "BEGIN",
+    f"ALTER TABLE handle ADD COLUMN allowed boolean GENERATED ALWAYS AS ({RULE}) STORED",
+    "INSERT INTO handle VALUES (3, 'bot8', 'NO', 1)",
+    "COMMIT",
+    "INSERT INTO handle VALUES (4, 'ann', 'NO', 1)",
+]
+WRITER = """
+import json, os
+connection = exdbsql.connect(sys.argv[1])
+connection.autocommit = True
+for sql in json.loads(sys.argv[2]):
+    connection.execute(sql)
+if sys.argv[3] == "checkpoint":
+    connection._session._database.storage.write_checkpoint()
+os._exit(0)
+"""
+CURRENT = [
+    "CREATE TABLE page (path text)",
+    "INSERT INTO page VALUES ('a')",
+    "ALTER TABLE page ADD CHECK (path NOT LIKE ANY (ARRAY['a', 'b'])); -- the old rules refuse the row",
+]
+
+
+def check(connection):
+    connection.autocommit = True
+    for condition in ("allowed", "n = 1 AND code NOT LIKE '%O'", "n >= 1 AND code NOT LIKE '%O'"):
+        rows = connection.execute(f"SELECT id FROM handle WHERE {condition} ORDER BY id DESC").fetchall()
+        assert rows == [(4,), (3,), (2,), (1,)]
+    for values, sqlstate in [("5, 'bot9', 'SE', 5", "23514"), ("5, 'bo', 'NO', 1", "23505")]:
+        with pytest.raises(exdbsql.IntegrityError) as raised:
+            connection.execute(f"INSERT INTO handle VALUES ({values})")
+        assert raised.value.sqlstate == sqlstate
+
+
+@pytest.mark.parametrize("ending", ["checkpoint", "killed"])
+def test_standalone_folder(tmp_path, ending):
+    released.run(WRITER, tmp_path, json.dumps(WRITTEN), ending)
+    for statements in (CURRENT, ["DELETE FROM handle"]):
+        with exdbsql.connect(str(tmp_path)) as connection:
+            check(connection)
+            for sql in statements:
+                connection.execute(sql)
+
+
+def test_cluster_folders(tmp_path):
+    cluster = released.MixedCluster(tmp_path)
+    try:
+        cluster.initialize(loopback.free_ports(6).start, "CREATE TABLE other (id integer);", is_disk=True)
+        cluster.start_all()
+        with cluster.connect(0) as connection:
+            connection.autocommit = True
+            for sql in WRITTEN:
+                connection.execute(sql)
+        for node in range(3):
+            cluster.kill(node)
+        cluster.upgraded = {0, 1, 2}
+        cluster.start_all()
+        for node in range(3):
+            with cluster.connect(node) as connection:
+                connection.execute("SET read_consistency = linearizable")
+                connection.commit()
+                check(connection)
+                for sql in CURRENT if node == 2 else ():
+                    connection.execute(sql)
+    finally:
+        cluster.stop()
