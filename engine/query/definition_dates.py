@@ -51,6 +51,11 @@ def with_iso_dates(text: str, dictionary: Dictionary) -> str:
     return _with_strings(text, {token: spellings[value] for token, value in trial.items() if value in spellings})
 
 
+def may_have_styled_dates(text: str) -> bool:
+    """Whether `with_iso_dates` might change a statement of this script."""
+    return any(token.kind is TokenKind.STRING and _may_be_date(token.value) for token in scan(text))
+
+
 def _may_be_date(value: str) -> bool:
     """Whether a string is a date or time in some order, but not in ISO 8601."""
     spellings: dict[str, str] = {}

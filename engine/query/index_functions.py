@@ -5,6 +5,8 @@ The engine asks for one when such an index is made (:mod:`exdbsql.engine.compute
 
 from __future__ import annotations
 
+from functools import partial
+
 from exdbsql.engine.catalog import Definitions
 from exdbsql.engine.computed_index import OUTSIDE, IndexFunction
 from exdbsql.engine.index import column_part
@@ -15,8 +17,10 @@ from exdbsql.engine.query.codegen.function import compile_function
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.expressions import Expr
+from exdbsql.engine.query.plan import walk
 from exdbsql.engine.query.row_functions import own_expression
 from exdbsql.schema import sqlstate
+from exdbsql.schema.date_style import ISO_ONLY
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.table import IndexColumn, IndexDef, Table
@@ -38,7 +42,20 @@ def index_function(table: Table, definition: IndexDef, dictionary: Dictionary) -
     if definition.where is not None:
         condition = compiler.true(bound_condition(table, definition.where, dictionary, 1))
         result = f"({result}) if {condition} else {module.bind('outside', OUTSIDE)}"
-    return IndexFunction(compile_function(module, ["row"], result), tuple(part for _, part in made))
+    value_of = compile_function(module, ["row"], result)
+    if _mixes_dates_and_text(table, definition, dictionary):
+        value_of = partial(ISO_ONLY.run, value_of)
+    return IndexFunction(value_of, tuple(part for _, part in made))
+
+
+def _mixes_dates_and_text(table: Table, definition: IndexDef, dictionary: Dictionary) -> bool:
+    """Whether the index may convert between dates and text. Its keys must not depend on a session's DateStyle."""
+    for text in filter(None, [definition.where, *(column.expression for column in definition.columns)]):
+        parts = walk(bound_expression(table, text, dictionary, 1))
+        types = [part.type.element or part.type for part in parts if isinstance(part, Expr) and part.type is not None]
+        if any(t.is_text for t in types) and any(t.name.startswith(("date", "time")) for t in types):
+            return True
+    return False
 
 
 def _part(
