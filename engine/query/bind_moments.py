@@ -8,9 +8,12 @@ from uuid import uuid4
 
 from sqlglot import exp
 
-from exdbsql.engine.query.conversions import convert
+from exdbsql.engine.query import operators
+from exdbsql.engine.query.conversions import apply_modifiers, convert
 from exdbsql.engine.query.expressions import Call, Clock, Const, Expr
-from exdbsql.schema.types import DATE, TEXT, TIME, TIMESTAMP, TIMESTAMPTZ, UUID
+from exdbsql.schema import sqlstate
+from exdbsql.schema.datetime_types import MAX_SECOND_DIGITS
+from exdbsql.schema.types import DATE, TEXT, TIME, TIMESTAMP, TIMESTAMPTZ, UUID, SqlType
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.bind_expressions import ExpressionBinder
@@ -19,6 +22,8 @@ if TYPE_CHECKING:
 def extract(binder: ExpressionBinder, node: exp.Extract) -> Expr:
     """``EXTRACT(field FROM moment)``."""
     binder.context.only(node, ("this", "expression"), "EXTRACT")
+    if isinstance(node.this, exp.Literal):
+        binder.context.literal_value(node.this)  # the plan depends on it
     field = Const(TEXT, False, node.this.name.lower())
     return binder.call(node, "extract", [field, binder.bind(node.expression)])
 
@@ -35,13 +40,31 @@ def date_trunc(binder: ExpressionBinder, node: exp.TimestampTrunc) -> Expr:
 
 def clock(binder: ExpressionBinder, node: exp.Expr) -> Expr:
     """CURRENT_TIMESTAMP, CURRENT_DATE, LOCALTIME, LOCALTIMESTAMP."""
-    binder.context.only(node, ())
     moment = Clock(TIMESTAMPTZ, False)
     if isinstance(node, exp.CurrentDate):
+        binder.context.only(node, ())
         return convert(moment, DATE)
-    if isinstance(node, exp.Localtime):
-        return convert(moment, TIME)
-    return convert(moment, TIMESTAMP) if isinstance(node, exp.Localtimestamp) else moment
+    binder.context.only(node, ("this",))
+    target = (
+        TIME if isinstance(node, exp.Localtime) else TIMESTAMP if isinstance(node, exp.Localtimestamp) else TIMESTAMPTZ
+    )
+    if node.this is None:
+        return convert(moment, target)
+    digits = binder.context.literal_value(node.this) if isinstance(node.this, exp.Literal) else None
+    if not isinstance(digits, int):
+        raise binder.context.error(node, "the precision must be an integer constant", sqlstate.SYNTAX_ERROR)
+    rounded = apply_modifiers(
+        moment, SqlType(TIMESTAMPTZ.name, precision=min(digits, MAX_SECOND_DIGITS)), explicit=True
+    )
+    return convert(rounded, target)
+
+
+def date(binder: ExpressionBinder, node: exp.Date) -> Expr:
+    """``date(value)``, which is a cast."""
+    binder.context.only(node, ("this",), "date()")
+    if node.this is None:
+        raise binder.context.error(node, "function date() does not exist", sqlstate.UNDEFINED_FUNCTION)
+    return operators.cast(binder.context, node, binder.bind(node.this), DATE)
 
 
 def uuid(binder: ExpressionBinder, node: exp.Uuid) -> Expr:
@@ -67,6 +90,7 @@ METHODS: Final[dict[type[exp.Expr], Callable[[Any, Any], Expr]]] = {
     exp.CurrentDate: clock,
     exp.Localtimestamp: clock,
     exp.Localtime: clock,
+    exp.Date: date,
     exp.Uuid: uuid,
     exp.Rand: random,
 }

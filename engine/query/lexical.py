@@ -18,14 +18,17 @@ from exdbsql.schema.number_types import read_numeric
 from exdbsql.schema.tokens import STRING_CONTINUATION
 from exdbsql.schema.types import BIGINT, INTEGER, NUMERIC, SqlType
 
+RELATIVE_DATES: Final = {"now": 0, "today": 0, "tomorrow": 1, "yesterday": -1}
+"""Strings that are never lifted, because as dates they depend on the clock; with their distance from today in days."""
+_RELATIVE = f"'(?i:{'|'.join(RELATIVE_DATES)})'(?!')"
 _STRING = r"'[^']*(?:''[^']*)*'"
 _ESCAPED = r"'(?:[^'\\]|\\.|'')*'"
 _NUMBER = r"(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?"
 _PLAIN: Final = re.compile(rf"({_STRING}|(?<![\w$.\x80-\U0010ffff]){_NUMBER}(?![\w$.]))")
 _CAREFUL: Final = re.compile(
     r"(\"(?:[^\"]|\"\")*\"|--[^\r\n]*|/\*.*?\*/|\$((?:[A-Za-z_]\w*)?)\$.*?\$\2\$|\$\d+"
-    rf"|[eE]{_ESCAPED}(?:{STRING_CONTINUATION}{_ESCAPED})*|(?:[bBxXnN]|[uU]&){_STRING}(?:{STRING_CONTINUATION}{_STRING})*|[^\W\d][\w$]*"
-    rf"|{_STRING}(?P<continued>{STRING_CONTINUATION}{_STRING})*|{_NUMBER}(?![\w$.]))",
+    rf"|[eE]{_ESCAPED}(?:{STRING_CONTINUATION}{_ESCAPED})*|(?:[bBxX]|[uU]&){_STRING}|[^\W\d][\w$]*"
+    rf"|(?:(?P<relative>{_RELATIVE})|{_STRING})(?P<continued>{STRING_CONTINUATION}{_STRING})*|{_NUMBER}(?![\w$.]))",
     re.DOTALL,
 )
 _NEEDS_CARE: Final = re.compile(r"[\"$\\]|--|/\*|[A-Za-z_&]'|'\s+'")
@@ -85,7 +88,7 @@ def _lift_carefully(text: str) -> LiftedText:
     last = 0
     for match in _CAREFUL.finditer(text):
         found = match.group()
-        if (found[0] == "'" and not match["continued"]) or found[0].isdigit() or found[0] == ".":
+        if (found[0] == "'" and not (match["continued"] or match["relative"])) or found[0].isdigit() or found[0] == ".":
             parts.append(text[last : match.start()])
             literals.append(read_literal(found, match.start()))
             last = match.end()

@@ -25,6 +25,7 @@ from exdbsql.engine.query.misspellings import keyword_hint
 from exdbsql.engine.query.names_in_tokens import with_marked_names
 from exdbsql.engine.query.negated_matches import with_negated_quantifiers
 from exdbsql.engine.query.nesting import require_depth
+from exdbsql.engine.query.precedence import regroup_prefix_operators
 from exdbsql.engine.query.string_tokens import with_plain_strings
 from exdbsql.engine.query.tokens import SPECIAL_FORMS, rewritten, without_catalog_names, without_overriding
 from exdbsql.schema import sqlstate
@@ -171,6 +172,7 @@ def parse_statement(
         raise NotSupportedError(f"{str(trees[0].this).upper()} is not supported", position=0, statement=text)
     if overriding is not None and sum(1 for _ in trees[0].find_all(exp.Insert)) != 1:
         raise NotSupportedError("OVERRIDING beside several INSERTs is not supported", statement=text)
+    regroup_prefix_operators(trees[0], tokens)
     return ParsedStatement(trees[0], text, placeholders, overriding)
 
 

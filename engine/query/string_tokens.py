@@ -30,10 +30,7 @@ def with_plain_strings(tokens: list[Token], text: str) -> list[Token]:
         start = first.start + (kind == TokenType.NATIONAL_STRING)  # where `lexical` finds the literal
         parts = [(TokenType.STRING, value)]
         if kind == TokenType.NATIONAL_STRING:
-            cast = [(TokenType.DCOLON, "::"), (TokenType.VARCHAR, "varchar")]
-            if value:
-                length = [(TokenType.L_PAREN, "("), (TokenType.NUMBER, str(len(value))), (TokenType.R_PAREN, ")")]
-                cast[1:] = [(TokenType.CHAR, "char"), *length]
+            cast = [(TokenType.DCOLON, "::"), (TokenType.BPCHAR, "bpchar")]
             parts = [(TokenType.L_PAREN, "("), *parts, *cast, (TokenType.R_PAREN, ")")]
         out += [Token(*part, first.line, first.col, start, tokens[end - 1].end) for part in parts]
     return out

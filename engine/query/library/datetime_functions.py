@@ -89,15 +89,7 @@ FUNCTIONS.append(
     )
 )
 _add("date_trunc", (TEXT, INTERVAL), INTERVAL, d.trunc_interval)
-FUNCTIONS.append(
-    Function(
-        "date_trunc",
-        (TEXT, TIMESTAMPTZ, TEXT),
-        TIMESTAMPTZ,
-        "at_zone({2}, date_trunc({0}, in_zone({2}, {1})))",
-        names=(("at_zone", d.at_zone), ("in_zone", d.in_zone)),
-    )
-)
+_add("date_trunc", (TEXT, TIMESTAMPTZ, TEXT), TIMESTAMPTZ, d.trunc_in_zone)
 for _t in _MOMENTS:
     _add("age", (_t, _t), INTERVAL, d.age)
     _add("date_bin", (INTERVAL, _t, _t), _t, d.date_bin)

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import datetime
-import re
 from decimal import ROUND_HALF_EVEN, Decimal
 from typing import Any, Final
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
+from exdbsql.engine.query.runtime.moments import date_trunc, unit_name
 from exdbsql.schema import interval_arithmetic as arithmetic
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.interval import MICROSECONDS_PER_DAY, Interval
+from exdbsql.schema.time_zones import localized, named_zone, offset_zone
 
 UTC: Final = datetime.UTC
 _OVERFLOW: Final = sqlstate.DATETIME_FIELD_OVERFLOW
@@ -20,14 +20,14 @@ _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 
 def interval_part(field: str, value: Interval) -> Decimal:
     """EXTRACT from an interval."""
-    field = _unit(field)
+    field = unit_name(field)
     years, months = _truncated(value.months, 12)
     microseconds = value.microseconds
     seconds = microseconds - _truncated(microseconds, 60_000_000)[0] * 60_000_000
     match field:
-        case "microseconds" | "microsecond":
+        case "microsecond":
             return Decimal(seconds)
-        case "milliseconds" | "millisecond":
+        case "millisecond":
             return Decimal(seconds).scaleb(-3)
         case "second":
             return Decimal(seconds).scaleb(-6)
@@ -68,29 +68,11 @@ def _truncated(number: int, unit: int) -> tuple[int, int]:
     return quotient, number - quotient * unit
 
 
-def _unit(field: str) -> str:
-    field = field.lower()
-    return field if field in ("milliseconds", "microseconds") else _UNITS.get(field, field)
-
-
-_UNITS: Final = {
-    **{f"{u}s": u for u in ("second", "minute", "hour", "day", "week", "month", "year", "quarter", "decade")},
-    "centuries": "century",
-    "millennia": "millennium",
-    "sec": "second",
-    "min": "minute",
-    "hr": "hour",
-    "mon": "month",
-}
-
-
 def trunc_interval(unit: str, value: Interval) -> Interval:
     """``date_trunc`` of an interval."""
-    unit = _unit(unit)
+    unit = unit_name(unit)
     sizes = {
-        "microseconds": 1,
         "microsecond": 1,
-        "milliseconds": 1000,
         "millisecond": 1000,
         "second": 1_000_000,
         "minute": 60_000_000,
@@ -148,7 +130,12 @@ def make_timestamp(year: int, month: int, day: int, hour: int, minute: int, seco
 def make_timestamptz(*parts: Any) -> datetime.datetime:
     """``make_timestamptz``, with an optional time zone."""
     made = make_timestamp(*parts[:6])
-    return at_zone(parts[6], made) if len(parts) > 6 else made.replace(tzinfo=UTC)
+    if len(parts) == 6:
+        return made.replace(tzinfo=UTC)
+    name = parts[6]
+    if name[:1].isdigit():
+        raise DataError(f'numeric time zone "{name}" must begin with "+" or "-"', sqlstate=_INVALID)
+    return _converted(localized(made, offset_zone(name) or named_zone(name)), UTC)
 
 
 def to_timestamp(seconds: float) -> datetime.datetime:
@@ -174,53 +161,30 @@ def date_bin(stride: Interval, value: datetime.datetime, origin: datetime.dateti
     return origin + datetime.timedelta(microseconds=distance // size * size)
 
 
-def _zone(name: str) -> datetime.tzinfo:
-    if name.upper() in _ABBREVIATIONS:
-        return datetime.timezone(datetime.timedelta(minutes=_ABBREVIATIONS[name.upper()]))
-    posix = _POSIX_ZONE.fullmatch(name)
-    if posix is not None:
-        name = posix.group(1)
-    sign, rest = name[:1], name[1:]
-    if sign in "+-" and rest[:1].isdigit():
-        # as POSIX has it: west of Greenwich is positive
-        hours, _, minutes = rest.partition(":")
-        offset = datetime.timedelta(hours=int(hours), minutes=int(minutes or 0))
-        return datetime.timezone(offset if sign == "-" else -offset)
-    try:
-        return ZoneInfo(name)
-    except (ZoneInfoNotFoundError, ValueError, OSError):
-        raise DataError(
-            f'time zone "{name}" not recognized', sqlstate=_INVALID, hint="e.g. Europe/Berlin, UTC"
-        ) from None
-
-
-_POSIX_ZONE: Final = re.compile(r"[A-Za-z]{3,}([+-]\d{1,2}(?::\d\d)?)")
-"""``UTC+3``: as without the name."""
-_ABBREVIATIONS: Final = {
-    name: int(hours * 60)
-    for hours, names in (
-        *((0, "UTC GMT Z WET UCT ZULU"), (1, "CET WEST MET BST"), (2, "CEST EET MEST"), (3, "EEST MSK"), (4, "MSD")),
-        *((5, "PKT"), (8, "HKT AWST"), (9, "JST KST"), (9.5, "ACST"), (10, "AEST"), (11, "AEDT"), (12, "NZST")),
-        *((-2.5, "NDT"), (-3, "ADT"), (-3.5, "NST"), (-4, "EDT AST"), (-5, "EST CDT"), (-6, "CST MDT")),
-        *((-7, "MST PDT"), (-8, "PST AKDT"), (-9, "AKST"), (-10, "HST"), (13, "NZDT")),
-    )
-    for name in names.split()
-}
-"""Minutes east of Greenwich; an abbreviation means one offset, whatever the season."""
-
-
 def at_zone(zone: str, value: datetime.datetime) -> datetime.datetime:
     """``timestamp AT TIME ZONE zone``: when the clocks there showed it; of two such moments the second, in standard time."""
-    early = value.replace(tzinfo=_zone(zone))
-    late = early.replace(fold=1)
-    before, after = early.utcoffset(), late.utcoffset()
-    twice = before is not None and after is not None and before > after
-    return (late if twice else early).astimezone(UTC)
+    return _converted(localized(value, named_zone(zone)), UTC)
+
+
+def _converted(value: datetime.datetime, zone: datetime.tzinfo) -> datetime.datetime:
+    try:
+        return value.astimezone(zone)
+    except OverflowError:
+        raise DataError("timestamp out of range", sqlstate=_OVERFLOW) from None
 
 
 def in_zone(zone: str, value: datetime.datetime) -> datetime.datetime:
     """``timestamptz AT TIME ZONE zone``: what the clocks there showed."""
-    return value.astimezone(_zone(zone)).replace(tzinfo=None)
+    return _converted(value, named_zone(zone)).replace(tzinfo=None, fold=0)
+
+
+def trunc_in_zone(unit: str, value: datetime.datetime, zone: str) -> datetime.datetime:
+    """``date_trunc`` in a zone. Units below a day keep the value's offset, which matters in a repeated hour."""
+    local = in_zone(zone, value)
+    truncated = date_trunc(unit, local)
+    if unit_name(unit) in ("microsecond", "millisecond", "second", "minute", "hour"):
+        return value - (local - truncated)
+    return at_zone(zone, truncated)
 
 
 def at_offset(offset: Interval, value: datetime.datetime) -> datetime.datetime:

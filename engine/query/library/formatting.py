@@ -1,7 +1,7 @@
-"""``to_char``, ``to_date``, ``to_timestamp`` and ``to_number``: templates for dates and numbers (PostgreSQL's manual, section 9.8).
+"""``to_char`` and ``to_number``: templates for dates and numbers (PostgreSQL's manual, section 9.8).
 
 A template is cut into fields once, and kept. Known are the fields of everyday templates; one that is not known is refused by name
-rather than copied, as PostgreSQL would read it. Left out: locale-dependent ``TM``, Roman numerals read back, ``EEEE``, ``V``.
+rather than copied, as PostgreSQL would read it. Left out: locale-dependent ``TM``, ``EEEE``, ``V``.
 """
 
 from __future__ import annotations
@@ -13,16 +13,11 @@ from functools import lru_cache
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.datetime_text import MONTHS, WEEKDAYS
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.interval import Interval
 
-UTC: Final = datetime.UTC
-_MONTHS: Final = (
-    *("January", "February", "March", "April", "May", "June", "July", "August", "September", "October"),
-    *("November", "December"),
-)
-_DAYS: Final = ("Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday")
-_ROMAN: Final = ("I", "II", "III", "IV", "V", "VI", "VII", "VIII", "IX", "X", "XI", "XII")
+ROMAN_MONTHS: Final = ("I", "II", "III", "IV", "V", "VI", "VII", "VIII", "IX", "X", "XI", "XII")
 _FIELDS: Final = (
     *("HH24", "HH12", "HH", "MI", "SSSSS", "SSSS", "SS", "MS", "US", "FF1", "FF2", "FF3", "FF4", "FF5", "FF6"),
     *(
@@ -61,7 +56,7 @@ _KEEPS_CASE: Final = frozenset({"month", "mon", "day", "dy", "rm", "tz"})
 
 
 @lru_cache(maxsize=256)
-def _template(text: str) -> tuple[tuple[str, str, bool, str], ...]:
+def template_pieces(text: str) -> tuple[tuple[str, str, bool, str], ...]:
     """Pieces: (kind, text, fill mode, suffix); kind is ``field`` or ``text``."""
     pieces: list[tuple[str, str, bool, str]] = []
     fill, at = False, 0
@@ -108,7 +103,7 @@ def moment_to_char(value: Any, template: str) -> str:
     """``to_char(timestamp, template)``."""
     moment = value if isinstance(value, datetime.datetime) else datetime.datetime(value.year, value.month, value.day)
     out = []
-    for kind, text, fill, suffix in _template(template):
+    for kind, text, fill, suffix in template_pieces(template):
         if kind == "text":
             out.append(text)
         else:
@@ -166,10 +161,10 @@ def _date_field(field: str, m: datetime.datetime, fill: bool) -> str:
 def _word_field(field: str, m: datetime.datetime, fill: bool) -> str:
     lower = field.lower()
     if lower in ("month", "day"):
-        name = _MONTHS[m.month - 1] if lower == "month" else _DAYS[m.weekday()]
+        name = MONTHS[m.month - 1] if lower == "month" else WEEKDAYS[m.weekday()]
         return _cased(name, field) if fill else _cased(name, field).ljust(9)
     if lower in ("mon", "dy"):
-        return _cased((_MONTHS[m.month - 1] if lower == "mon" else _DAYS[m.weekday()])[:3], field)
+        return _cased((MONTHS[m.month - 1] if lower == "mon" else WEEKDAYS[m.weekday()])[:3], field)
     if lower in ("am", "pm", "a.m.", "p.m."):
         half = "am" if m.hour < 12 else "pm"
         half = f"{half[0]}.{half[1]}." if "." in field else half
@@ -178,7 +173,7 @@ def _word_field(field: str, m: datetime.datetime, fill: bool) -> str:
         era = "a.d." if "." in field else "ad"
         return era.upper() if field.isupper() else era
     if lower == "rm":
-        roman = _ROMAN[m.month - 1]
+        roman = ROMAN_MONTHS[m.month - 1]
         roman = roman if field == "RM" else roman.lower()
         return roman if fill else roman.ljust(4)
     if field == "Y,YYY":
@@ -213,7 +208,7 @@ def interval_to_char(value: Interval, template: str) -> str:
         "DDD": (value.days, 3),
     }
     out = []
-    for kind, text, fill, _ in _template(template):
+    for kind, text, fill, _ in template_pieces(template):
         if kind == "text":
             out.append(text)
         elif text in parts:
@@ -225,8 +220,30 @@ def interval_to_char(value: Interval, template: str) -> str:
     return "".join(out)
 
 
-# reading dates
+# numbers
 
+
+def to_number(text: str, template: str) -> Decimal:
+    """``to_number``: the digits, sign and point of the text; the template says where groups are."""
+    groups = bool(re.search("[,G]", template, re.IGNORECASE))
+    shown = text.strip()
+    negative = shown.startswith(("-", "<")) or (
+        shown.endswith("-") and bool(re.search("MI|S", template, re.IGNORECASE))
+    )
+    places = len(re.findall("[09]", re.split("[.D]", template, flags=re.IGNORECASE)[0]))
+    wanted = re.sub(r"[^\d.]", "", shown.replace(",", "") if groups else shown.split(",")[0])
+    whole, point, fraction = wanted.partition(".")
+    decimals = len(re.findall("[09]", "".join(re.split("[.D]", template, flags=re.IGNORECASE)[1:])))
+    whole = whole[:places]
+    if not whole and not fraction:
+        raise DataError(
+            f'invalid input syntax for type numeric: "{text}"', sqlstate=sqlstate.INVALID_TEXT_REPRESENTATION
+        )
+    number = Decimal(f"{whole or '0'}{point and decimals and '.' or ''}{fraction[:decimals]}")
+    return -number if negative else number
+
+
+UTC: Final = datetime.UTC
 _LENGTHS: Final = {
     "YYYY": 4,
     "YYY": 3,
@@ -264,7 +281,7 @@ _LENGTHS: Final = {
 
 def _read(text: str, template: str) -> dict[str, Any]:
     fields: dict[str, Any] = {}
-    pieces = _template(template)
+    pieces = template_pieces(template)
     at = 0
     for i, (kind, piece, fill, _) in enumerate(pieces):
         if kind == "text":
@@ -302,7 +319,7 @@ def _read(text: str, template: str) -> dict[str, Any]:
 
 
 def _read_name(text: str, at: int, kind: str, fields: dict[str, Any]) -> int:
-    names = _MONTHS if kind in ("month", "mon") else _DAYS
+    names = MONTHS if kind in ("month", "mon") else WEEKDAYS
     for i, name in enumerate(names):
         shown = name if kind in ("month", "day") else name[:3]
         if text[at : at + len(shown)].lower() == shown.lower():
@@ -389,26 +406,3 @@ def to_timestamp(text: str, template: str) -> datetime.datetime:
         raise DataError(
             f'date/time field value out of range: "{text}"', sqlstate=sqlstate.DATETIME_FIELD_OVERFLOW
         ) from None
-
-
-# numbers
-
-
-def to_number(text: str, template: str) -> Decimal:
-    """``to_number``: the digits, sign and point of the text; the template says where groups are."""
-    groups = bool(re.search("[,G]", template, re.IGNORECASE))
-    shown = text.strip()
-    negative = shown.startswith(("-", "<")) or (
-        shown.endswith("-") and bool(re.search("MI|S", template, re.IGNORECASE))
-    )
-    places = len(re.findall("[09]", re.split("[.D]", template, flags=re.IGNORECASE)[0]))
-    wanted = re.sub(r"[^\d.]", "", shown.replace(",", "") if groups else shown.split(",")[0])
-    whole, point, fraction = wanted.partition(".")
-    decimals = len(re.findall("[09]", "".join(re.split("[.D]", template, flags=re.IGNORECASE)[1:])))
-    whole = whole[:places]
-    if not whole and not fraction:
-        raise DataError(
-            f'invalid input syntax for type numeric: "{text}"', sqlstate=sqlstate.INVALID_TEXT_REPRESENTATION
-        )
-    number = Decimal(f"{whole or '0'}{point and decimals and '.' or ''}{fraction[:decimals]}")
-    return -number if negative else number

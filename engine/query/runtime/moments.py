@@ -2,9 +2,11 @@
 
 import datetime
 from decimal import Decimal
+from functools import lru_cache
 from typing import Any, Final
 
 from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.interval_units import unit_named
 
 UTC: Final = datetime.UTC
 _EPOCH: Final = datetime.datetime(1970, 1, 1)
@@ -51,9 +53,19 @@ def date_plus_days(value: datetime.date, days: int) -> datetime.date:
         raise DataError("date out of range", sqlstate="22008") from None
 
 
+@lru_cache(maxsize=128)
+def unit_name(word: str) -> str:
+    """The singular, unabbreviated name of a unit or field."""
+    word = word.lower()
+    unit = unit_named(word)
+    return (
+        unit.name if unit else {"qtr": "quarter", "quarters": "quarter", "j": "julian", "jd": "julian"}.get(word, word)
+    )
+
+
 def date_part(field: str, value: Any) -> Decimal:
     """One field of a date, time or timestamp, as EXTRACT gives it."""
-    field = field.lower()
+    field = unit_name(field)
     if isinstance(value, datetime.time):
         moment, allowed = datetime.datetime.combine(_EPOCH, value), _TIME_FIELDS
     elif isinstance(value, datetime.datetime):
@@ -67,7 +79,7 @@ def date_part(field: str, value: Any) -> Decimal:
     return _field(field, moment, isinstance(value, datetime.datetime | datetime.time))
 
 
-_TIME_FIELDS: Final = {"hour", "minute", "second", "milliseconds", "microseconds", "epoch"}
+_TIME_FIELDS: Final = {"hour", "minute", "second", "millisecond", "microsecond", "epoch"}
 _DATE_FIELDS: Final = {"year", "month", "day", "dow", "isodow", "doy", "week", "quarter", "isoyear"} | {
     *("century", "decade", "millennium", "julian", "timezone", "timezone_hour", "timezone_minute"),
     "epoch",
@@ -78,9 +90,9 @@ def _field(field: str, moment: datetime.datetime, has_time: bool) -> Decimal:
     match field:
         case "second":
             return Decimal(moment.second * 1_000_000 + moment.microsecond).scaleb(-6)
-        case "milliseconds":
+        case "millisecond":
             return Decimal(moment.second * 1_000_000 + moment.microsecond).scaleb(-3)
-        case "microseconds":
+        case "microsecond":
             return Decimal(moment.second * 1_000_000 + moment.microsecond)
         case "dow":
             return Decimal(moment.isoweekday() % 7)
@@ -117,7 +129,7 @@ def _field(field: str, moment: datetime.datetime, has_time: bool) -> Decimal:
 
 def date_trunc(unit: str, value: datetime.datetime) -> datetime.datetime:
     """A timestamp cut to a unit."""
-    unit = unit.lower().rstrip("s") if unit.lower() not in _TRUNCATED else unit.lower()
+    unit = unit_name(unit)
     if unit == "week":
         monday = value - datetime.timedelta(days=value.weekday())
         return monday.replace(hour=0, minute=0, second=0, microsecond=0)

@@ -1,0 +1,220 @@
+"""``to_date`` and ``to_timestamp``: reading a text by a template (PostgreSQL's manual, section 9.8)."""
+
+import re
+from collections.abc import Sequence
+from datetime import UTC, date, datetime, time, timedelta
+from typing import Final
+
+from exdbsql.engine.query.library.formatting import ROMAN_MONTHS, template_pieces
+from exdbsql.schema import sqlstate
+from exdbsql.schema.conversion import shortened
+from exdbsql.schema.datetime_text import JULIAN_DAY_OF_ORDINAL_ZERO, MONTHS, WEEKDAYS
+from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.types import TIMESTAMPTZ, SqlType
+
+_NUMBERS: Final = {
+    **{field: ("year", len(field)) for field in ("YYYY", "YYY", "YY", "Y", "IYYY", "IYY", "IY", "I")},
+    **{f"FF{digits}": ("microsecond", digits) for digits in range(1, 7)},
+    **dict.fromkeys(("HH24", "HH12", "HH"), ("hour", 2)),
+    **dict.fromkeys(("DDD", "IDDD"), ("day of year", 3)),
+    **dict.fromkeys(("WW", "IW"), ("week", 2)),
+    "CC": ("century", 2),
+    "Q": ("quarter", 1),
+    "MM": ("month", 2),
+    "W": ("week of month", 1),
+    "DD": ("day", 2),
+    "D": ("day of week", 1),
+    "ID": ("weekday", 1),
+    "J": ("julian day", 7),
+    "MI": ("minute", 2),
+    "SS": ("second", 2),
+    **dict.fromkeys(("SSSS", "SSSSS"), ("second of day", 5)),
+    "MS": ("millisecond", 3),
+    "US": ("microsecond", 6),
+    "TZH": ("zone hour", 2),
+    "TZM": ("zone minute", 2),
+}
+"""For each numeric field, the part that it sets and its width."""
+_WORDS: Final[dict[str, tuple[str, Sequence[str]]]] = {
+    "MONTH": ("month", MONTHS),
+    "MON": ("month", [name[:3] for name in MONTHS]),
+    "RM": ("month", ROMAN_MONTHS),
+    "DAY": ("weekday", WEEKDAYS),
+    "DY": ("weekday", [name[:3] for name in WEEKDAYS]),
+    **{field: ("half", pair) for pair in (("AM", "PM"), ("A.M.", "P.M.")) for field in pair},
+    **{field: ("era", pair) for pair in (("AD", "BC"), ("A.D.", "B.C.")) for field in pair},
+}
+"""For each field that is a word, the part that it sets and its words, which count from 1."""
+_ISO_WEEK_FIELDS: Final = frozenset({"IYYY", "IYY", "IY", "I", "IW", "ID", "IDDD"})
+_GREGORIAN_FIELDS: Final = frozenset(
+    {"YYYY", "YYY", "YY", "Y", "MM", "MONTH", "MON", "RM", "DD", "DDD", "D", "W", "WW"}
+)
+_INTEGER: Final = re.compile(r"[+-]?[0-9]{1,18}")
+
+
+def to_date(text: str, template: str) -> date:
+    """``to_date``."""
+    return _read(text, template, in_utc=False).date()
+
+
+def to_timestamp(text: str, template: str) -> datetime:
+    """``to_timestamp(text, template)``."""
+    moment = _read(text, template, in_utc=True)
+    for kind, piece, _, _ in template_pieces(template):
+        if kind == "field" and piece.startswith("FF"):
+            moment = SqlType(TIMESTAMPTZ.name, precision=int(piece[2])).coerce(moment)
+    return moment
+
+
+def _read(text: str, template: str, *, in_utc: bool) -> datetime:
+    reader = _Reader(text)
+    reader.read(template)
+    try:
+        clock = reader.time_of_day()
+        moment = datetime.combine(reader.day(), clock, UTC)
+        return moment - reader.offset() if in_utc else moment
+    except (ValueError, OverflowError):
+        raise DataError(
+            f'date/time field value out of range: "{shortened(text)}"',
+            sqlstate=sqlstate.DATETIME_FIELD_OVERFLOW,
+            hint=None if reader.parts.get("year") else "A year from 1 to 9999 is required.",
+        ) from None
+
+
+def _invalid(message: str, hint: str = "the text must follow the template") -> DataError:
+    return DataError(message, sqlstate=sqlstate.INVALID_DATETIME_FORMAT, hint=hint)
+
+
+class _Reader:
+    """The position in a text, the template fields that were read, and the parts that they gave."""
+
+    def __init__(self, text: str) -> None:
+        self.text = text
+        self.at = 0
+        self.fields: set[str] = set()
+        self.parts: dict[str, int] = {}
+        self.is_west = False
+
+    def read(self, template: str) -> None:
+        pieces, text = template_pieces(template), self.text
+        spare = self._skip_spaces()  # characters skipped, less the separators of the template
+        for i, (kind, piece, fill, suffix) in enumerate(pieces):
+            if self.at >= len(text):
+                break
+            if kind == "text":
+                spare = self._skip_literal(piece, spare)
+                continue
+            spare += self._skip_spaces()
+            field = piece.upper()
+            self.fields.add(field)
+            if field == "TZH":
+                self._zone_sign(after_spare_separator=spare > 0)
+            if field in _WORDS:
+                self._word(field)
+            elif field in _NUMBERS:
+                before_digits = any(p[1] in _NUMBERS or p[1][:1].isdigit() for p in pieces[i + 1 : i + 2])
+                self._number(field, fixed_width=before_digits and not (fill or suffix))
+                self.at += len(suffix)
+            else:
+                raise NotSupportedError(f'reading the field "{piece}" is not supported')
+            spare = self._skip_spaces()
+        if self.fields & _ISO_WEEK_FIELDS and self.fields & _GREGORIAN_FIELDS:
+            raise _invalid("invalid combination of date conventions", "Use IYYY with IW, ID and IDDD; else use YYYY.")
+
+    def _skip_spaces(self) -> int:
+        start = self.at
+        while self.text[self.at : self.at + 1].isspace():
+            self.at += 1
+        return self.at - start
+
+    def _skip_literal(self, literal: str, spare: int) -> int:
+        if len(literal) == 1 and literal.isascii() and not literal.isalnum():
+            if self.text[self.at].isalnum():
+                return spare - 1
+            self.at += 1
+            return spare
+        skipped = min(max(spare, 0), len(literal))
+        self.at += len(literal) - skipped
+        return spare - skipped
+
+    def _zone_sign(self, *, after_spare_separator: bool) -> None:
+        if self.text.startswith(("+", "-"), self.at):
+            self.is_west = self.text[self.at] == "-"
+            self.at += 1
+        else:  # a separator of the template may have consumed the sign
+            self.is_west = after_spare_separator and self.text[self.at - 1] == "-"
+
+    def _set(self, field: str, part: str, value: int) -> None:
+        if self.parts.get(part, 0) not in (0, value):
+            raise _invalid(f'conflicting values for "{field}" field in formatting string')
+        self.parts[part] = value
+
+    def _bad_value(self, field: str) -> DataError:
+        return _invalid(f'invalid value "{self.text[self.at : self.at + 20]}" for "{field}"')
+
+    def _word(self, field: str) -> None:
+        part, words = _WORDS[field]
+        found = [word for word in words if self.text[self.at : self.at + len(word)].lower() == word.lower()]
+        if not found:
+            raise self._bad_value(field)
+        word = max(found, key=len)
+        self._set(field, part, words.index(word) + 1)
+        self.at += len(word)
+
+    def _number(self, field: str, *, fixed_width: bool) -> None:
+        part, width = _NUMBERS[field]
+        found = _INTEGER.match(self.text, self.at, self.at + width if fixed_width else len(self.text))
+        if found is None or (fixed_width and len(found[0]) < width):
+            raise self._bad_value(field)
+        number, digits = int(found[0]), len(found[0])
+        if part == "year" and width < 4 and digits < 4:  # the year nearest to 2020
+            number += 2000 if number < 70 else 1900 if number < 100 else 2000 if number < 520 else 1000
+        elif part in ("millisecond", "microsecond"):
+            number *= 10 ** max(0, (3 if field == "MS" else 6) - digits)
+        self._set(field, part, number)
+        self.at = found.end()
+
+    def _year(self) -> int:
+        year, century = self.parts.get("year", 0), self.parts.get("century")
+        if self.parts.get("era") == 2:
+            raise ValueError
+        if century and not self.fields & {"YYYY", "YYY", "IYYY", "IYY"}:
+            return (century - 1) * 100 + ((year % 100 or 100) if year else 1)
+        return year
+
+    def day(self) -> date:
+        get = self.parts.get
+        if "J" in self.fields:
+            return date.fromordinal(get("julian day", 0) - JULIAN_DAY_OF_ORDINAL_ZERO)
+        year, week, day_of_year = self._year(), get("week"), get("day of year", 0)
+        if self.fields & _ISO_WEEK_FIELDS and (week or day_of_year):
+            days = (week - 1) * 7 + (get("weekday") or 1) if week else day_of_year
+            return date.fromisocalendar(year, 1, 1) + timedelta(days=days - 1)
+        if week:
+            day_of_year = (week - 1) * 7 + 1
+        month, day = get("month") or 1, get("day") or 1
+        if week_of_month := get("week of month"):
+            day = (week_of_month - 1) * 7 + 1
+        if day_of_year and 1 in (month, day):
+            counted = date(year, 1, 1) + timedelta(days=day_of_year - 1)
+            if counted.year != year:
+                raise ValueError
+            month, day = counted.month if month == 1 else month, counted.day if day == 1 else day
+        return date(year, month, day)
+
+    def time_of_day(self) -> time:
+        get = self.parts.get
+        seconds = get("second of day", 0)
+        hour = get("hour") or seconds // 3600
+        if "half" in self.parts or self.fields & {"HH", "HH12"}:
+            if not 1 <= hour <= 12:
+                raise _invalid(f'hour "{hour}" is invalid for the 12-hour clock', "Use HH24 for the 24-hour clock.")
+            hour = hour % 12 + (12 if get("half") == 2 else 0)
+        microsecond = get("millisecond", 0) * 1000 + get("microsecond", 0)
+        return time(hour, get("minute") or seconds // 60 % 60, get("second") or seconds % 60, microsecond)
+
+    def offset(self) -> timedelta:
+        hours, minutes = self.parts.get("zone hour", 0), self.parts.get("zone minute", 0)
+        if not (0 <= hours <= 15 and 0 <= minutes <= 59):
+            raise ValueError
+        return timedelta(hours=hours, minutes=minutes) * (-1 if self.is_west else 1)
