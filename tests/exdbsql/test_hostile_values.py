@@ -143,7 +143,7 @@ def test_a_series_without_end_can_be_cancelled(connect: Connect) -> None:
     con.commit()
     for sql in (
         "SELECT count(*) FROM generate_series(1, 1000000000000)",
-        "SELECT generate_series(1, -1000000000000, -1) LIMIT 1",
+        "SELECT generate_series(1, -1000000000000, -1) LIMIT 1 OFFSET 999999999999",
     ):
         with pytest.raises(exdbsql.OperationalError) as caught:
             con.execute(sql)
