@@ -145,7 +145,7 @@ def make_index(store: "TableStore", definition: IndexDef, dictionary: Dictionary
     if definition.is_plain:
         nulls_equal = definition.nulls_not_distinct
         return Index(store, definition.name, definition.columns, definition.unique, nulls_equal=nulls_equal)
-    from exdbsql.engine.query.corrected_indexes import is_corrected
+    from exdbsql.engine.query.corrected_definitions import is_corrected
 
     index = ComputedIndex(store, definition, index_function(store.definition, definition, dictionary))
     if definition.unique and is_corrected(store.definition, definition, dictionary):

@@ -20,7 +20,7 @@ from exdbsql.engine.query import operators
 from exdbsql.engine.query.bind_expressions import ExpressionBinder
 from exdbsql.engine.query.bind_query import QueryBinder
 from exdbsql.engine.query.context import StatementContext
-from exdbsql.engine.query.corrected_indexes import is_corrected
+from exdbsql.engine.query.corrected_definitions import is_corrected
 from exdbsql.engine.query.expressions import (
     Call,
     Column,
