@@ -13,6 +13,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, ClassVar, Final
 
+from exdbsql.engine.coercion_rules import old_rules
 from exdbsql.engine.expression_errors import with_known_errors
 from exdbsql.engine.index import Buckets, Index, add_to_bucket
 from exdbsql.engine.keys import KeyPart
@@ -53,9 +54,10 @@ class ComputedIndex(Index):
     Attributes:
         bound: its expressions as the planner compares them with those of statements; None before it has asked for them.
         is_corrected: it is unique, and the old coercion rules gave it other values. Stored rows may then share a value.
+        old_value_of: `value_of` under the old rules.
     """
 
-    __slots__ = ("bound", "is_corrected")
+    __slots__ = ("bound", "is_corrected", "old_value_of")
 
     is_computed: ClassVar[bool] = True
 
@@ -75,6 +77,7 @@ class ComputedIndex(Index):
         self.bound: Any = None
         self.finds_all = False
         self.is_corrected = False
+        self.old_value_of = self.value_of
 
     def holds(self, value: Any) -> bool:
         """Whether rows with this value are in the index."""
@@ -150,6 +153,8 @@ def make_index(store: "TableStore", definition: IndexDef, dictionary: Dictionary
     index = ComputedIndex(store, definition, index_function(store.definition, definition, dictionary))
     if definition.unique and is_corrected(store.definition, definition, dictionary):
         index.is_corrected, index.one_key_each = True, False
+        with old_rules(True):
+            index.old_value_of = _without_errors(index_function(store.definition, definition, dictionary).value_of)
     return index
 
 

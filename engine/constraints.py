@@ -222,18 +222,23 @@ def newest_violation(
 
 
 def _concurrent_violation(
-    store: TableStore, index: Index, writes: Mapping[Key, Row | None], read_position: int
+    store: TableStore, index: ComputedIndex, writes: Mapping[Key, Row | None], read_position: int
 ) -> IntegrityError | None:
-    """A violation against a row that was changed after `read_position`.
+    """A violation against a row that was changed after `read_position`, or one that the old rules also find.
 
     The node that sent the writes checked them against all older rows, possibly under the old coercion rules. Its commit
     may have been acknowledged long ago, so the current rules must not undo it.
     """
+    claimed: set[Any] = set()
     for row in writes.values():
         if row is not None and not index.is_null(value := index.value_of(row)):
-            for other in index.keys(value):
-                if other not in writes and store.touched.get(other, (0, 0))[0] > read_position:
+            others = [key for key in index.keys(value) if key not in writes]
+            if any(store.touched.get(key, (0, 0))[0] > read_position for key in others):
+                return unique_violation(store, index, value)
+            if not index.is_null(old := index.old_value_of(row)):
+                if old in claimed or old in [index.old_value_of(store.rows[key]) for key in others]:
                     return unique_violation(store, index, value)
+                claimed.add(old)
     return None
 
 

@@ -14,6 +14,7 @@ from sqlglot import exp
 from exdbsql.engine.query.expressions import Const, Expr, Param
 from exdbsql.engine.query.lexical import Literal, read_literal
 from exdbsql.engine.query.parse import ParsedStatement, Placeholders
+from exdbsql.engine.query.relative_dates import relative_date
 from exdbsql.engine.query.runs import Runs
 from exdbsql.engine.query.tokens import MARK
 from exdbsql.schema import sqlstate
@@ -139,7 +140,9 @@ class StatementContext:
         if isinstance(expr, Const):
             if expr.value is None:
                 return Const(target, True, None)
-            return Const(target.unconstrained, False, target.unconstrained.parse(expr.value))
+            return relative_date(expr, target) or Const(
+                target.unconstrained, False, target.unconstrained.parse(expr.value)
+            )
         assert isinstance(expr, Param), expr
         slot = self.slots[expr.slot]
         if expr.slot < len(self.literals):

@@ -12,6 +12,7 @@ from exdbsql.engine.coercion_rules import uses_old_rules
 from exdbsql.engine.query.expressions import Call, Const, Expr
 from exdbsql.engine.query.library.array_values import map_array
 from exdbsql.engine.query.library.jsonb_reading import jsonb_to_scalar
+from exdbsql.engine.query.relative_dates import relative_date
 from exdbsql.engine.query.runtime.arithmetic import float_to_real, numeric_to_int
 from exdbsql.schema.array import Array
 from exdbsql.schema.interval_arithmetic import interval_to_time, time_to_interval
@@ -145,6 +146,8 @@ def convert(expr: Expr, target: SqlType) -> Expr:
         source = expr.known_type
     if source.name == target.name or (source.is_text and target.is_text):
         return expr
+    if relative := relative_date(expr, target):
+        return relative
     template, checked, names = _conversion(source, target)
     if isinstance(expr, Const) and expr.value is None:
         return Const(target, True, None)

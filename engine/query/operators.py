@@ -25,6 +25,7 @@ from exdbsql.engine.query.conversions import (
 from exdbsql.engine.query.expressions import Call, Compare, Const, Expr, Param
 from exdbsql.engine.query.functions import OPERATOR_FUNCTIONS
 from exdbsql.engine.query.library.json_values import RawJson
+from exdbsql.engine.query.library.old_functions import old_version
 from exdbsql.engine.query.reals import for_output
 from exdbsql.engine.query.signatures import Function, Resolved, resolve
 from exdbsql.schema import sqlstate
@@ -142,7 +143,7 @@ def find_operator(context: StatementContext, node: exp.Expr, op: str, left: Expr
 
 def call_of(context: StatementContext, node: exp.Expr, found: Resolved, args: Sequence[Expr]) -> Call:
     """The call of an overload with its arguments converted."""
-    function = found.function
+    function = old_version(found.function) if uses_old_rules() else found.function
     converted = []
     for arg, target in zip(args, found.args, strict=True):
         keeps_spaces = function.name == "octet_length" and arg.type is not None and not uses_old_rules()
