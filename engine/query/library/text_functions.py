@@ -3,6 +3,7 @@
 from typing import Any, Final
 
 from exdbsql.engine.query.library import byte_values as b
+from exdbsql.engine.query.library import datetime_reading
 from exdbsql.engine.query.library import formatting as f
 from exdbsql.engine.query.library import regex_values as r
 from exdbsql.engine.query.library import text_values as t
@@ -96,6 +97,6 @@ for _t in (TIMESTAMPTZ, TIMESTAMP):  # a date is taken for one with a time zone
 _add("to_char", (INTERVAL, TEXT), TEXT, f.interval_to_char)
 for _t in (INTEGER, NUMERIC, DOUBLE):
     _add("to_char", (_t, TEXT), TEXT, number_to_char)
-_add("to_date", (TEXT, TEXT), DATE, f.to_date)
-_add("to_timestamp", (TEXT, TEXT), TIMESTAMPTZ, f.to_timestamp)
+_add("to_date", (TEXT, TEXT), DATE, datetime_reading.to_date)
+_add("to_timestamp", (TEXT, TEXT), TIMESTAMPTZ, datetime_reading.to_timestamp)
 _add("to_number", (TEXT, TEXT), NUMERIC, f.to_number)

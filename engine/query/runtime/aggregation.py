@@ -128,13 +128,13 @@ def string_agg(pairs: Sequence[tuple[str, str | None]]) -> str | None:
     return "".join(parts)
 
 
-def sorted_distinct(values: Sequence[Any], reverse: bool = False) -> list[Any]:
-    """Each value once, in order; NULL is the greatest."""
+def sorted_distinct(values: Sequence[Any], reverse: bool = False, nulls_first: bool | None = None) -> list[Any]:
+    """Each value once, in order; NULL is the greatest unless `nulls_first` places it."""
     found = set(values)
     nulls = [None] if None in found else []
     found.discard(None)
     ordered = sorted(found, reverse=reverse)
-    return [*nulls, *ordered] if reverse else [*ordered, *nulls]
+    return [*nulls, *ordered] if (reverse if nulls_first is None else nulls_first) else [*ordered, *nulls]
 
 
 def _squares(values: Sequence[Any]) -> tuple[Decimal, int]:

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from functools import lru_cache
 from typing import Any, AnyStr, Final
 
+from exdbsql.engine.query.runtime.letter_case import lower_case, upper_case
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.size_limits import SMALL, byte_length, check_size, checked_join
@@ -21,10 +22,17 @@ def like_matcher(pattern: str, escape: str, ignore_case: bool) -> Callable[[str]
 
     What stands between two percent signs is taken where it first fits: no later place could be better, so none is tried.
     """
-    if not ignore_case and "_" not in pattern and (not escape or escape not in pattern):
+    if ignore_case:
+        if escape:  # the escape character keeps its case
+            pattern = re.sub(
+                rf"{re.escape(escape)}(.?)|\\", lambda m: "\\" + m[m.lastindex or 0], pattern, flags=re.DOTALL
+            )
+        matches = like_matcher(lower_case(pattern), escape and "\\", False)
+        return lambda text: matches(text.lower() if text.isascii() else lower_case(text))
+    if "_" not in pattern and (not escape or escape not in pattern):
         return _simple_matcher(pattern) or _matcher_of_parts(pattern.split("%"))
     parts = _between_percents(pattern, escape)
-    flags = re.DOTALL | (re.IGNORECASE if ignore_case else 0)
+    flags = re.DOTALL
     if len(parts) == 1:
         find = re.compile(parts[0], flags).fullmatch
     elif len(parts) == 3 and not parts[0] and not parts[2]:
@@ -231,7 +239,7 @@ def split_part(text: str, delimiter: str, n: int) -> str:
 
 def initcap(text: str) -> str:
     """The first letter of each word in upper case, the others in lower case."""
-    return re.sub(r"[^\W_]+", lambda m: m.group()[0].upper() + m.group()[1:].lower(), text)
+    return re.sub(r"[^\W_]+", lambda m: upper_case(m[0][0]) + lower_case(m[0][1:]), text)
 
 
 def _field(text: str, delimiter: str, index: int) -> str:
@@ -314,6 +322,8 @@ NAMES: Final[dict[str, object]] = {
             like,
             ilike,
             like_matcher,
+            lower_case,
+            upper_case,
             check_escape,
             substring,
             text_part,
