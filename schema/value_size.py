@@ -1,8 +1,9 @@
 """Estimates of the size of values, in memory and in serialized form."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import date, datetime
 from decimal import Decimal
+from operator import itemgetter, length_hint
 from sys import getsizeof
 from typing import Any, Final
 
@@ -48,6 +49,18 @@ def room_behind(values: Iterable[Any], room: int) -> int:
         if room < 0:
             break
     return room
+
+
+def rows_fit(rows: Sequence[Sequence[Any]], room: int) -> bool:
+    """Whether the values of one or more rows of a result fit into `room` bytes, as `room_behind` counts them."""
+    for at, first in enumerate(rows[0]):
+        if first is None or isinstance(first, (str, bytes, Array, Jsonb)):
+            values = list(filter(None, map(itemgetter(at), rows)))
+            if values and isinstance(values[0], (str, bytes)):
+                room -= sum(map(length_hint, values))
+            else:
+                room = room_behind(values, room)
+    return room >= 0
 
 
 def memory_size(value: Any) -> int:

@@ -287,7 +287,13 @@ def md5_hex(text: str) -> str:
 
 def concat(*parts: str | None) -> str:
     """All parts that are not NULL."""
-    return checked_join("", [p for p in parts if p is not None])
+    result = ""
+    for part in parts:
+        if part:
+            if len(part) > SMALL:
+                return checked_join("", filter(None, parts))
+            result += part
+    return result
 
 
 def concat_ws(separator: str | None, *parts: str | None) -> str | None:
