@@ -19,7 +19,10 @@ MAX_SECOND_DIGITS = 6
 DATE_HINT = "Write dates as YYYY-MM-DD, e.g. '1999-01-08'."
 TIME_HINT = "Write times as HH:MM:SS, e.g. '04:05:06.789'."
 TIMESTAMP_HINT = "Write timestamps as YYYY-MM-DD HH:MM:SS with an optional offset, e.g. '1999-01-08 04:05:06+02'."
-_ISO_ONLY_HINT = "Definitions and index expressions read only ISO 8601. Use to_date or to_timestamp with a template."
+ISO_ONLY_HINT = (
+    "ALTER TABLE, indexes and arrays in definitions read only ISO 8601. Use to_date or to_timestamp with a template, "
+    "or convert the text first: UPDATE t SET c = c::date."
+)
 _RELATIVE_HINT = "Use CURRENT_DATE or CURRENT_TIMESTAMP, e.g. CURRENT_DATE + 1 for tomorrow."
 _RELATIVE = re.compile(r"\b(now|today|tomorrow|yesterday)\b", re.IGNORECASE)
 _ANY_DAY = datetime(2000, 1, 1)
@@ -85,11 +88,11 @@ def _parse_in_style(name: str, text: str, hint: str, *, time_only: bool = False)
         if not re.match(r"\s*\d\d?[-/. ]", text):
             raise _field_overflow(text) from None
         advice = f"DateStyle has the order {order}. To change it: SET DateStyle = {'MDY' if order == 'DMY' else 'DMY'}."
-        raise _field_overflow(text, advice if style.order else _ISO_ONLY_HINT) from None
+        raise _field_overflow(text, advice if style.order else ISO_ONLY_HINT) from None
     if time_only and moment.date() != _ANY_DAY.date():
         raise _field_overflow(text)
     if style.order is None:
-        raise _bad_format(name, text, _ISO_ONLY_HINT)
+        raise _bad_format(name, text, ISO_ONLY_HINT)
     if style.spellings is not None:
         style.spellings[text] = str(moment.time() if time_only else moment.date() if name == "date" else moment)
     return moment

@@ -15,9 +15,10 @@ from exdbsql.engine.query.nesting import deeply
 from exdbsql.engine.query.row_functions import change_function
 from exdbsql.engine.query.view_checks import check_view
 from exdbsql.schema import date_style, sqlstate
+from exdbsql.schema.datetime_types import ISO_ONLY_HINT
 from exdbsql.schema.ddl import parse_ddl
 from exdbsql.schema.ddl_actions import SetType
-from exdbsql.schema.ddl_statements import AlterTable
+from exdbsql.schema.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import DataError, Error
 from exdbsql.schema.tokens import Token, TokenKind, scan
@@ -49,6 +50,19 @@ def with_iso_dates(text: str, dictionary: Dictionary) -> str:
         if error.sqlstate in (sqlstate.INVALID_DATETIME_FORMAT, sqlstate.DATETIME_FIELD_OVERFLOW):
             raise
     return _with_strings(text, {token: spellings[value] for token, value in trial.items() if value in spellings})
+
+
+def converting_in_session(text: str, statement: DdlStatement, error: DataError) -> str | None:
+    """Another text for an ``ALTER ... TYPE ... USING`` that failed on rows with non-ISO dates; None for anything else.
+
+    Its expression mentions the clock. The session therefore computes the new values, under its own DateStyle, and
+    they are replicated as rows (:mod:`exdbsql.engine.new_columns`).
+    """
+    match statement:
+        case AlterTable(actions=(SetType(using=str(using)),)) if error.hint == ISO_ONLY_HINT:
+            end = next(token.end for token in scan(text) if token.is_word("using"))
+            return f"{text[:end]} CASE WHEN now() IS NOT NULL THEN {using} END"
+    return None
 
 
 def may_have_styled_dates(text: str) -> bool:

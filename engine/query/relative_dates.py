@@ -3,6 +3,7 @@
 They become expressions over the clock, so a cached plan stays correct. `lexical` leaves them in the statement's shape.
 """
 
+from exdbsql.engine.coercion_rules import uses_old_rules
 from exdbsql.engine.query.expressions import Call, Clock, Const, Expr
 from exdbsql.engine.query.lexical import RELATIVE_DATES
 from exdbsql.schema.types import DATE, TIME, TIMESTAMP, TIMESTAMPTZ, SqlType
@@ -10,7 +11,7 @@ from exdbsql.schema.types import DATE, TIME, TIMESTAMP, TIMESTAMPTZ, SqlType
 
 def relative_date(expr: Expr, target: SqlType) -> Expr | None:
     """The value of `expr` as a `target`, if it is one of these constants; else None."""
-    if not isinstance(expr, Const) or not isinstance(expr.value, str):
+    if not isinstance(expr, Const) or not isinstance(expr.value, str) or uses_old_rules():
         return None
     word, target = expr.value.lower(), target.unconstrained
     if word not in RELATIVE_DATES or not (target in (DATE, TIMESTAMP, TIMESTAMPTZ) or (target, word) == (TIME, "now")):
