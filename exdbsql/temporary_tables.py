@@ -6,6 +6,7 @@ has those that the transaction left. They end with the session.
 
 from collections.abc import Callable, Iterable
 
+from exdbsql.engine.commits import Changes
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.private_catalog import PrivateCatalog
 from exdbsql.engine.reference_actions import check_all
@@ -50,7 +51,7 @@ class TemporaryTables:
         before, after = self.catalog, transaction.temporary
         copied = _sizes(_beside(after, before))
         if after is not before:
-            changes = [(overlay.store, overlay.writes) for overlay in transaction.overlays]
+            changes: Changes = [(overlay.store, overlay.writes) for overlay in transaction.overlays]
             self._engine.check_rewrite(_beside(before, after), _beside(after, before), changes)
         commit(transaction)
         self.catalog = None if after is None or is_empty(after) else after

@@ -7,6 +7,7 @@ import pytest
 
 import exdbsql
 from exdbsql.api import open_durable, open_in_memory
+from exdbsql.schema.ddl import parse_ddl
 
 LIMIT = 500_000
 VALUES = {
@@ -81,3 +82,12 @@ def test_a_stored_database_over_its_limit_opens_and_shrinks(tmp_path):
         con.execute("DELETE FROM t WHERE id = 100")
         con.execute("ALTER TABLE t DROP v")
         con.execute("INSERT INTO t VALUES (1)")
+
+
+def test_ddl_is_checked_before_the_cluster_log_and_never_when_applied(db):
+    connected(db).execute("CREATE TABLE t AS SELECT generate_series(1, 50) AS id")
+    (statement,) = parse_ddl(f"ALTER TABLE t ADD v jsonb DEFAULT '{VALUES['jsonb']}'")
+    with pytest.raises(exdbsql.OperationalError, match="passes the limit"):
+        db.engine.check_ddl_growth(statement)
+    assert db.engine.apply_ddl(1, [statement]) is None
+    assert db.engine.memory_used > LIMIT
