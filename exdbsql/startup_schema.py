@@ -14,11 +14,13 @@ from typing import Any, Final
 from exdbsql.control import parse_control
 from exdbsql.copy.statement import Copy
 from exdbsql.database import Database
+from exdbsql.engine.alterations import single_steps
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.seed import Seed
+from exdbsql.engine.sequences import restarted_by
 from exdbsql.interface import IDLE
 from exdbsql.schema import sqlstate
-from exdbsql.schema.ddl import is_ddl
+from exdbsql.schema.ddl import is_ddl, parse_ddl
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.files import definitions_in, schema_text
@@ -61,20 +63,39 @@ def _definitions(dictionary: Dictionary) -> dict[str, Any]:
 def load_startup_schema(source: str | Path) -> Dictionary:
     """Read a start-up schema from a file or a text. Errors carry the file, line and column."""
     with schema_text(source) as text:
-        if _is_only_ddl(text):
-            try:
-                return definitions_in(text, source)
-            except Error as error:  # a session also accepts forms such as OWNER TO and CREATE TABLE AS
-                if error.sqlstate not in (sqlstate.SYNTAX_ERROR, sqlstate.FEATURE_NOT_SUPPORTED):
-                    raise
-        with Database("schema", Engine(Dictionary())) as database:
-            _Script(database.open_session(), text).run()
-            seed, dictionary = Seed.of(database.engine), database.dictionary
+        dictionary = _plain_definitions(text, source)
+        if dictionary is not None:
+            seed = _restarted_sequences(text)
+        else:
+            with Database("schema", Engine(Dictionary())) as database:
+                _Script(database.open_session(), text).run()
+                seed, dictionary = Seed.of(database.engine), database.dictionary
     return dictionary if seed is None else SeededDictionary(**_definitions(dictionary), seed=seed)
 
 
-def _is_only_ddl(text: str) -> bool:
-    return all(is_ddl(first_keywords(one.text, 1)) for one in iter(ScriptReader(text).next_statement, None))
+def _plain_definitions(text: str, source: str | Path) -> Dictionary | None:
+    """The dictionary of a script that is plain DDL, or None if the script needs a session."""
+    if all(is_ddl(first_keywords(one.text, 1)) for one in iter(ScriptReader(text).next_statement, None)):
+        try:
+            return definitions_in(text, source)
+        except Error as error:  # a session also accepts forms such as OWNER TO and CREATE TABLE AS
+            if error.sqlstate not in (sqlstate.SYNTAX_ERROR, sqlstate.FEATURE_NOT_SUPPORTED):
+                raise
+    return None
+
+
+def _restarted_sequences(ddl: str) -> Seed | None:
+    """The effect of RESTART clauses, which is not part of a dictionary."""
+    if "restart" not in ddl.lower():
+        return None
+    dictionary = Dictionary()
+    upcoming: dict[int, int] = {}
+    for statement in parse_ddl(ddl):
+        for step, made in single_steps(dictionary, statement):
+            upcoming |= restarted_by(step, made)
+            dictionary = made
+    sequences = {name: upcoming[one.id] for name, one in dictionary.sequences.items() if one.id in upcoming}
+    return Seed({}, sequences) if sequences else None
 
 
 class _Script:

@@ -61,6 +61,12 @@ def test_sequences_and_row_ids_continue_after_the_seed_rows():
     assert run(SCRIPT, "INSERT INTO note VALUES ('b')", "SELECT count(*) FROM note") == [(3,)]
 
 
+@pytest.mark.parametrize("prefix", ["", "SET statement_timeout = 0;"])
+def test_a_sequence_may_be_restarted(prefix):
+    schema = f"{prefix} CREATE TABLE t (id serial); ALTER SEQUENCE t_id_seq RESTART WITH 100;"
+    assert run(schema, "INSERT INTO t DEFAULT VALUES RETURNING id") == [(100,)]
+
+
 def test_carriage_returns_in_values_are_kept(tmp_path):
     path = tmp_path / "dump.sql"
     path.write_bytes(b"CREATE TABLE t (a text);\nINSERT INTO t VALUES ('a\r\nb\rc');")
