@@ -5,7 +5,6 @@ replicated log (:mod:`exdbsql.replication`). A database that is in no cluster, a
 replicated table, take the local way without a look at the network.
 """
 
-from functools import partial
 from time import monotonic
 from typing import Final, Self
 
@@ -15,6 +14,7 @@ from exdbsql.cluster.features import EXTENDED_DDL
 from exdbsql.connection import Connection
 from exdbsql.engine.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.query.corrected_definitions import corrected_feature
 from exdbsql.engine.query.nesting import with_room
 from exdbsql.engine.single_change import SingleChange
 from exdbsql.engine.storage import Storage
@@ -202,7 +202,9 @@ class Database:
 
     def require_ddl_level(self, ddl: DdlText, dictionary: Dictionary) -> bool:
         """Call `require_level` if a statement over `dictionary` needs EXTENDED_DDL, and return whether it does."""
-        feature = None if self.replication is None else with_room(partial(new_feature, ddl.text, dictionary))
+        if self.replication is None:
+            return False
+        feature = with_room(lambda: new_feature(ddl.text, dictionary) or corrected_feature(ddl.statement, dictionary))
         if feature is not None:
             self.require_level(EXTENDED_DDL, feature)
         return feature is not None
