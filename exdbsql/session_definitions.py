@@ -14,14 +14,16 @@ from exdbsql.control import Control, Truncate
 from exdbsql.copy.statement import Copy
 from exdbsql.engine.catalog import Catalog
 from exdbsql.engine.new_columns import needs_transaction
+from exdbsql.engine.query.definition_dates import converting_in_session
 from exdbsql.engine.query.own_functions import OwnFunctions
 from exdbsql.engine.table import TableStore
 from exdbsql.engine.temporary import SessionCatalog, for_temporary
 from exdbsql.engine.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.date_style import DEFAULT
+from exdbsql.schema.ddl import parse_ddl
 from exdbsql.schema.dictionary import Dictionary
-from exdbsql.schema.errors import NoQuorumError, NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import DataError, NoQuorumError, NotSupportedError, ProgrammingError
 from exdbsql.session_commits import SessionCommits
 from exdbsql.statement_cache import DdlText, PlannedStatement, StatementCache
 from exdbsql.truncation import named_table
@@ -69,6 +71,17 @@ class SessionDefinitions(SessionCommits):
         Raises:
             Error: what :meth:`Database.execute_ddl` raises.
         """
+        try:
+            self._execute_ddl(ddl)
+        except DataError as error:
+            text = converting_in_session(ddl.text, ddl.statement, error)
+            if text is None:
+                raise
+        else:
+            return
+        self._execute_ddl(DdlText(text, parse_ddl(text, self.dictionary.types)[0]))
+
+    def _execute_ddl(self, ddl: DdlText) -> None:
         block = self.block
         if self._is_about_temporary(ddl):
             self.change_as_one(lambda transaction: transaction.execute_ddl(ddl.statement, ddl.text), replicated=False)

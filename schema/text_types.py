@@ -19,7 +19,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.array import Array
 from exdbsql.schema.array_text import format_array
 from exdbsql.schema.conversion import Conversions, mismatch, shortened, unreadable
-from exdbsql.schema.datetime_types import format_time, format_timestamp, format_timestamptz
+from exdbsql.schema.datetime_types import format_date, format_time, format_timestamp, format_timestamptz
 from exdbsql.schema.enum_value import EnumValue
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.interval import Interval
@@ -55,7 +55,7 @@ _TEXT_BY_CLASS: tuple[tuple[type | tuple[type, ...], Callable[[Any], str]], ...]
     (float, format_double),
     (Decimal, format_numeric),
     (datetime, _datetime_to_text),
-    (date, date.isoformat),
+    (date, format_date),
     (time, format_time),
     ((UUID, Interval, Jsonb, EnumValue), str),
     (timedelta, lambda value: str(Interval.from_timedelta(value))),
