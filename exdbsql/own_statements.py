@@ -187,7 +187,7 @@ def _create_table_as(session: "Session", database: "Database", statement: Create
 
     def make(transaction: Transaction) -> None:
         nonlocal count
-        count = create_table_as(transaction, session.plan_query(statement.query), statement)
+        count = create_table_as(session, transaction, session.plan_query(statement.query), statement)
 
     uses_replicated = not is_temporary or session.plan_query(statement.query).uses_replicated
     session.change_as_one(make, replicated=uses_replicated)

@@ -20,6 +20,7 @@ from exdbsql.schema import codec
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.dictionary import dictionary_to_wire
 from exdbsql.schema.errors import Error, InternalError, OperationalError, ProtocolError
+from exdbsql.schema.value_size import rows_fit
 from exdbsql.session import Session
 
 MAX_OPEN_RESULTS: Final = 100
@@ -261,6 +262,9 @@ class ServerSession:
         limit = self._frame_limit // 2
         while True:
             part = rows[start : start + wanted]
+            if len(part) > 1 and not rows_fit(part, limit):  # rows that share a value take far more when packed
+                wanted = len(part) // 2
+                continue
             page = codec.pack_rows(part)
             if len(page) <= limit:
                 return page, start + len(part)

@@ -12,9 +12,10 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.identifiers import quote_name
 from exdbsql.schema.sqlstate import SYNTAX_ERROR
 from exdbsql.statement_cache import PlannedStatement
+from exdbsql.turns import Turns
 
 
-def create_table_as(transaction: Transaction, query: PlannedStatement, statement: CreateTableAs) -> int:
+def create_table_as(session: Turns, transaction: Transaction, query: PlannedStatement, statement: CreateTableAs) -> int:
     """Make the table and fill it; how many rows it has.
 
     Raises:
@@ -26,7 +27,11 @@ def create_table_as(transaction: Transaction, query: PlannedStatement, statement
         raise ProgrammingError("too many column names were specified", sqlstate=SYNTAX_ERROR)
     names = [*statement.columns, *[column.name for column in columns[len(statement.columns) :]]]
     transaction.check_tables(query.tables)
-    rows = query.statement.call(transaction, query.bind(None)) if statement.with_data else []
+    rows = (
+        session.carry_out_cancellable(query.statement.call, transaction, query.bind(None))
+        if statement.with_data
+        else []
+    )
     parts = [f"{quote_name(name)} {_type_text(column)}" for name, column in zip(names, columns, strict=True)]
     kind, ending = f"{statement.kind} " if statement.kind else "", ""
     if statement.on_commit is not None:

@@ -11,6 +11,8 @@ import exdbsql
 from exdbsql.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.query.runtime import text
+from exdbsql.schema.array import Array
+from exdbsql.schema.value_size import rows_fit
 
 MEGABYTE = "repeat('x', 1000000)"
 
@@ -160,3 +162,19 @@ def test_the_algorithms_for_long_texts_agree_with_those_for_short_ones(monkeypat
 @pytest.mark.parametrize("expression", ["?::int", "1 + ?", "1.5 = ?", "?::text"])
 def test_huge_parameters(con, expression, value):
     assert state_of(con, f"SELECT {expression}", (value,)) == "22003"
+
+
+def test_create_table_as_obeys_the_limits(con):
+    con.execute("SET work_mem = '100MB'")
+    assert state_of(con, "CREATE TABLE t AS SELECT repeat('x', 200000000)") == "53200"
+    con.execute("SET statement_timeout = 50")
+    endless = "SELECT 1 FROM generate_series(1, 1000000000000) n WHERE n < 0 LIMIT 1"
+    assert state_of(con, f"CREATE TABLE t AS {endless}") == "57014"
+    con.execute("RESET statement_timeout")
+    assert state_of(con, "SELECT * FROM t") == "42P01"
+
+
+def test_shared_values_count_once_per_row_of_a_page():
+    rows = [(1, None, None), *[(2, "x" * 100, Array(["y" * 92]))] * 10]
+    assert rows_fit(rows, 2000)
+    assert not rows_fit(rows, 1999)
