@@ -68,6 +68,13 @@ def test_cluster_folders(tmp_path):
             connection.autocommit = True
             for sql in WRITTEN:
                 connection.execute(sql)
+        cluster.upgrade(2)
+        with cluster.connect(2) as connection:
+            connection.autocommit = True
+            connection.execute("SET read_consistency = linearizable")
+            assert connection.execute("SELECT count(*) FROM handle").fetchall() == [(4,)]
+            with pytest.raises(exdbsql.NotSupportedError, match="evaluate differently"):
+                connection.execute("ALTER TABLE handle ADD COLUMN note text")
         for node in range(3):
             cluster.kill(node)
         cluster.upgraded = {0, 1, 2}

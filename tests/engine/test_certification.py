@@ -538,3 +538,19 @@ def test_short_form_and_bulk_give_the_verdicts_of_the_general_way(make_database:
         )
         assert one == other
     assert min(verdicts.values()) > 10
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_an_index_with_corrected_operators_stays_unique_under_concurrent_writes(cluster: Cluster, seed: int) -> None:
+    cluster.position += 1
+    index = "create unique index i on t (note) where note not like any (array['a', 'b'])"
+    for db in cluster.nodes:
+        assert db.apply_ddl(cluster.position, parse_ddl(index)) is None
+    rng = random.Random(seed)
+    notes = rng.choices("abc", k=6)
+    proposals = [cluster.propose(rng.randrange(2), putting((i, i, note))) for i, note in enumerate(notes)]
+    rng.shuffle(proposals)
+    for proposal in proposals:
+        cluster.order(proposal)
+    for db in cluster.nodes:
+        assert sorted(row[2] for row in db.tables["t"].rows.values()) == sorted(set(notes))

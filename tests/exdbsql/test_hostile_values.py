@@ -41,13 +41,15 @@ def test_parameters_that_are_no_sequence(con: Connection, given: Any) -> None:
         con.rollback()
 
 
-@pytest.mark.parametrize(
-    "value", [float("nan"), float("inf"), Decimal("NaN"), Decimal("sNaN"), Decimal("-Infinity"), 1.5, Decimal("1.5")]
-)
+@pytest.mark.parametrize("value", [float("nan"), float("inf"), Decimal("NaN"), Decimal("sNaN"), Decimal("-Infinity")])
 def test_numbers_that_are_no_integers(con: Connection, value: Any) -> None:
-    with pytest.raises(DataError) as caught:
+    with pytest.raises(exdbsql.DatabaseError) as caught:
         con.execute("SELECT ?::integer + 1", (value,))
-    assert caught.value.sqlstate in ("22P02", "22003")
+    assert caught.value.sqlstate == ("22003" if isinstance(value, float) else "0A000")
+
+
+def test_a_cast_rounds_a_parameter_as_its_own_type_does(con: Connection) -> None:
+    assert con.execute("SELECT ?::integer, ?::integer", (2.5, Decimal("2.5"))).fetchall() == [(2, 3)]
 
 
 @pytest.mark.parametrize("kind", ["date", "time", "timestamp", "timestamptz", "text"])
