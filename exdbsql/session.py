@@ -224,7 +224,7 @@ class Session(SessionDefinitions):
             planned = found
         outcome = self.carry_out(self._run_planned, planned, parameters)
         while outcome is STALE or type(outcome) is PlannedStatement:
-            found = self._prepare(sql, parameters) if outcome is STALE else outcome
+            found = outcome if isinstance(outcome, PlannedStatement) else self._prepare(sql, parameters)
             if not isinstance(found, PlannedStatement):
                 return self._run_own(found, parameters)
             planned = found

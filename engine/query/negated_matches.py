@@ -6,7 +6,7 @@ The quantifier is therefore exchanged in the tokens, where the two still differ.
 
 from typing import Final
 
-from sqlglot.tokens import Token, TokenType
+from sqlglot.tokenizer_core import Token, TokenType
 
 from exdbsql.engine.coercion_rules import uses_old_rules
 

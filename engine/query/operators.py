@@ -36,10 +36,12 @@ from exdbsql.schema.types import (
     DATE,
     DOUBLE,
     INTEGER,
+    INTERVAL,
     JSON,
     NUMERIC,
     REAL,
     TEXT,
+    TIME,
     SqlType,
 )
 
@@ -133,6 +135,8 @@ def find_operator(context: StatementContext, node: exp.Expr, op: str, left: Expr
         return None
     if op == "||" and None in types and not (known.is_array or known.is_json):
         return None
+    if op == "+" and known.name == TIME.name:
+        known = INTERVAL  # two times have no sum
     found = resolve(candidates, (left.type or known, right.type or known)) if None in types else None
     if found is None:
         if None in types and (known == DATE or known.is_numeric):
@@ -151,6 +155,8 @@ def call_of(context: StatementContext, node: exp.Expr, found: Resolved, args: Se
             arg = coerced(context, node, arg, target)
         if target is not None and is_padded(target) and function.name in _COMPARE_ELEMENTS:
             arg = without_padding(arg)
+        if function.name == "format" and arg.type == BYTEA:
+            arg = convert(arg, TEXT)
         if function.name in _PRINT_ARGUMENTS or "json" in function.name:
             arg = for_output(arg)
         converted.append(resolved(context, node, arg, TEXT) if arg.type is None else _for_json(function, arg, target))
