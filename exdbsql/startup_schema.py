@@ -16,6 +16,7 @@ from exdbsql.copy.statement import Copy
 from exdbsql.database import Database
 from exdbsql.engine.alterations import single_steps
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.query.definition_dates import may_have_styled_dates, with_iso_dates
 from exdbsql.engine.seed import Seed
 from exdbsql.engine.sequences import restarted_by
 from exdbsql.interface import IDLE
@@ -24,7 +25,7 @@ from exdbsql.schema.ddl import is_ddl, parse_ddl
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.files import definitions_in, schema_text
-from exdbsql.schema.statements import StatementText, first_keywords
+from exdbsql.schema.statements import StatementText, first_keywords, split_statements
 from exdbsql.script_reader import ScriptReader
 from exdbsql.session import Session
 
@@ -77,11 +78,26 @@ def _plain_definitions(text: str, source: str | Path) -> Dictionary | None:
     """The dictionary of a script that is plain DDL, or None if the script needs a session."""
     if all(is_ddl(first_keywords(one.text, 1)) for one in iter(ScriptReader(text).next_statement, None)):
         try:
-            return definitions_in(text, source)
+            return None if _has_styled_dates(text) else definitions_in(text, source)
         except Error as error:  # a session also accepts forms such as OWNER TO and CREATE TABLE AS
             if error.sqlstate not in (sqlstate.SYNTAX_ERROR, sqlstate.FEATURE_NOT_SUPPORTED):
                 raise
     return None
+
+
+def _has_styled_dates(ddl: str) -> bool:
+    """Whether a session would rewrite a date constant to ISO 8601, or report an error in a script that may have one."""
+    if not may_have_styled_dates(ddl):
+        return False
+    dictionary = Dictionary()
+    try:
+        for text, _ in split_statements(ddl):
+            if with_iso_dates(text, dictionary) != text:
+                return True
+            dictionary = dictionary.with_all(parse_ddl(text, dictionary.types))
+    except Error:
+        return True
+    return False
 
 
 def _restarted_sequences(ddl: str) -> Seed | None:

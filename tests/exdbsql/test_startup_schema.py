@@ -67,6 +67,12 @@ def test_a_sequence_may_be_restarted(prefix):
     assert run(schema, "INSERT INTO t DEFAULT VALUES RETURNING id") == [(100,)]
 
 
+def test_dates_in_plain_ddl_do_not_depend_on_the_style_of_a_later_session():
+    schema = "CREATE TABLE t (d date DEFAULT '1/2/2020' CHECK (d > '12/31/2019'), words text DEFAULT '1/2/2020')"
+    insert = "INSERT INTO t DEFAULT VALUES RETURNING d::text, words"
+    assert run(schema, "SET DateStyle = 'ISO, DMY'", insert) == [("2020-01-02", "1/2/2020")]
+
+
 def test_carriage_returns_in_values_are_kept(tmp_path):
     path = tmp_path / "dump.sql"
     path.write_bytes(b"CREATE TABLE t (a text);\nINSERT INTO t VALUES ('a\r\nb\rc');")
