@@ -243,6 +243,9 @@ def shadow(text: str, *, expression: bool = False) -> str:
             out[token.start : token.end] = ("||" if len(token.value) > 1 else "+").ljust(len(token.value))
         elif depth and (token.is_symbol(":") or (token.kind is TokenKind.PARAMETER and token.value[0] == ":")):
             out[token.start] = ","
+        elif token.kind is TokenKind.STRING and text.count("\n", token.start, token.end) > token.value.count("\n"):
+            joined = token.value.replace("'", "''")  # a string that continues on another line
+            out[token.start : token.end] = f"'{joined}'".ljust(token.end - token.start)
         elif _is_type_before_string(tokens, i):
             out[token.start : token.end] = " " * (token.end - token.start)
         elif _is_precision_of_fields(tokens, i):

@@ -42,6 +42,8 @@ def new_feature(text: str, before: Dictionary) -> str | None:
     for token in tokens:
         if token.kind is not TokenKind.STRING:
             continue
+        if token.value.lower() in ("now", "today", "tomorrow", "yesterday") and text.startswith("::", token.end):
+            return f"a cast of the constant '{token.value}'"
         written = text[token.start : token.end]
         if written[0] != "$" and written.count("\n") > token.value.count("\n"):
             return "a string constant that continues on another line"
