@@ -207,15 +207,10 @@ def check_expressions(before: Dictionary, made: Dictionary) -> None:
         ProgrammingError: 42P17; what binding finds.
         NotSupportedError: what exdbsql lacks.
     """
-    commented = made.comments is not before.comments and any(
-        key.name in made.views for key in made.comments.keys() - before.comments.keys()
-    )
-    if made.views and (
-        commented or made.views != before.views or made.tables != before.tables or made.types != before.types
-    ):
+    if made.views:
         from exdbsql.engine.query.view_checks import check_views
 
-        ISO_ONLY.run(check_views, made)
+        ISO_ONLY.run(check_views, before, made)
     if made.tables != before.tables or made.indexes != before.indexes:
         from exdbsql.engine.query.definition_checks import check_definitions
 

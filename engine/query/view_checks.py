@@ -7,19 +7,40 @@ from exdbsql.engine.query.plan import output_columns
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.sqlstate import DUPLICATE_COLUMN, INVALID_TABLE_DEFINITION, UNDEFINED_COLUMN
-from exdbsql.schema.table import View
+from exdbsql.schema.table import Table, View
 
 
-def check_views(dictionary: Dictionary) -> None:
-    """Bind the query of each view; a temporary one was bound when it was made, and may read tables that are not its session's.
+def check_views(before: Dictionary, made: Dictionary) -> None:
+    """Bind each view that a change can affect.
+
+    A temporary view was bound when it was made, and may read tables that are not its session's.
 
     Raises:
         ProgrammingError: unknown names, wrong types, or two columns of one name (42701), more names than columns (42P16).
         NotSupportedError: what exdbsql lacks.
     """
-    for view in dictionary.views.values():
-        if not view.is_temporary:
-            check_view(view, dictionary)
+    unaffected = set(before.views) if _keeps_views_valid(before, made) else set()
+    if made.comments is not before.comments:
+        unaffected -= {key.name for key in made.comments.keys() - before.comments.keys()}
+    for view in made.views.values():
+        if not view.is_temporary and view.name not in unaffected:
+            check_view(view, made)
+
+
+def _keeps_views_valid(before: Dictionary, made: Dictionary) -> bool:
+    """Whether all types, views, columns and keys are still there, as after nearly every statement of a dump."""
+    return (
+        before.types.items() <= made.types.items()
+        and before.views.items() <= made.views.items()
+        and all(name in made.tables and _extends(made.tables[name], old) for name, old in before.tables.items())
+    )
+
+
+def _extends(new: Table, old: Table) -> bool:
+    def columns(table: Table) -> list[object]:
+        return [(column.name, column.type, column.not_null) for column in table.columns]
+
+    return new is old or (columns(new) == columns(old) and set(old.unique_keys) <= set(new.unique_keys))
 
 
 def check_view(view: View, dictionary: Dictionary) -> list[str]:
