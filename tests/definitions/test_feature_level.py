@@ -1,0 +1,109 @@
+"""DDL that the release rejects waits until all members are upgraded. Other DDL is stored as the release stores it."""
+
+import json
+
+import pytest
+import released
+
+import exdbsql
+import loopback
+from exdbsql.schema import codec
+from exdbsql.schema.ddl import parse_ddl
+from exdbsql.schema.ddl_features import new_feature
+from exdbsql.schema.dictionary import Dictionary, dictionary_to_wire
+
+SCHEMA = """
+CREATE TABLE t (id int PRIMARY KEY CHECK (id > 0), up int REFERENCES t, a int NOT NULL, b text, at timestamp);
+CREATE UNIQUE INDEX i ON t (a); CREATE SEQUENCE s; CREATE VIEW v AS SELECT id FROM t
+"""
+OLD = [
+    "CREATE TABLE o1 (id int DEFAULT nextval('s') REFERENCES t, date date DEFAULT '2024-01-01', c bpchar(2))",
+    "CREATE TABLE IF NOT EXISTS t (id int DEFAULT nextval('s'::regclass))",
+    "CREATE VIEW o2 AS SELECT nextval('s'::regclass::text), 't'::regclass AS r, 'date(' AS d",
+    "CREATE VIEW o3 AS WITH w AS (SELECT 1), date (x) AS (SELECT 1) SELECT x FROM date",
+    "CREATE VIEW o4 AS SELECT x FROM generate_series(1, 2) date (x)",
+    "CREATE VIEW o5 AS VALUES (1) UNION VALUES (2)",
+    "CREATE INDEX ON t USING hash (b) INCLUDE (a)",
+    "COMMENT ON INDEX i IS 'two\nlines'",
+]
+LOGGED_BY_THE_RELEASE = [
+    "CREATE TABLE n1 (id int DEFAULT nextval('s'::regclass))",
+    "CREATE TABLE n2 (a int REFERENCES t (a))",
+    "CREATE TABLE n3 (c char(1) DEFAULT 'x'::bpchar)",
+    "CREATE TABLE n4 (at timestamp DEFAULT CURRENT_TIMESTAMP(0))",
+    "CREATE VIEW n5 AS SELECT b ~ similar_to_escape('x') FROM t",
+    "CREATE VIEW n6 AS SELECT CAST(b AS bpchar) FROM t",
+    "CREATE VIEW n7 AS SELECT nextval(CAST('s' AS regclass))",
+    "CREATE VIEW n8 AS SELECT N'x'",
+    "ALTER TABLE t ALTER b SET DEFAULT N'x'",
+    "CREATE INDEX ON t (date(at))",
+    "COMMENT ON COLUMN v.id IS 'x'",
+    "COMMENT ON INDEX t_pkey IS 'x'",
+]
+NEW = [
+    *LOGGED_BY_THE_RELEASE,
+    "ALTER TABLE t ADD CHECK (abs(a) > 0) NOT VALID",
+    "ALTER TABLE t ALTER a ADD GENERATED ALWAYS AS IDENTITY",
+    "CREATE TABLE n9 (a int) WITH (fillfactor = 50)",
+    "CREATE INDEX ON t (b text_pattern_ops)",
+    "CREATE VIEW n10 AS VALUES (1)",
+    "COMMENT ON TABLE t IS 'two'\n'parts'",
+]
+APPLY = """
+import json
+from exdbsql.schema import codec, dictionary
+connection = exdbsql.connect()
+connection.autocommit = True
+failed = []
+for text in sys.argv[1:]:
+    try:
+        connection.execute(text)
+    except exdbsql.Error:
+        failed.append(text)
+made = connection.session.dictionary
+print(json.dumps([failed, made.digest(), codec.pack(dictionary.dictionary_to_wire(made)).hex()]))
+"""
+
+
+def test_exactly_the_statements_that_the_release_rejects_need_the_level():
+    before = Dictionary().with_all(parse_ddl(SCHEMA))
+    failed, digest, packed = json.loads(released.run(APPLY, *SCHEMA.split(";"), *OLD, *NEW))
+    assert failed == NEW
+    assert [text for text in OLD + NEW if new_feature(text, before)] == NEW
+    after = before.with_all(parse_ddl(";".join(OLD)))
+    assert (after.digest(), codec.pack(dictionary_to_wire(after)).hex()) == (digest, packed)
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    nodes = released.MixedCluster(tmp_path)
+    yield nodes
+    nodes.stop()
+
+
+@pytest.mark.soak
+def test_beside_a_released_node(cluster):
+    cluster.initialize(loopback.free_ports(6).start, SCHEMA, is_disk=True)
+    cluster.upgraded = {0, 1}
+    cluster.start_all()
+    with cluster.connect(2) as old:
+        for text in LOGGED_BY_THE_RELEASE:
+            with pytest.raises(exdbsql.Error):
+                old.execute(text)
+    with cluster.connect(0) as new:
+        for text in OLD:
+            new.execute(text)
+        for new.autocommit in (True, False):
+            for text in NEW:
+                with pytest.raises(exdbsql.NotSupportedError, match="requires feature level 1"):
+                    new.execute(text)
+                new.rollback()
+    cluster.upgrade(2)
+    with cluster.connect(2) as upgraded:
+        for text in NEW:  # A table would already exist if the replay had accepted a rejected entry.
+            upgraded.execute(text)
+    for node in range(3):
+        with cluster.connect(node) as connection:
+            connection.execute(f"CREATE TABLE caught_up{node} (a int)")
+            connection.execute("INSERT INTO n1 DEFAULT VALUES")
+            assert connection.execute("SELECT count(*) FROM n1").fetchall() == [(node + 1,)]
