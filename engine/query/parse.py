@@ -287,7 +287,7 @@ def _number_placeholders(tokens: list[Token], text: str) -> tuple[list[Token], P
             _set_style(found, "numeric", token, text)
             if text[token.start] == "@":
                 raise NotSupportedError("the operator @ is not supported", position=token.start, statement=text)
-            number = int(following.text) if following.text.isdigit() else 0
+            number = int(following.text) if following.text.isdigit() and len(following.text) < 10 else 0
             if text[token.start] != "$" or not 1 <= number <= 65535:
                 raise syntax_error(text, token.start, f'syntax error at or near "{token.text}{following.text}"')
             found.count = max(found.count, number)

@@ -115,7 +115,7 @@ def make_time(hour: int, minute: int, second: float) -> datetime.time:
     try:
         whole = int(second)
         return datetime.time(hour, minute, whole, round((second - whole) * 1_000_000))
-    except ValueError:
+    except (ValueError, OverflowError):
         raise DataError(f"time field value out of range: {hour}:{minute:02}:{second}", sqlstate=_OVERFLOW) from None
 
 

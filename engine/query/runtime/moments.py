@@ -111,7 +111,9 @@ def _field(field: str, moment: datetime.datetime, has_time: bool) -> Decimal:
         case "julian":
             day = Decimal(moment.toordinal() + 1721425)
             seconds = (moment.hour * 60 + moment.minute) * 60 + moment.second + Decimal(moment.microsecond).scaleb(-6)
-            return (day + seconds / 86400).quantize(Decimal(1).scaleb(-20)) if seconds else day
+            return (
+                (day + (seconds.scaleb(40) // 86400).scaleb(-40)).quantize(Decimal(1).scaleb(-20)) if seconds else day
+            )
         case "timezone" | "timezone_hour" | "timezone_minute":
             if moment.tzinfo is None:
                 raise NotSupportedError(f'unit "{field}" is not supported for this type')
