@@ -185,7 +185,8 @@ class AggregateCompiler:
         if not call.distinct:
             return values
         if call.nulls == "keep":
-            return f"sorted_distinct({values}, {bool(call.order and call.order[0].descending)})"
+            order = "".join(f", {key.descending}, {key.nulls_first}" for key in call.order[:1])
+            return f"sorted_distinct({values}{order})"
         if call.name == "count":
             return f"set({members if is_bare and not tests else values})"
         if call.name != "string_agg":
