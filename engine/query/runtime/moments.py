@@ -2,6 +2,7 @@
 
 import datetime
 from decimal import Decimal
+from fractions import Fraction
 from functools import lru_cache
 from typing import Any, Final
 
@@ -109,11 +110,10 @@ def _field(field: str, moment: datetime.datetime, has_time: bool) -> Decimal:
         case "millennium":
             return Decimal((moment.year + 999) // 1000)
         case "julian":
-            day = Decimal(moment.toordinal() + 1721425)
-            seconds = (moment.hour * 60 + moment.minute) * 60 + moment.second + Decimal(moment.microsecond).scaleb(-6)
-            return (
-                (day + (seconds.scaleb(40) // 86400).scaleb(-40)).quantize(Decimal(1).scaleb(-20)) if seconds else day
-            )
+            day = moment.toordinal() + 1721425
+            elapsed = ((moment.hour * 60 + moment.minute) * 60 + moment.second) * 1_000_000 + moment.microsecond
+            fraction = round(Fraction(elapsed * 10**20, 86_400_000_000))
+            return Decimal(f"{day}.{fraction:020}" if elapsed else day)
         case "timezone" | "timezone_hour" | "timezone_minute":
             if moment.tzinfo is None:
                 raise NotSupportedError(f'unit "{field}" is not supported for this type')
