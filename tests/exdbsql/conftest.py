@@ -144,6 +144,9 @@ class ModelNode:
     def ask(self, command: bytes) -> object:
         return self.submit(command)
 
+    def require_level(self, level: int, feature: str) -> None:
+        """All model nodes run this version."""
+
     def require_quorum(self) -> None:
         if self.stopped:
             raise ClusterStoppedError("stopped")

@@ -96,3 +96,24 @@ def test_index_keys_ignore_the_output_style(sessions):
     dmy.execute("SET DateStyle = German")
     dmy.execute("INSERT INTO t (d) VALUES ('4.3.2025')")
     assert rows(mdy, "SELECT d FROM t WHERE d::text = '2025-03-04'") == [(MARCH_4,)]
+
+
+def test_a_start_up_schema_is_stored_in_iso():
+    exdbsql.init_runtime()
+    dictionary = exdbsql.load_dictionary("CREATE TABLE t (d date DEFAULT '3/4/2025')")
+    assert dictionary.tables["t"].columns[0].default == "'2025-03-04'"
+
+
+@pytest.mark.parametrize("autocommit", [True, False])
+def test_all_nodes_get_the_dates_that_the_session_meant(nodes, query, autocommit):
+    with nodes[1].connect() as con:
+        con.autocommit = autocommit
+        con.execute("SET DateStyle = DMY")
+        con.execute("CREATE TABLE imported (id integer PRIMARY KEY, d text)")
+        con.execute("INSERT INTO imported VALUES (1, '3/4/2025'), (2, '13/4/2025')")
+        con.execute("ALTER TABLE imported ALTER d TYPE date USING d::date")
+        con.execute("ALTER TABLE imported ADD e date DEFAULT '4/3/2025'")
+        con.commit()
+    for node in nodes:
+        found = query(node.connect(), "SELECT d, e FROM imported ORDER BY id")
+        assert found == [(APRIL_3, MARCH_4), (date(2025, 4, 13), MARCH_4)]
