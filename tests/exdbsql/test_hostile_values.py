@@ -104,8 +104,10 @@ def test_an_exit_is_an_exit_and_no_error(connect: Connect) -> None:
 
     def exit_it() -> None:
         """Until it does: the interpreter swallows an exception that arrives in a callback of its collector, and Hypothesis has one."""
-        while not ended.wait(0.1):
+        delay_s = 0.1
+        while not ended.wait(delay_s):
             signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGUSR1)
+            delay_s = 5.0  # A second signal during the cancellation would close a remote connection.
 
     def leave(*_: object) -> None:
         if not ended.is_set():
