@@ -12,6 +12,7 @@ from exdbsql.engine.query import operators
 from exdbsql.engine.query.bind_expressions import ExpressionBinder
 from exdbsql.engine.query.bind_sets import FunctionsInFrom
 from exdbsql.engine.query.context import StatementContext, name_of
+from exdbsql.engine.query.conversions import common_type, convert
 from exdbsql.engine.query.expressions import Call, Coalesce, Const, Expr, conjuncts
 from exdbsql.engine.query.outputs import convert_outputs
 from exdbsql.engine.query.plan import (
@@ -279,6 +280,14 @@ class FromBinder:
             exprs, target = operators.unify(self.context, node, sides, "JOIN/USING")
             return Visible(name, None, 0, Coalesce(target, True, tuple(exprs)))
         chosen = b if side == "RIGHT" else a
+        own, target = chosen.expr().type, common_type([a.expr().type, b.expr().type])
+        if (
+            own is not None
+            and target is not None
+            and own.name != target.name
+            and not (own.is_text or target.is_integer)
+        ):
+            return Visible(name, None, 0, convert(replace(chosen.expr(), nullable=True), target))
         return Visible(name, chosen.source, chosen.index, chosen.merged)
 
 
