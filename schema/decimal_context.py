@@ -7,8 +7,10 @@ the entry points of the database install one while they run.
 
 from collections.abc import Callable, Iterable, Iterator
 from decimal import (
+    MAX_PREC,
     ROUND_HALF_EVEN,
     Context,
+    Decimal,
     DecimalException,
     DivisionByZero,
     InvalidOperation,
@@ -18,7 +20,7 @@ from decimal import (
 )
 from functools import wraps
 from itertools import islice
-from typing import ParamSpec, TypeVar
+from typing import Any, Final, ParamSpec, TypeVar
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -33,6 +35,15 @@ def new_context(
 ) -> Context:
     """Create a context like ``decimal.Context()``, with Python's initial defaults for the omitted fields."""
     return Context(prec, rounding, Emin, Emax, capitals=1, clamp=0, flags=[], traps=list(traps))
+
+
+EXACT: Final = new_context(MAX_PREC)
+"""For operations that must not round, such as ``scaleb``. It is not suitable for division."""
+
+
+def negated(value: Any) -> Any:
+    """Return ``-value``. Unlike the operator, this does not round a Decimal to the current context."""
+    return EXACT.minus(value) if type(value) is Decimal else -value
 
 
 def in_own_context(function: Callable[P, T]) -> Callable[P, T]:

@@ -13,6 +13,12 @@ from typing import Any, Final, ParamSpec, TypeVar
 
 from greenlet import getcurrent, greenlet
 
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import OperationalError
+
+MOST_NESTED: Final = 1000
+"""So many parentheses, CASEs and signs may stand within each other."""
+
 MAX_LEVELS: Final = 50_000
 """The maximum depth of decorated calls. It bounds the memory that one statement's recursion can use."""
 
@@ -20,6 +26,15 @@ _SEGMENT_LEVELS: Final = 32
 _level: Final = ContextVar("exdbsql recursion level", default=0)
 P = ParamSpec("P")
 T = TypeVar("T")
+
+
+def too_complex() -> OperationalError:
+    """The error for a statement that is nested too deeply."""
+    return OperationalError(
+        "the statement is nested too deeply",
+        sqlstate=sqlstate.STATEMENT_TOO_COMPLEX,
+        hint=f"at most {MOST_NESTED} levels; break it into several statements",
+    )
 
 
 def recursive(function: Callable[P, T], levels: int = 1) -> Callable[P, T]:
