@@ -12,6 +12,8 @@ from exdbsql.engine import index as index_module
 from exdbsql.engine import table as table_module
 from exdbsql.engine.database import Database
 
+pytestmark = pytest.mark.threads
+
 DDL = """
 create distributed table t (id integer primary key, tag text, code integer unique);
 create index t_tag on t (tag);

@@ -18,6 +18,8 @@ from exdbsql.engine.transaction import Transaction
 from exdbsql.schema.ddl import parse_ddl
 from exdbsql.schema.errors import ConflictError, IntegrityError
 
+pytestmark = pytest.mark.threads
+
 ACCOUNTS = 60
 BRANCHES = 5
 BALANCE = 100

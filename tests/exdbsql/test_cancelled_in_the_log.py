@@ -12,6 +12,8 @@ from waiting import DEADLINE_S
 
 from .real_nodes import nodes
 
+pytestmark = pytest.mark.threads
+
 SCHEMA = "CREATE TABLE t (id integer PRIMARY KEY); CREATE SEQUENCE s;"
 STATEMENT = "SELECT setval('s', g) FROM generate_series(1, 100000) AS g"
 

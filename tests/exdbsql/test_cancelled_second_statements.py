@@ -11,6 +11,8 @@ from exdbsql.engine.single_change import SingleChange
 from exdbsql.engine.transaction import Transaction
 from exdbsql.schema.errors import Error
 
+pytestmark = pytest.mark.threads
+
 
 @pytest.fixture(autouse=True)
 def tiny_switch_interval() -> Iterator[None]:

@@ -12,6 +12,8 @@ from exdbsql.engine import definitions
 from exdbsql.engine.table import TableStore
 from exdbsql.schema.errors import ConflictError, Error
 
+pytestmark = pytest.mark.threads
+
 
 @pytest.fixture
 def tiny_switch_interval() -> Iterator[None]:

@@ -9,10 +9,14 @@ from pathlib import Path
 from types import FrameType
 from typing import Any
 
+import pytest
+
 import exdbsql
 from exdbsql.database import Database
 from exdbsql.engine.single_change import SingleChange
 from exdbsql.service import SqlService
+
+pytestmark = pytest.mark.threads
 
 Query = Callable[..., list[tuple[Any, ...]]]
 SOURCES = str(Path(exdbsql.__file__).parent.parent)

@@ -15,7 +15,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error, OperationalError, ProgrammingError
 
-pytestmark = pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
+pytestmark = [pytest.mark.threads, pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")]
 """An exception that arrives in a destructor is shown and swallowed; the statement is stopped a moment later."""
 
 Connect = Callable[[], Connection]

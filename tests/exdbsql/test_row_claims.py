@@ -10,6 +10,8 @@ from exdbsql.database import Database
 from exdbsql.engine.row_claims import RowClaims
 from exdbsql.engine.single_change import SingleChange
 
+pytestmark = pytest.mark.threads
+
 JOBS = 120
 TAKE = "SELECT id FROM job WHERE NOT done ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED"
 

@@ -12,6 +12,8 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ConflictError
 
+pytestmark = pytest.mark.threads
+
 ACCOUNTS = 40
 ROUNDS = 600
 ALL = "SELECT balance FROM account WHERE id BETWEEN ? AND ?"

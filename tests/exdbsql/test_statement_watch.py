@@ -2,8 +2,12 @@
 
 import weakref
 
+import pytest
+
 from exdbsql.cancellation import Cancellation
 from exdbsql.statement_watch import Limits, StatementWatch
+
+pytestmark = pytest.mark.threads
 
 
 class Running(Cancellation):

@@ -9,6 +9,8 @@ import pytest
 
 from exdbsql.cancellation import BUSY, Cancellation, StatementCancelled
 
+pytestmark = pytest.mark.threads
+
 ROUNDS = 3
 
 

@@ -21,6 +21,8 @@ from exdbsql.schema.ddl import parse_ddl
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import ConflictError
 
+pytestmark = pytest.mark.threads
+
 DDL = """
 CREATE TABLE account (id integer PRIMARY KEY, branch integer, balance integer, card integer UNIQUE);
 CREATE INDEX by_branch ON account (branch);
