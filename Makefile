@@ -9,13 +9,15 @@ PIP_INSTALL := $(BIN)/python -W 'ignore:Editable installation' -m pip install --
 # Processes that start quickly: some environments forbid Python to keep its compiled bytecode, and the demo and the tests start hundreds
 # of processes, each of which would compile every module again. It is kept out of the source tree.
 export PYTHONDONTWRITEBYTECODE :=
-export PYTHONPYCACHEPREFIX := $(CURDIR)/$(VENV)/pycache
+export PYTHONPYCACHEPREFIX := $(abspath $(VENV))/pycache
 
-.PHONY: demo test lint types layers unit compiled test-compiled soak bench bench-cluster clean help
+.PHONY: demo test lint types layers unit test-matrix test-threads compiled test-compiled soak bench bench-cluster clean help
 
 help:
 	@echo "make demo   a three-node cluster from a schema file: SQL, replication, scatter and gather, shown"
 	@echo "make test   lint, types, layers, unit tests, golden scripts, simulator, end-to-end tests"
+	@echo "make test-matrix   every pair of types and operator, compared with the PostgreSQL in EXDBSQL_POSTGRESQL"
+	@echo "make test-threads   the threading and cancellation tests; PYTHON and VENV select another interpreter"
 	@echo "make soak   all interleavings; then simulator, property tests, random SQL with new seeds until stopped (Ctrl-C)"
 	@echo "make bench  the embedded engine beside sqlite3, as ratios of one run; DuckDB and PostgreSQL where installed"
 	@echo "make bench-cluster   commits per second of three nodes, beside other replicated stores; needs a C compiler"
@@ -49,7 +51,15 @@ layers: $(INSTALLED)
 	$(BIN)/lint-imports
 
 unit: $(INSTALLED)
+	@test -n "$$EXDBSQL_POSTGRESQL" || echo "EXDBSQL_POSTGRESQL is not set: tests that need that server are skipped"
 	$(BIN)/python -m pytest -q -n 2 --dist worksteal
+
+test-matrix: $(INSTALLED)
+	@test -n "$$EXDBSQL_POSTGRESQL" || { echo "set EXDBSQL_POSTGRESQL to the connection string of a PostgreSQL server"; exit 1; }
+	EXDBSQL_MATRIX=all $(BIN)/python -m pytest -q tests/differential/test_coercion_matrix.py
+
+test-threads: $(INSTALLED)
+	$(BIN)/python -m pytest -q -n 2 --dist worksteal -m threads
 
 # In a folder of its own, so that the checkout stays pure Python; a copy of all modules, the compiled ones beside their source.
 COMPILED := build/compiled

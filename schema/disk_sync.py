@@ -20,13 +20,13 @@ _UNSUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.ENOTTY, errno.EINV
 def sync_file(descriptor: int) -> None:
     """Make the contents and metadata of a file durable."""
     if not _full_sync(descriptor):
-        os.fsync(descriptor)
+        os.fsync(descriptor)  # noqa: TID251
 
 
 def sync_data(descriptor: int) -> None:
     """Make the contents and length of a file durable."""
     if not _full_sync(descriptor):
-        getattr(os, "fdatasync", os.fsync)(descriptor)
+        getattr(os, "fdatasync", os.fsync)(descriptor)  # noqa: TID251
 
 
 def sync_folder(folder: Path) -> None:
