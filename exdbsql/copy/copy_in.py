@@ -19,7 +19,6 @@ from exdbsql.engine.memory import refuse_growth
 from exdbsql.engine.transaction import Transaction
 from exdbsql.result import Answer, Shape
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.decimal_context import iterate_in_host_context
 from exdbsql.schema.errors import DataError, IntegrityError, NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.identifiers import did_you_mean, quote_name, quote_names
 from exdbsql.schema.table import Column, Identity, Table
@@ -85,8 +84,6 @@ class CopyIn:
 
     def write_rows(self, rows: Iterable[Sequence[Any]]) -> None:
         """Rows of Python values; errors as :meth:`RowReader.add`."""
-        if not isinstance(rows, (list, tuple)):
-            rows = iterate_in_host_context(rows)
         self._carry_out(self._reader.add, rows)
 
     def finish(self) -> Answer:
