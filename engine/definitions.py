@@ -26,8 +26,10 @@ from exdbsql.engine.sequences import SequenceValues, restarted_by
 from exdbsql.engine.table import TableStore, shape_of
 from exdbsql.engine.versions import Key, Row
 from exdbsql.schema.ddl_statements import AlterType, DdlStatement
+from exdbsql.schema.decimal_context import in_own_context
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import DdlNotSupportedError
+from exdbsql.schema.recursion import too_complex
 from exdbsql.schema.table import IndexDef, Table, TableKind
 
 NOTHING_WRITTEN: Final[Mapping[int, Collection[Key]]] = {}
@@ -139,6 +141,7 @@ def _taken_over(database: Definable, adoption: Adoption, table: Table) -> TableS
     return anew
 
 
+@in_own_context
 def work_out(
     database: Definable,
     statements: Iterable[DdlStatement],
@@ -161,8 +164,11 @@ def work_out(
         DdlNotSupportedError: `in_log`, and the outcome depends on rows that other nodes do not have.
     """
     adoption = Adoption(database.dictionary, dict(database.tables_by_id))
-    for statement in statements:
-        _step(database, adoption, statement, written, in_log)
+    try:
+        for statement in statements:
+            _step(database, adoption, statement, written, in_log)
+    except RecursionError:
+        raise too_complex() from None
     _check_new_references(database, adoption)
     return adoption
 

@@ -16,6 +16,7 @@ from sqlglot.errors import ParseError, SqlglotError
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.canonical import called_name, canonical_text, shadow, types_before_strings, without_disguise
+from exdbsql.schema.decimal_context import negated
 from exdbsql.schema.errors import NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.identifiers import did_you_mean, fold, quote_name, quote_text
 from exdbsql.schema.number_types import read_numeric
@@ -138,7 +139,7 @@ def types_below(root: exp.Expr) -> frozenset[str]:
 def literal_value(node: exp.Expr) -> tuple[bool, Any]:
     """Whether the node is a plain literal, and its Python value: str, int, Decimal, bool or None."""
     if isinstance(node, exp.Neg) and isinstance(node.this, exp.Literal) and not node.this.is_string:
-        return True, -_number(node.this.this)
+        return True, negated(_number(node.this.this))
     if isinstance(node, exp.Literal):
         return True, node.this if node.is_string else _number(node.this)
     if isinstance(node, exp.Boolean):

@@ -28,7 +28,7 @@ from exdbsql.engine.query.library.json_values import RawJson
 from exdbsql.engine.query.library.old_functions import old_version
 from exdbsql.engine.query.reals import for_output
 from exdbsql.engine.query.signatures import Function, Resolved, resolve
-from exdbsql.schema import sqlstate
+from exdbsql.schema import decimal_context, sqlstate
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.types import (
     BOOLEAN,
@@ -236,7 +236,7 @@ def negation(context: StatementContext, node: exp.Expr, arg: Expr) -> Expr:
         raise no_operator(context, node, "-", (arg,))
     t = arg.type.unconstrained
     if isinstance(arg, Const) and arg.value is not None and arg.value not in (-(2**31), -(2**63), -(2**15)):
-        return Const(t, False, -arg.value)
+        return Const(t, False, decimal_context.negated(arg.value))
     return Call(t, arg.nullable, "-", "(-{0})", (arg,), checked=t.is_integer)
 
 

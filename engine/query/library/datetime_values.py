@@ -9,6 +9,7 @@ from typing import Any, Final
 from exdbsql.engine.query.runtime.moments import date_trunc, unit_name
 from exdbsql.schema import interval_arithmetic as arithmetic
 from exdbsql.schema import sqlstate
+from exdbsql.schema.decimal_context import EXACT
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.interval import MICROSECONDS_PER_DAY, Interval
 from exdbsql.schema.time_zones import localized, named_zone, offset_zone
@@ -28,9 +29,9 @@ def interval_part(field: str, value: Interval) -> Decimal:
         case "microsecond":
             return Decimal(seconds)
         case "millisecond":
-            return Decimal(seconds).scaleb(-3)
+            return Decimal(seconds).scaleb(-3, EXACT)
         case "second":
-            return Decimal(seconds).scaleb(-6)
+            return Decimal(seconds).scaleb(-6, EXACT)
         case "minute":
             return Decimal(_truncated(microseconds, 60_000_000)[0] - _truncated(microseconds, 3_600_000_000)[0] * 60)
         case "hour":
@@ -51,8 +52,8 @@ def interval_part(field: str, value: Interval) -> Decimal:
             return Decimal(_truncated(years, 1000)[0])
         case "epoch":
             # a year counts 365.25 days here, a month beyond years 30
-            days = Decimal(years) * Decimal("365.25") + months * 30 + value.days
-            return (days * 86400 + Decimal(microseconds).scaleb(-6)).quantize(Decimal("0.000001"))
+            whole_seconds = years * 31_557_600 + (months * 30 + value.days) * 86400
+            return Decimal(whole_seconds * 1_000_000 + microseconds).scaleb(-6, EXACT)
     if field in _FIELDS_OF_MOMENTS:
         raise NotSupportedError(f'unit "{field}" is not supported for type interval')
     raise DataError(f'unit "{field}" not recognized for type interval', sqlstate=_INVALID)
@@ -141,7 +142,7 @@ def make_timestamptz(*parts: Any) -> datetime.datetime:
 def to_timestamp(seconds: float) -> datetime.datetime:
     """``to_timestamp(seconds since 1970)``."""
     try:
-        microseconds = int(Decimal(repr(float(seconds))).scaleb(6).to_integral_value(ROUND_HALF_EVEN))
+        microseconds = int(Decimal(repr(float(seconds))).scaleb(6, EXACT).to_integral_value(ROUND_HALF_EVEN))
         return datetime.datetime(1970, 1, 1, tzinfo=UTC) + datetime.timedelta(microseconds=microseconds)
     except (OverflowError, ArithmeticError):
         raise DataError("timestamp out of range", sqlstate=_OVERFLOW) from None

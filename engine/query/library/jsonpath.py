@@ -16,6 +16,7 @@ from typing import Any, Final
 from exdbsql.engine.query.library.jsonpath_syntax import Node, is_predicate, parse_path
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT, numeric_divide, numeric_modulo
 from exdbsql.engine.query.runtime.regular_expressions import Expression, compiled, regular_expression
+from exdbsql.schema.decimal_context import negated
 from exdbsql.schema.errors import DataError, Error, NotSupportedError
 from exdbsql.schema.json_text import whole_number
 from exdbsql.schema.jsonb import Jsonb, kind
@@ -172,7 +173,7 @@ class _Run:
         for item in self._unwrapped(node[2], current):
             if not _is_number(item):
                 raise _error(f"operand of unary jsonpath operator {node[1]} is not a numeric value", _NUMBER_NOT_FOUND)
-            yield -item if node[1] == "-" else item
+            yield negated(item) if node[1] == "-" else item
 
     def _arithmetic(self, node: Node, current: Any) -> Iterator[Any]:
         _, op, left, right = node
@@ -298,7 +299,7 @@ def _rounded(item: Any, name: str) -> Any:
     if not _is_number(item):
         raise _error(f"jsonpath item method .{name}() can only be applied to a numeric value", _NON_NUMERIC)
     if name == "abs":
-        return abs(item)
+        return negated(item) if item < 0 else item
     rounding = ROUND_FLOOR if name == "floor" else ROUND_CEILING
     return item if isinstance(item, int) else whole_number(format_numeric(item.to_integral_value(rounding)))
 

@@ -180,7 +180,7 @@ def _scientific(value: Any, pattern: Pattern) -> str:
             context = new_context(prec=pattern.after + 1, rounding=ROUND_HALF_UP)
             rounded = context.plus(number)
             exponent = rounded.adjusted() if rounded else 0
-            mantissa = rounded.scaleb(-exponent) if rounded else Decimal(0)
+            mantissa = rounded.scaleb(-exponent, context) if rounded else Decimal(0)
             shown = f"{mantissa:+.{pattern.after}f}e{'-' if exponent < 0 else '+'}{abs(exponent):02d}"
     if not shown:
         filled = list(" " + "#" * (pattern.before + pattern.after + 5))

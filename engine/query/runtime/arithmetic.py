@@ -10,7 +10,7 @@ from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Decim
 from typing import Any, Final, NoReturn
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.decimal_context import new_context
+from exdbsql.schema.decimal_context import EXACT, new_context
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.number_types import NUMERIC_MAX_EXPONENT, NUMERIC_MIN_EXPONENT
 from exdbsql.schema.special_numbers import DECIMAL_NAN, NAN, special
@@ -81,7 +81,7 @@ def _weight(x: Decimal) -> tuple[int, int]:
         return 0, 0
     exponent = x.adjusted()
     weight = exponent // 4
-    first = int(abs(x).scaleb(-weight * 4).to_integral_value(ROUND_DOWN))
+    first = int(x.copy_abs().scaleb(-weight * 4, EXACT).to_integral_value(ROUND_DOWN))
     return weight, first
 
 

@@ -6,6 +6,7 @@ from fractions import Fraction
 from functools import lru_cache
 from typing import Any, Final
 
+from exdbsql.schema.decimal_context import EXACT
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.interval_units import unit_named
 
@@ -90,9 +91,9 @@ _DATE_FIELDS: Final = {"year", "month", "day", "dow", "isodow", "doy", "week", "
 def _field(field: str, moment: datetime.datetime, has_time: bool) -> Decimal:
     match field:
         case "second":
-            return Decimal(moment.second * 1_000_000 + moment.microsecond).scaleb(-6)
+            return Decimal(moment.second * 1_000_000 + moment.microsecond).scaleb(-6, EXACT)
         case "millisecond":
-            return Decimal(moment.second * 1_000_000 + moment.microsecond).scaleb(-3)
+            return Decimal(moment.second * 1_000_000 + moment.microsecond).scaleb(-3, EXACT)
         case "microsecond":
             return Decimal(moment.second * 1_000_000 + moment.microsecond)
         case "dow":
@@ -125,7 +126,7 @@ def _field(field: str, moment: datetime.datetime, has_time: bool) -> Decimal:
         case "epoch":
             span = (moment if moment.tzinfo is None else without_zone(moment)) - _EPOCH
             microseconds = (span.days * 86400 + span.seconds) * 1_000_000 + span.microseconds
-            return Decimal(microseconds).scaleb(-6) if has_time else Decimal(microseconds // 1_000_000)
+            return Decimal(microseconds).scaleb(-6, EXACT) if has_time else Decimal(microseconds // 1_000_000)
     return Decimal(int(getattr(moment, field)))
 
 
