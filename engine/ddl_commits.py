@@ -23,6 +23,7 @@ from exdbsql.engine.guards import TableGuard, check_guard, guards_of
 from exdbsql.engine.private_catalog import PrivateCatalog
 from exdbsql.engine.read_set import ReadSet, TableReads
 from exdbsql.engine.rebuilds import rebuilt, same_key
+from exdbsql.engine.reference_checks import links_to_recheck
 from exdbsql.engine.references import NO_LINKS, Links, links_of
 from exdbsql.engine.serializable import SerializableTransaction, check_pending, check_reads, local_part
 from exdbsql.engine.table import TableStore
@@ -173,7 +174,12 @@ def _checked(
         violation = constraints.newest_violation(store, writes)
         if violation is not None:
             raise violation
-    commits.check_references(adoption.links, placed, None, holder)
+    links = links_to_recheck(
+        adoption.links,
+        database.tables_by_id,
+        lambda store: store.changed_at > transaction.snapshot or bool(store.reserved),
+    )
+    commits.check_references(links, placed, None, holder)
     database.check_rewrite(database.tables.values(), adoption.stores.values(), changes)
     if isinstance(transaction, SerializableTransaction):
         transaction.reads = public_reads(catalog, transaction.reads)
@@ -283,6 +289,11 @@ def _verdict(
     # The first command of a log meets the state that its origin checked it against, so its foreign keys are not checked
     # again. Seed rows rely on this: they may be older than a NOT VALID foreign key.
     links = adoption.links if database.applied_position else NO_LINKS
+    links = links_to_recheck(
+        links,
+        database.tables_by_id,
+        lambda store: any(changed_at > rows.snapshot_position for changed_at, _ in store.touched.values()),
+    )
     worked_out = _WorkedOut(adoption.stores, database.certification, links)
     return certify(worked_out, position, rows), adoption
 

@@ -61,6 +61,15 @@ def settle_statement(transaction: "Transaction", links: Links, undo: Sequence[Un
         for reference in links.outgoing[overlay.store]:
             if not transaction.deferral.is_deferred(reference.key):
                 check_parents(transaction, reference, rows_to_check(transaction, reference, overlay, wanted))
+                if not reference.key.is_valid:
+                    check_parents(transaction, reference, _written_again(overlay, undo[start:]))
+
+
+def _written_again(overlay: Overlay, entries: Sequence[UndoEntry]) -> list[Row]:
+    """Rows under keys that an earlier statement wrote or deleted. PostgreSQL checks these even if the reference stays."""
+    first = {key: previous for buffer, keys, previous in reversed(entries) if buffer is overlay for key in keys}
+    rows = (overlay.writes.get(key) for key, previous in first.items() if previous is not ABSENT)
+    return [row for row in rows if row is not None]
 
 
 def rows_to_check(transaction: "Transaction", reference: Reference, overlay: Overlay, keys: Iterable[Key]) -> list[Row]:
@@ -68,8 +77,16 @@ def rows_to_check(transaction: "Transaction", reference: Reference, overlay: Ove
     if reference.key.is_valid:
         return [row for key in keys if (row := overlay.writes.get(key)) is not None]
     store, read = overlay.store, reference.child_value
-    pairs = ((store.row_at(key, store.rows.get(key), transaction.snapshot), overlay.writes.get(key)) for key in keys)
-    return [new for old, new in pairs if new is not None and (old is None or read(old) != read(new))]
+    written = [(key, overlay.writes.get(key)) for key in keys]
+    kept: set[Key] = set()
+    for key, _ in written:
+        old = store.row_at(key, store.rows.get(key), transaction.snapshot)
+        moved = transaction.moved_to(store, key)
+        new_key = key if moved is None else moved
+        new = overlay.writes.get(new_key)
+        if old is not None and new is not None and read(old) == read(new):
+            kept.add(new_key)
+    return [row for key, row in written if row is not None and key not in kept]
 
 
 def changed_rows(

@@ -4,6 +4,7 @@ A transaction checked its foreign keys against its snapshot. Meanwhile another o
 referred to the one that this takes away. So they are checked once more against what the commit makes of the newest rows:
 
 1. Each row written refers to a row that is there then. One that referred to the same before needs no look, unless rule 2 has it.
+   Under NOT VALID, this includes a row that got another primary key.
 2. No row refers to a value that the commit takes away. If the action of the foreign key removes referring rows, the one that is left came
    after the transaction's snapshot: a ConflictError, since the transaction would do better when it ran again. Otherwise it
    is an IntegrityError, as if the two had run one after the other.
@@ -12,7 +13,8 @@ Nothing but the entry and the replicated rows is looked at, so the verdict is th
 still to come reserves the rows of LOCAL and DISTRIBUTED tables that it relies on (`rely`).
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from exdbsql.engine.references import Links, Reference, Value
 from exdbsql.engine.table import TableStore
@@ -52,6 +54,36 @@ def reference_violation(
     return None
 
 
+def links_to_recheck(
+    links: Links, before: Mapping[int, TableStore], has_changed: Callable[[TableStore], bool]
+) -> Links:
+    """The foreign keys that the commit of a transaction with DDL checks again.
+
+    Such a transaction may write rows that are older than a NOT VALID key. Its statements have checked the other rows.
+    The key is therefore left out if the transaction added it, or if no concurrent commit changed its tables.
+    A deferrable key stays, because the commit may be its only check.
+
+    Args:
+        links: the foreign keys after the DDL.
+        before: the tables before the DDL, by id.
+        has_changed: whether one of those tables was changed after the transaction's snapshot.
+    """
+
+    def is_needed(reference: Reference) -> bool:
+        if reference.key.is_valid or reference.key.deferrable:
+            return True
+        child, parent = before.get(reference.child.definition.id), before.get(reference.parent.definition.id)
+        if child is None or parent is None:
+            return False
+        existed = any(key.parent == parent.name for key in child.definition.foreign_keys)  # under any name
+        return existed and (has_changed(child) or has_changed(parent))
+
+    return Links(
+        {store: tuple(filter(is_needed, found)) for store, found in links.outgoing.items()},
+        {store: tuple(filter(is_needed, found)) for store, found in links.incoming.items()},
+    )
+
+
 def _violation(
     reference: Reference, written: Mapping[TableStore, Mapping[Key, Row | None]], *, runs_again: bool
 ) -> IntegrityError | ConflictError | None:
@@ -70,6 +102,10 @@ def _violation(
         before = reference.child.rows.get(key)
         if before is None or value in gone or read(before) != value:
             wanted[value] = None
+    if wanted and not reference.key.is_valid:
+        added = Counter(read(row) for row in children.values() if row is not None)
+        added.subtract(read(row) for row in map(reference.child.rows.get, children) if row is not None)
+        wanted = {value: None for value in wanted if value in gone or added[value] > 0}
     for value in wanted:
         if value in gone or not any(key not in parents for key in reference.parent_keys(value)):
             return reference.missing_parent(value)
