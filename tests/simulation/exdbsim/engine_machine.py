@@ -175,7 +175,7 @@ class EngineMachine:
         self.applied.add(origin)
         took_effect = not isinstance(result, Exception)
         self.effective += took_effect and (
-            command[:1] in (b"T", OWN_PART) or codec.unpack(command)[0] not in ("ddl", CLOSE)
+            command[:1] in (b"T", OWN_PART) or codec.unpack(command)[0] not in ("ddl", "ddl1", CLOSE)
         )
         self.calls.append((index, origin, took_effect))
         self._look()
