@@ -10,6 +10,7 @@ of which that can be true are versions older than the index.
 """
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, ClassVar, Final
 
@@ -19,6 +20,7 @@ from exdbsql.engine.index import Buckets, Index, add_to_bucket
 from exdbsql.engine.keys import KeyPart
 from exdbsql.engine.versions import Key, Row
 from exdbsql.schema.dictionary import Dictionary
+from exdbsql.schema.errors import Error
 from exdbsql.schema.table import IndexColumn, IndexDef, Table, UniqueKey
 
 if TYPE_CHECKING:
@@ -153,7 +155,7 @@ def make_index(store: "TableStore", definition: IndexDef, dictionary: Dictionary
     index = ComputedIndex(store, definition, index_function(store.definition, definition, dictionary))
     if definition.unique and is_corrected(store.definition, definition, dictionary):
         index.is_corrected, index.one_key_each = True, False
-        with old_rules(True):
+        with old_rules(True), suppress(Error):  # another part of the key may bind under the current rules only
             index.old_value_of = _without_errors(index_function(store.definition, definition, dictionary).value_of)
     return index
 

@@ -16,6 +16,7 @@ from exdbsql.engine.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.query.corrected_definitions import corrected_feature
 from exdbsql.engine.query.nesting import with_room
+from exdbsql.engine.query.new_expressions import new_expression
 from exdbsql.engine.single_change import SingleChange
 from exdbsql.engine.storage import Storage
 from exdbsql.engine.transaction import Transaction
@@ -204,7 +205,13 @@ class Database:
         """Call `require_level` if a statement over `dictionary` needs EXTENDED_DDL, and return whether it does."""
         if self.replication is None:
             return False
-        feature = with_room(lambda: new_feature(ddl.text, dictionary) or corrected_feature(ddl.statement, dictionary))
+        feature = with_room(
+            lambda: (
+                new_feature(ddl.text, dictionary)
+                or corrected_feature(ddl.statement, dictionary)
+                or new_expression(ddl.statement, dictionary)
+            )
+        )
         if feature is not None:
             self.require_level(EXTENDED_DDL, feature)
         return feature is not None

@@ -11,6 +11,7 @@ from sqlglot import exp
 from exdbsql.engine.query import operators
 from exdbsql.engine.query.conversions import apply_modifiers, convert
 from exdbsql.engine.query.expressions import Call, Clock, Const, Expr
+from exdbsql.engine.query.new_expressions import refuse_under_old_rules
 from exdbsql.schema import sqlstate
 from exdbsql.schema.datetime_types import MAX_SECOND_DIGITS
 from exdbsql.schema.types import DATE, TEXT, TIME, TIMESTAMP, TIMESTAMPTZ, UUID, SqlType
@@ -61,6 +62,7 @@ def clock(binder: ExpressionBinder, node: exp.Expr) -> Expr:
 
 def date(binder: ExpressionBinder, node: exp.Date) -> Expr:
     """``date(value)``, which is a cast."""
+    refuse_under_old_rules("the function date()")
     binder.context.only(node, ("this",), "date()")
     if node.this is None:
         raise binder.context.error(node, "function date() does not exist", sqlstate.UNDEFINED_FUNCTION)

@@ -17,6 +17,7 @@ from exdbsql.engine.query.functions import OPERATOR_FUNCTIONS
 from exdbsql.engine.query.library import array_values as arrays
 from exdbsql.engine.query.library.json_texts import is_json as text_is_json
 from exdbsql.engine.query.library.regex_values import similar_to
+from exdbsql.engine.query.new_expressions import refuse_under_old_rules
 from exdbsql.engine.query.outputs import comparable_with_query
 from exdbsql.engine.query.runtime.regular_expressions import regexp_ilike, regexp_like
 from exdbsql.engine.query.runtime.text import ilike, like
@@ -282,6 +283,7 @@ def like_quantified(binder: ExpressionBinder, node: exp.Expr, name: str) -> Expr
     found = array_quantifier(right)
     left = binder.text(node.this, name, padded=True)
     if found is None:
+        refuse_under_old_rules("a pattern match with ANY or ALL of a subquery")
         items, every = _array_of_query(binder, _query(right.this) or right.this), isinstance(right, exp.All)
     else:
         items, every = binder.bind(found[0]), found[1]
