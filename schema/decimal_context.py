@@ -5,7 +5,7 @@ Decimal arithmetic uses the context of the current thread, and ``decimal.Context
 the entry points of the database install one while they run.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from decimal import (
     MAX_PREC,
     ROUND_HALF_EVEN,
@@ -19,7 +19,6 @@ from decimal import (
     setcontext,
 )
 from functools import wraps
-from itertools import islice
 from typing import Any, Final, ParamSpec, TypeVar
 
 P = ParamSpec("P")
@@ -91,11 +90,3 @@ def in_host_context(function: Callable[..., T]) -> Callable[..., T]:
             setcontext(own)
 
     return call
-
-
-def iterate_in_host_context(items: Iterable[T]) -> Iterator[T]:
-    """Yield `items`, which a generator of the host may compute while a statement consumes them."""
-    iterator = iter(items)
-    take_one = in_host_context(lambda: list(islice(iterator, 1)))
-    while taken := take_one():
-        yield taken[0]

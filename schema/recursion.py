@@ -6,8 +6,9 @@ segments. Each segment is a greenlet. A greenlet inherits the recursion depth of
 (a trampoline) starts all segments from the same depth.
 """
 
+import threading
 from collections.abc import Callable
-from contextvars import ContextVar, copy_context
+from contextvars import copy_context
 from functools import partial, wraps
 from typing import Any, Final, ParamSpec, TypeVar
 
@@ -23,9 +24,15 @@ MAX_LEVELS: Final = 50_000
 """The maximum depth of decorated calls. It bounds the memory that one statement's recursion can use."""
 
 _SEGMENT_LEVELS: Final = 32
-_level: Final = ContextVar("exdbsql recursion level", default=0)
 P = ParamSpec("P")
 T = TypeVar("T")
+
+
+class _Depth(threading.local):
+    level = 0
+
+
+_depth: Final = _Depth()
 
 
 def too_complex() -> OperationalError:
@@ -45,16 +52,16 @@ def recursive(function: Callable[P, T], levels: int = 1) -> Callable[P, T]:
 
     @wraps(function)
     def call(*arguments: P.args, **options: P.kwargs) -> T:
-        outer = _level.get()
+        outer = _depth.level
         try:
-            _level.set(outer + levels)
-            if (outer + levels) % _SEGMENT_LEVELS >= levels:
+            _depth.level = inner = outer + levels
+            if inner % _SEGMENT_LEVELS >= levels:
                 return function(*arguments, **options)
             if outer > MAX_LEVELS:
                 raise RecursionError("the statement is nested too deeply")
             return _in_new_segment(partial(function, *arguments, **options))
         finally:
-            _level.set(outer)
+            _depth.level = outer
 
     return call
 
