@@ -14,7 +14,10 @@ from exdbsql.schema.dictionary import Dictionary, dictionary_to_wire
 
 SCHEMA = """
 CREATE TABLE t (id int PRIMARY KEY CHECK (id > 0), up int REFERENCES t, a int NOT NULL, b text, at timestamp);
-CREATE UNIQUE INDEX i ON t (a); CREATE SEQUENCE s; CREATE VIEW v AS SELECT id FROM t
+CREATE UNIQUE INDEX i ON t (a); CREATE SEQUENCE s; CREATE VIEW v AS SELECT id FROM t;
+CREATE TYPE e1 AS ENUM ('a'); CREATE TABLE t1 (a e1 DEFAULT 'a'::public.e1);
+CREATE TYPE e2 AS ENUM ('a'); CREATE VIEW v2 AS SELECT CAST('a' AS public.e2)::text AS a;
+CREATE TYPE e3 AS ENUM ('a'); CREATE TABLE t3 (a e3 CHECK (a = 'a'::public.e3))
 """
 OLD = [
     "CREATE TABLE o1 (id int DEFAULT nextval('s') REFERENCES t, date date DEFAULT '2024-01-01', c bpchar(2))",
@@ -34,6 +37,8 @@ LOGGED_BY_THE_RELEASE = [
     "CREATE VIEW n5 AS SELECT b ~ similar_to_escape('x') FROM t",
     "CREATE VIEW n6 AS SELECT CAST(b AS bpchar) FROM t",
     "CREATE VIEW n7 AS SELECT nextval(CAST('s' AS regclass))",
+    *(f"ALTER TYPE e{i} RENAME TO renamed{i}" for i in (1, 2, 3)),
+    "CREATE VIEW n11 AS SELECT @ a AS a FROM t",
     "CREATE VIEW n8 AS SELECT N'x'",
     "ALTER TABLE t ALTER b SET DEFAULT N'x'",
     "CREATE INDEX ON t (date(at))",
@@ -46,6 +51,7 @@ NEW = [
     "ALTER TABLE t ALTER a ADD GENERATED ALWAYS AS IDENTITY",
     "CREATE TABLE n9 (a int) WITH (fillfactor = 50)",
     "CREATE INDEX ON t (b text_pattern_ops)",
+    "CREATE TABLE n12 (c bpchar)",
     "CREATE VIEW n10 AS VALUES (1)",
     "COMMENT ON TABLE t IS 'two'\n'parts'",
 ]
