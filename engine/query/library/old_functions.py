@@ -10,8 +10,12 @@ from typing import Any, Final
 
 from exdbsql.engine.query.library import old_datetime_reading
 from exdbsql.engine.query.library.datetime_values import at_zone, in_zone, make_timestamp
+from exdbsql.engine.query.new_expressions import refuse_under_old_rules
 from exdbsql.engine.query.runtime.moments import date_trunc
 from exdbsql.engine.query.signatures import Function
+
+ADDED: Final = frozenset({"like_escape", "set_config", "similar_to_escape"})
+"""Functions that version 1 lacks."""
 
 _BY_NAME_AND_ARITY: Final[dict[tuple[str, int], Callable[..., Any]]] = {
     ("lower", 1): str.lower,
@@ -26,6 +30,8 @@ _BY_NAME_AND_ARITY: Final[dict[tuple[str, int], Callable[..., Any]]] = {
 
 def old_version(function: Function) -> Function:
     """`function` as it was under version 1."""
+    if function.name in ADDED:
+        refuse_under_old_rules(f"the function {function.name}()")
     old = _BY_NAME_AND_ARITY.get((function.name, len(function.args)))
     if old is None:
         return function
