@@ -3,33 +3,46 @@
 A log holds DDL as text. Replaying it validates constraints and computes column values again, and must reach the same
 result as the first time. Version 1 of the rules gave other results for negated patterns with ANY or ALL, for char(n),
 and for floats combined with exact numbers. DDL that is logged now ends with a comment that names version 2. DDL without
-that comment is replayed under version 1. All other statements use version 2.
+that comment is replayed under version 1. All other statements use version 2. A stored definition that is
+valid only under version 1 keeps that version.
 """
 
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
-from contextvars import ContextVar
+from contextlib import contextmanager, suppress
 from typing import Any, Final, TypeVar
+
+from exdbsql.schema.errors import Error
+from exdbsql.schema.rule_version import version_1
 
 T = TypeVar("T")
 
 _MARK: Final = "\n/* coercion rules 2 */"
-_version_1: Final = ContextVar("coercion rules of version 1", default=False)
 
 
 def uses_old_rules() -> bool:
     """Whether expressions are bound under version 1."""
-    return _version_1.get()
+    return version_1.get()
 
 
 @contextmanager
 def old_rules(wanted: bool) -> Iterator[None]:
     """Bind expressions under version 1 if `wanted`, and otherwise under version 2."""
-    token = _version_1.set(wanted)
+    token = version_1.set(wanted)
     try:
         yield
     finally:
-        _version_1.reset(token)
+        version_1.reset(token)
+
+
+def bind_stored(bind: Callable[..., T], *arguments: Any, **options: Any) -> T:
+    """Call `bind` for a stored definition, under version 1 if version 2 rejects the definition."""
+    try:
+        return bind(*arguments, **options)
+    except Error:
+        if not uses_old_rules():
+            with old_rules(True), suppress(Error):
+                return bind(*arguments, **options)
+        raise
 
 
 def marked(text: str) -> str:

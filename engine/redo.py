@@ -211,7 +211,7 @@ class Replay:
         database = self._database
         written = {table_id: dict.fromkeys(map(key_from_wire, keys)) for table_id, keys, _ in changes}
         with database.commit_lock:
-            statements = parse_ddl("\n;\n".join(texts), database.dictionary.types)
+            statements = under_rules_of(texts, parse_ddl, "\n;\n".join(texts), database.dictionary.types)
             adoption = under_rules_of(texts, work_out, database, statements, written=written)
             adoption.restarted.update(sequences)
             put_in_force(database, adoption)

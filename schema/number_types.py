@@ -19,6 +19,7 @@ from exdbsql.schema.conversion import Conversions, mismatch, out_of_range, unrea
 from exdbsql.schema.decimal_context import new_context
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.float_digits import double_digits, real_digits
+from exdbsql.schema.rule_version import version_1
 from exdbsql.schema.special_numbers import DECIMAL_NAN, NAN, special
 
 INTEGER_BITS = {"smallint": 16, "integer": 32, "bigint": 64}
@@ -180,7 +181,7 @@ def integer_to_numeric(value: int) -> Decimal:
 def read_numeric(text: str) -> Decimal:
     """The value of a well-formed decimal literal. Raises DataError 22003 beyond the limits of numeric."""
     value = parse_json_number(text)
-    if value.adjusted() - len(text) < NUMERIC_MIN_EXPONENT:
+    if value.adjusted() - len(text) < NUMERIC_MIN_EXPONENT and not version_1.get():
         mantissa, _, exponent = text.lower().partition("e")
         if Decimal(exponent or 0) < NUMERIC_MIN_EXPONENT + len(mantissa.partition(".")[2]):
             raise numeric_overflow()

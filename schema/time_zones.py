@@ -9,6 +9,7 @@ from zoneinfo import ZoneInfo, available_timezones
 from exdbsql.schema import sqlstate
 from exdbsql.schema.conversion import shortened
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.rule_version import version_1
 
 _HOURS_EAST: Final[dict[float, str]] = {
     -10: "hst taht",
@@ -135,7 +136,7 @@ def find_zone(name: str) -> tzinfo | None:
 
 def named_zone(name: str) -> tzinfo:
     """As `find_zone`; an unknown name is a DataError (22023)."""
-    zone = find_zone(name)
+    zone = find_zone("UTC-3" if version_1.get() and name.lower() == "msk" else name)
     if zone is None:
         raise DataError(
             f'time zone "{shortened(name)}" not recognized',

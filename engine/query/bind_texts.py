@@ -32,7 +32,7 @@ def like(binder: ExpressionBinder, node: exp.Expr, escape: exp.Expr | None = Non
     name = names[type(node)]
     pattern = node.args["expression"]
     if isinstance(pattern, (exp.Any, exp.All)) or structures.array_quantifier(pattern) is not None:
-        if escape is not None:
+        if escape is not None and not uses_old_rules():
             raise binder.context.error(node, "ESCAPE cannot be used with ANY or ALL", sqlstate.SYNTAX_ERROR)
         return structures.like_quantified(binder, node, name)
     args = [binder.text(node.this, name, padded=True), binder.text(pattern, name)]

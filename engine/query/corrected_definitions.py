@@ -3,7 +3,7 @@
 from exdbsql.engine.coercion_rules import old_rules
 from exdbsql.engine.query.expressions import Call
 from exdbsql.engine.query.plan import walk
-from exdbsql.engine.query.row_functions import own_expression
+from exdbsql.engine.query.row_functions import new_expression
 from exdbsql.schema.ddl_actions import SetType
 from exdbsql.schema.ddl_statements import AlterTable, CreateIndex, DdlStatement
 from exdbsql.schema.dictionary import Dictionary
@@ -44,7 +44,7 @@ def corrected_feature(statement: DdlStatement, before: Dictionary) -> str | None
 def _differs(text: str, table: Table, dictionary: Dictionary) -> bool:
     def operations(*, old: bool) -> list[str]:
         with old_rules(old):
-            _, _, expr = own_expression(text, dictionary, table, 1, "a definition")
+            _, _, expr = new_expression(text, dictionary, table, 1, "a definition")
         return [part.template for part in walk(expr) if isinstance(part, Call) and part.template != "{0}"]
 
     try:

@@ -14,7 +14,14 @@ from exdbsql.engine.query.catalog.relations import SETTINGS
 from exdbsql.engine.query.expressions import Call, Clock, Const, Expr
 from exdbsql.engine.query.index_functions import bound_condition, bound_expression, index_function
 from exdbsql.engine.query.plan import walk
-from exdbsql.engine.query.row_functions import bound_check, bound_default, bound_generated, own_expression
+from exdbsql.engine.query.row_functions import (
+    IMMUTABLE_PLACES,
+    bound_check,
+    bound_default,
+    bound_generated,
+    new_expression,
+    own_expression,
+)
 from exdbsql.engine.query.volatility import VOLATILE
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error, ProgrammingError
@@ -39,6 +46,7 @@ def check_definitions(before: Dictionary, made: Dictionary) -> None:
         ProgrammingError: 42883, 42703, 42804 and what else binding finds; 42P17, volatile where it must not be.
         NotSupportedError: what exdbsql lacks.
     """
+    _check_new_expressions(before, made)
     for name, table in made.tables.items():
         if before.tables.get(name) is not table:
             _check_table(table, made)
@@ -51,6 +59,35 @@ def check_definitions(before: Dictionary, made: Dictionary) -> None:
             _check_index(index, made)
 
 
+def _check_new_expressions(before: Dictionary, made: Dictionary) -> None:
+    """Bind the added expressions without the allowances that stored ones have."""
+    stored = {(place, text) for _, place, text in _changed_expressions(before, made)}
+    for table, place, text in _changed_expressions(made, before):
+        old = before.tables.get(table.name, table)
+        renames_column = len(old.columns) == len(table.columns) and old.column_names != table.column_names
+        if (place, text) not in stored and not renames_column:
+            with _placed(text):
+                _, _, value = new_expression(text, made, table, _ROW, place)
+            if place in IMMUTABLE_PLACES:
+                _require_immutable(value, text, place)
+
+
+def _changed_expressions(dictionary: Dictionary, other: Dictionary) -> list[tuple[Table, str, str]]:
+    """The table, place and text of each expression in the tables and indexes that differ in `other`."""
+    found: list[tuple[Table, str, str | None]] = []
+    for name, table in dictionary.tables.items():
+        if other.tables.get(name) is not table:
+            for column in table.columns:
+                found += [(table, "DEFAULT", column.default), (table, "GENERATED", column.generated)]
+            found += [(table, "CHECK", check.expression) for check in table.checks]
+    for name, index in dictionary.indexes.items():
+        if other.indexes.get(name) is not index and index.table in dictionary.tables:
+            table = dictionary.tables[index.table]
+            found += [(table, "an index expression", part.expression) for part in index.columns]
+            found.append((table, "an index predicate", index.where))
+    return [(table, place, text) for table, place, text in found if text is not None]
+
+
 def _check_table(table: Table, dictionary: Dictionary) -> None:
     for position, column in enumerate(table.columns):
         if column.default is not None:
@@ -59,7 +96,7 @@ def _check_table(table: Table, dictionary: Dictionary) -> None:
         if column.generated is not None:
             with _placed(column.generated):
                 _, _, value = own_expression(column.generated, dictionary, table, _ROW, "GENERATED")
-                _require_immutable(value, column.generated, "generation expression is not immutable")
+                _require_immutable(value, column.generated, "GENERATED")
                 bound_generated(dictionary, table, position, _ROW)
     for check in table.checks:
         with _placed(check.expression):
@@ -72,11 +109,11 @@ def _check_index(index: IndexDef, dictionary: Dictionary) -> None:
         if part.expression is not None:
             with _placed(part.expression):
                 value = bound_expression(table, part.expression, dictionary, _ROW)
-            _require_immutable(value, part.expression, "functions in index expression must be marked IMMUTABLE")
+            _require_immutable(value, part.expression, "an index expression")
     if index.where is not None:
         with _placed(index.where):
             value = bound_condition(table, index.where, dictionary, _ROW)
-        _require_immutable(value, index.where, "functions in index predicate must be marked IMMUTABLE")
+        _require_immutable(value, index.where, "an index predicate")
     index_function(table, index, dictionary)
 
 
@@ -98,15 +135,16 @@ def is_volatile(value: Expr) -> bool:
 
 
 def _is_volatile_call(part: object) -> bool:
-    if isinstance(part, Call) and part.name == "current_setting":
+    if isinstance(part, Call) and part.name == "current_setting" and "txn" in part.template:
         # Stored indexes and generated columns may read the preset options, which have a value without a session.
         name = part.args[0]
         return not (isinstance(name, Const) and str(name.value).lower() in SETTINGS)
     return isinstance(part, Call) and (part.name.lower() in _VOLATILE or "txn." in part.template)
 
 
-def _require_immutable(value: Expr, text: str, message: str) -> None:
+def _require_immutable(value: Expr, text: str, place: str) -> None:
     if is_volatile(value):
+        message = IMMUTABLE_PLACES[place]
         raise ProgrammingError(message, sqlstate=INVALID_OBJECT_DEFINITION, detail=f"The expression is {text}.")
 
 
@@ -117,7 +155,7 @@ def check_is_volatile(dictionary: Dictionary, table: Table, check: Check) -> boo
 
 def change_is_volatile(dictionary: Dictionary, table: Table, using: str) -> bool:
     """Whether what USING computes over a row of `table` may be another value each time."""
-    return is_volatile(own_expression(using, dictionary, table, _ROW, "ALTER TABLE")[2])
+    return is_volatile(new_expression(using, dictionary, table, _ROW, "ALTER TABLE")[2])
 
 
 def default_is_volatile(dictionary: Dictionary, table: Table, position: int) -> bool:

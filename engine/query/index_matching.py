@@ -16,9 +16,11 @@ from dataclasses import dataclass, fields, replace
 from functools import partial
 from typing import Any, Final
 
+from exdbsql.engine.coercion_rules import bind_stored
 from exdbsql.engine.query import operators
 from exdbsql.engine.query.bind_expressions import ExpressionBinder
 from exdbsql.engine.query.bind_query import QueryBinder
+from exdbsql.engine.query.catalog.shared import preset_option
 from exdbsql.engine.query.context import StatementContext
 from exdbsql.engine.query.corrected_definitions import is_corrected
 from exdbsql.engine.query.expressions import (
@@ -92,8 +94,10 @@ def _constant(context: StatementContext | None, rel: int, expr: Expr) -> Expr | 
 
 def bound_index(table: Table, index: IndexDef, dictionary: Dictionary) -> BoundIndex:
     """Bind the expressions of an index, which was checked when it was made."""
-    bound = [None if c.expression is None else _bound(table, c.expression, dictionary) for c in index.columns]
-    condition = None if index.where is None else _bound(table, index.where, dictionary)
+    bound = [
+        None if c.expression is None else bind_stored(_bound, table, c.expression, dictionary) for c in index.columns
+    ]
+    condition = None if index.where is None else bind_stored(_bound, table, index.where, dictionary)
     return BoundIndex(
         tuple(None if one is None else one[1] for one in bound),
         () if condition is None else tuple(conjuncts(condition[1])),
@@ -110,7 +114,7 @@ def _bound(table: Table, text: str, dictionary: Dictionary) -> tuple[StatementCo
     scope.add(table_source(table, table.name, REL), None)
     context.next_rel = REL + 1
     node = parsed.tree.expressions[0]
-    expr = ExpressionBinder(context, scope, QueryBinder(context), "an index").bind(node)
+    expr = rewrite(ExpressionBinder(context, scope, QueryBinder(context), "an index").bind(node), preset_option)
     return context, operators.resolved(context, node, expr, TEXT) if expr.type is None else expr
 
 

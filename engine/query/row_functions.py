@@ -13,9 +13,11 @@ from typing import Any, Final
 from sqlglot import exp
 
 from exdbsql.engine.catalog import Catalog
+from exdbsql.engine.coercion_rules import bind_stored
 from exdbsql.engine.query import operators
 from exdbsql.engine.query.bind_expressions import ExpressionBinder
 from exdbsql.engine.query.bind_query import QueryBinder
+from exdbsql.engine.query.catalog.shared import preset_option
 from exdbsql.engine.query.codegen.changes import ChangeCompiler
 from exdbsql.engine.query.codegen.function import compile_function
 from exdbsql.engine.query.codegen.module import Frame, Module
@@ -25,6 +27,7 @@ from exdbsql.engine.query.conversions import convert
 from exdbsql.engine.query.expressions import Call, Const, Expr, null
 from exdbsql.engine.query.functions import FUNCTIONS, find_overload
 from exdbsql.engine.query.parse import parse_statement
+from exdbsql.engine.query.plan import rewrite
 from exdbsql.engine.query.scope import Scope, table_source
 from exdbsql.engine.query.statements import CheckedRow
 from exdbsql.engine.versions import Row
@@ -34,6 +37,13 @@ from exdbsql.schema.types import BIGINT, TEXT, SqlType
 
 _ROW = 1
 """The number of the relation that is the row."""
+
+IMMUTABLE_PLACES: Final = {
+    "GENERATED": "generation expression is not immutable",
+    "an index expression": "functions in index expression must be marked IMMUTABLE",
+    "an index predicate": "functions in index predicate must be marked IMMUTABLE",
+}
+"""The places whose values must not depend on the session, each with the error for an expression that does."""
 
 _OF_ROW: Final = ("row", "txn=None")
 """Arguments of a function of a row."""
@@ -54,6 +64,14 @@ class RowFunctions:
 
 
 def own_expression(
+    text: str, dictionary: Dictionary, table: Table | None, rel: int, place: str, *, nullable: bool = True
+) -> tuple[StatementContext, exp.Expr, Expr]:
+    """Like `new_expression`, for a stored definition, which an earlier version may have accepted."""
+    context, node, value = bind_stored(new_expression, text, dictionary, table, rel, place, nullable=nullable)
+    return context, node, rewrite(value, preset_option) if place in IMMUTABLE_PLACES else value
+
+
+def new_expression(
     text: str, dictionary: Dictionary, table: Table | None, rel: int, place: str, *, nullable: bool = True
 ) -> tuple[StatementContext, exp.Expr, Expr]:
     """An expression of the dictionary, bound over a row of `table` as relation `rel`; its literals are constants.
@@ -128,9 +146,9 @@ def accepted_function(table: Table, catalog: Catalog) -> Callable[..., Row]:
     return compile_function(module, _OF_ROW, "row")
 
 
-def bound_check(dictionary: Dictionary, table: Table, text: str) -> Expr:
+def bound_check(dictionary: Dictionary, table: Table, text: str, rel: int = _ROW) -> Expr:
     """The condition of a CHECK over a row of `table`."""
-    context, node, value = own_expression(text, dictionary, table, _ROW, "CHECK")
+    context, node, value = own_expression(text, dictionary, table, rel, "CHECK")
     return operators.boolean(context, node, value, "CHECK")
 
 
@@ -182,7 +200,7 @@ def change_function(
             codes.append(f"row[{part}]")
             continue
         text = part if isinstance(part, str) else _quoted(table.columns[part].name)
-        context, node, value = own_expression(text, catalog.dictionary, table, _ROW, "ALTER TABLE")
+        context, node, value = new_expression(text, catalog.dictionary, table, _ROW, "ALTER TABLE")
         codes.append(compiler.value(operators.assigned(context, node, value, target, name)))
     return compile_function(module, _OF_ROW, f"({', '.join(codes)},)")
 

@@ -1,5 +1,6 @@
 """Whether the queries of views can be bound: what CREATE VIEW asks, and every statement that may take something from under one."""
 
+from exdbsql.engine.coercion_rules import bind_stored
 from exdbsql.engine.query.bind_query import QueryBinder, settle
 from exdbsql.engine.query.context import StatementContext
 from exdbsql.engine.query.parse import parse_statement
@@ -23,7 +24,11 @@ def check_views(before: Dictionary, made: Dictionary) -> None:
     if made.comments is not before.comments:
         unaffected -= {key.name for key in made.comments.keys() - before.comments.keys()}
     for view in made.views.values():
-        if not view.is_temporary and view.name not in unaffected:
+        if view.is_temporary or view.name in unaffected:
+            continue
+        if before.views.get(view.name) == view or before.tables != made.tables:
+            bind_stored(check_view, view, made)
+        else:
             check_view(view, made)
 
 

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import os
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any, Final
 
 from exdbsql.engine.query.catalog.relations import OWNER_NAME, SETTINGS
+from exdbsql.engine.query.expressions import Call, Expr
+from exdbsql.engine.query.plan import rewrite
 from exdbsql.engine.query.signatures import Function
 from exdbsql.engine.session_sequences import SessionSettings
 from exdbsql.schema.array import Array
@@ -26,6 +29,18 @@ def _setting(transaction: Any, name: str, missing_ok: bool = False) -> str | Non
     if key not in SETTINGS and not missing_ok:
         raise ProgrammingError(f'unrecognized configuration parameter "{name}"', sqlstate="42704")
     return SETTINGS.get(key)
+
+
+def without_session(template: str) -> str:
+    """The template of a ``current_setting`` call that sees only the preset options."""
+    return template.replace("(txn,", "(None,")
+
+
+def preset_option(call: Expr) -> Expr | None:
+    """For `rewrite`: make a ``current_setting`` call independent of the session."""
+    if not isinstance(call, Call) or call.name != "current_setting":
+        return None
+    return replace(call, template=without_session(call.template), args=rewrite(call.args, preset_option))
 
 
 def _set_config(transaction: Any, name: str | None, value: str | None, local: bool | None) -> str:

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, Final
 
+from exdbsql.engine.query.catalog.shared import without_session
 from exdbsql.engine.query.library import old_datetime_reading
 from exdbsql.engine.query.library.datetime_values import at_zone, in_zone, make_timestamp
 from exdbsql.engine.query.new_expressions import refuse_under_old_rules
@@ -32,6 +33,8 @@ def old_version(function: Function) -> Function:
     """`function` as it was under version 1."""
     if function.name in ADDED:
         refuse_under_old_rules(f"the function {function.name}()")
+    if function.name == "current_setting":
+        return replace(function, template=without_session(function.template))
     old = _BY_NAME_AND_ARITY.get((function.name, len(function.args)))
     if old is None:
         return function

@@ -7,6 +7,7 @@ import unicodedata
 from functools import partial
 from typing import Any, Final
 
+from exdbsql.engine.coercion_rules import uses_old_rules
 from exdbsql.schema import sqlstate
 from exdbsql.schema.array import Array
 from exdbsql.schema.errors import DataError
@@ -94,7 +95,7 @@ def normalize(text: str, form: str = "NFC") -> str:
     if form.upper() not in ("NFC", "NFD", "NFKC", "NFKD"):
         raise DataError(f"invalid normalization form: {form}", sqlstate=_INVALID)
     convert = partial(unicodedata.normalize, form.upper())  # type: ignore[arg-type]  # one of the four
-    if len(text) > _MAX_COMBINING and not text.isascii():
+    if len(text) > _MAX_COMBINING and not text.isascii() and not uses_old_rules():
         _check_combining(text)
         check_size(sum(byte_length(convert(text[at : at + SMALL])) for at in range(0, len(text), SMALL)))
     return convert(text)
