@@ -95,11 +95,10 @@ class ChangeBinder:
             return self._values([self.defaults(table)], table)
         if isinstance(source, exp.Values):
             self.context.only(source, ("expressions",), "VALUES")
-            parts = source.expressions[0].expressions
-            run = bind_runs.find(self.context, parts, is_list=False) if len(source.expressions) == 1 else None
+            run = bind_runs.find_rows(self.context, source)
             rows = [self._value_row(row, table, positions, explicit) for row in source.expressions]
             if run is not None:
-                return bind_runs.rows(self.context, run, rows[0], self._columns_of(table, rows))
+                return bind_runs.rows(self.context, run, rows, self._columns_of(table, rows), positions)
             return self._values(rows, table)
         plan = self.queries.bind(source, None)
         columns = output_columns(plan)

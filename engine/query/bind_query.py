@@ -47,7 +47,6 @@ from exdbsql.engine.query.plan import (
     output_columns,
     used_rels,
 )
-from exdbsql.engine.query.runs import NotUsable
 from exdbsql.engine.query.scope import Scope
 from exdbsql.schema import sqlstate
 from exdbsql.schema.recursion import recursive
@@ -146,9 +145,7 @@ class QueryBinder:
 
     def _values(self, node: exp.Values, parent: Scope | None) -> Plan:
         self.context.only(node, ("expressions", "order", "limit", "offset", "alias"), "VALUES")
-        run = bind_runs.find(self.context, _row_parts(node.expressions[0]), is_list=False)
-        if run is not None and len(node.expressions) > 1:
-            raise NotUsable
+        run = bind_runs.find_rows(self.context, node)
         binder = ExpressionBinder(self.context, Scope(self.context, parent), self, "VALUES")
         rows = [[binder.bind(e) for e in _row_parts(row)] for row in node.expressions]
         width = len(rows[0])
@@ -162,9 +159,9 @@ class QueryBinder:
             columns.append(OutputColumn(f"column{i + 1}", target, any(row[i].nullable for row in rows)))
         plan: Plan = Values(tuple(tuple(row) for row in rows), tuple(columns))
         if run is not None:
-            first = [operators.resolved(self.context, node, e, TEXT) if e.type is None else e for e in rows[0]]
-            columns = [replace(c, type=e.type) for c, e in zip(columns, first, strict=True)]
-            plan = bind_runs.rows(self.context, run, first, tuple(columns))
+            rows = [[operators.resolved(self.context, node, e, TEXT) if e.type is None else e for e in r] for r in rows]
+            columns = [replace(c, type=c.type or TEXT) for c in columns]
+            plan = bind_runs.rows(self.context, run, rows, tuple(columns), range(width))
         return self._ordered_rows(node, plan, parent)
 
     # SELECT

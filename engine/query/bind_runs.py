@@ -1,4 +1,4 @@
-"""Binding of long runs of literals (`runs`): the first, or the first row, has been bound; here are the others."""
+"""Binding of long runs of literals (`runs`): extends the bound first item or sample rows to the whole run."""
 
 from __future__ import annotations
 
@@ -7,9 +7,11 @@ from collections.abc import Sequence
 from sqlglot import exp
 
 from exdbsql.engine.query.context import StatementContext
-from exdbsql.engine.query.expressions import Column, Expr, Param, ParamRange
+from exdbsql.engine.query.expressions import Case, Column, Compare, Const, Expr, Param, ParamRange
 from exdbsql.engine.query.plan import OutputColumn, ParamRows, Project, rewrite
+from exdbsql.engine.query.row_layout import RowLayout
 from exdbsql.engine.query.runs import NotUsable, Run
+from exdbsql.schema.types import BOOLEAN, INTEGER
 
 
 def find(context: StatementContext, nodes: Sequence[exp.Expr], *, is_list: bool) -> Run | None:
@@ -30,17 +32,48 @@ def items(run: Run, bound: Sequence[Expr]) -> tuple[Expr, ...]:
     return (ParamRange(first.type, False, run.first, run.last - run.first),)
 
 
-def rows(context: StatementContext, run: Run, exprs: Sequence[Expr], columns: tuple[OutputColumn, ...]) -> Project:
-    """All rows, where `exprs` are those of the first."""
-    rel = context.new_rel()
+def find_rows(context: StatementContext, node: exp.Values) -> RowLayout | None:
+    """The layout of the run whose sample rows are `node`."""
+    if not context.runs.by_offset:
+        return None
+    for literal in node.find_all(exp.Literal):
+        start = literal.meta.get("start", -1)
+        run = context.runs.by_offset.get(start)
+        if run is not None and run.layout is not None and literal.find_ancestor(exp.Values) is node:
+            if len(node.expressions) != len(run.layout.samples):
+                raise NotUsable
+            context.runs.take(start, is_list=False)
+            return run.layout
+    return None
+
+
+def rows(
+    context: StatementContext,
+    layout: RowLayout,
+    samples: Sequence[Sequence[Expr]],
+    columns: tuple[OutputColumn, ...],
+    positions: Sequence[int],
+) -> Project:
+    """All rows of a run. `samples` are the bound sample rows, and `positions` has the output column of each cell."""
+    rel, width = context.new_rel(), len(layout.slots[0])
+    cell_of = {slot: cell for row in layout.samples for cell, slot in enumerate(layout.slots[row])}
 
     def change(expr: Expr) -> Expr | None:
-        if isinstance(expr, Param) and run.first <= expr.slot < run.first + run.width:
-            return Column(expr.type, False, rel, expr.slot - run.first, f"column{expr.slot - run.first + 1}")
+        if isinstance(expr, Param) and expr.slot in cell_of:
+            return Column(expr.type, False, rel, cell_of[expr.slot], f"column{cell_of[expr.slot] + 1}")
         return None
 
-    count = (run.last - run.first) // run.width
-    source = ParamRows(rel, run.first, count, run.width)
+    exprs = list(samples[0])
+    for cell, position in enumerate(positions[:width]):
+        form = Column(INTEGER, False, rel, width + cell, f"form{cell + 1}")
+        whens = tuple(
+            (Compare(BOOLEAN, False, "==", form, Const(INTEGER, False, number)), samples[number][position])
+            for number, row in enumerate(layout.samples)
+            if number and layout.forms[row][cell] == number
+        )
+        if whens:
+            exprs[position] = Case(columns[position].type, columns[position].nullable, whens, exprs[position])
+    source = ParamRows(rel, len(layout.slots), 2 * width, layout.rows)
     return Project(source, tuple(rewrite(tuple(exprs), change)), columns, len(exprs))
 
 
@@ -52,8 +85,8 @@ def settle(context: StatementContext) -> None:
     """
     context.runs.check()
     for run in context.runs.by_offset.values():
-        first = context.slots[run.first : run.first + run.width]
-        if any(slot.pinned for slot in first):
-            raise NotUsable
-        for number in range(run.first + run.width, run.last):
-            context.slots[number].type = first[(number - run.first) % run.width].type
+        pairs = run.layout.sample_slots() if run.layout else ((slot, run.first) for slot in range(run.first, run.last))
+        for slot, sample in pairs:
+            if context.slots[sample].pinned:
+                raise NotUsable
+            context.slots[slot].type = context.slots[sample].type

@@ -160,12 +160,12 @@ class FunctionScan(Plan):
 
 @dataclass(frozen=True, slots=True)
 class ParamRows(Plan):
-    """Parameters that stand side by side, from `slot` on, as `count` rows of `width` columns: relation `rel`."""
+    """Relation `rel`: the `count` rows that the function `rows` makes of the statement's parameters."""
 
     rel: int
-    slot: int
     count: int
     width: int
+    rows: Callable[[tuple[Any, ...]], Iterator[tuple[Any, ...]]]
 
 
 @dataclass(frozen=True, slots=True)

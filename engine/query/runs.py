@@ -1,12 +1,9 @@
 """Long runs of literals: ``IN (1, 2, 3, ...)`` and ``VALUES (1, 'a'), (2, 'b'), ...`` of thousands, planned as one thing.
 
-A program that writes its data into the text of a statement makes texts of megabytes, and a node of the syntax tree for each literal is what takes
-the time. The literals have been lifted out of the text already (`lexical`). Where many stand side by side with nothing but commas
-(or with the same brackets, row after row) between them, the parser is given the first (or the first row) alone, with blanks in the place
-of the others, so that all positions stay. The binder gives their types to the others.
+Parsing and binding each literal of such a list is slow. The parser therefore gets only the first item of an IN list,
+or the sample rows of VALUES (`row_layout`). Spaces replace the rest, so that error positions stay correct.
 
-That is only done where all literals of a list, or of a column, are of one kind. And it is taken back, and the whole text parsed, where the
-binder finds the first somewhere that it does not know how to deal with the others.
+The literals of an IN list must be of one kind. If the binder cannot use a run, the whole text is parsed.
 """
 
 from __future__ import annotations
@@ -17,25 +14,25 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from exdbsql.engine.query.lexical import Literal
+from exdbsql.engine.query.row_layout import RowLayout, read_layout
 
 LEAST: Final = 50
 """Shorter runs are parsed."""
 
 _LIST: Final = re.compile(r".*\bin\s*\(\s*", re.IGNORECASE | re.DOTALL)
-_ROWS: Final = re.compile(r".*\bvalues\s*\(\s*", re.IGNORECASE | re.DOTALL)
+_ROWS: Final = re.compile(r"\bvalues\s*\(", re.IGNORECASE)
 _COMMA: Final = re.compile(r"\s*,\s*")
-_NEXT_ROW: Final = re.compile(r"\s*\)\s*,\s*\(\s*")
 _END: Final = re.compile(r"\s*\)(?!\s*,\s*\()")
 
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """Literals `first` to `last` (exclusive) of a statement, in rows of `width`; a list has the width 1."""
+    """Literals `first` to `last` (exclusive) of a statement. An IN list has the width 1 and no `layout`."""
 
     first: int
     last: int
     width: int
-    is_list: bool
+    layout: RowLayout | None = None
 
 
 class NotUsable(Exception):
@@ -54,7 +51,7 @@ class Runs:
         run = self.by_offset.get(offset) if offset is not None else None
         if run is None:
             return None
-        if run.is_list is not is_list:
+        if (run.layout is None) is not is_list:
             raise NotUsable
         assert offset is not None
         self.used.add(offset)
@@ -73,25 +70,26 @@ def shortened(text: str, literals: Sequence[Literal]) -> tuple[str, Runs]:
     ends = _ends(text, literals)
     gaps = [text[end : literal.start] for end, literal in zip(ends, literals[1:], strict=False)]
     found: dict[int, Run] = {}
+    slot_at = {literal.start: slot for slot, literal in enumerate(literals)}
     parts: list[str] = []
     done = at = 0
     while at + LEAST <= len(literals):
-        before = text[ends[at - 1] if at else 0 : literals[at].start]
+        start, stop = ends[at - 1] if at else 0, literals[at].start
         run = None
-        if _LIST.fullmatch(before):
+        if _LIST.fullmatch(text[start:stop]):
             run = _list(at, gaps, literals)
-        elif _ROWS.fullmatch(before):
-            run = _rows(at, gaps, literals)
-        if run is None or not _END.match(text, ends[run.last - 1]):
+            if run is not None and not _END.match(text, ends[run.last - 1]):
+                run = None
+        elif opening := _ROWS.search(text, start, stop):
+            run = _rows(at, read_layout(text, opening.end(), literals, slot_at))
+        if run is None:
             at += 1
             continue
-        found[literals[at].start] = run
-        kept = ends[at + run.width - 1]
-        gone = ends[run.last - 1]
-        parts += [text[done:kept], " " * (gone - kept)]
-        done, at = gone, run.last
-    if not found:
-        return text, Runs()
+        found[stop] = run
+        for kept, gone in run.layout.omitted if run.layout else [(ends[at], ends[run.last - 1])]:
+            parts += [text[done:kept], " " * (gone - kept)]
+            done = gone
+        at = run.last
     return "".join([*parts, text[done:]]), Runs(found)
 
 
@@ -118,20 +116,11 @@ def _list(first: int, gaps: Sequence[str], literals: Sequence[Literal]) -> Run |
     kind = literals[first].type
     while last < len(gaps) and literals[last + 1].type == kind and _COMMA.fullmatch(gaps[last]):
         last += 1
-    return Run(first, last + 1, 1, True) if last + 1 - first >= LEAST else None
+    return Run(first, last + 1, 1) if last + 1 - first >= LEAST else None
 
 
-def _rows(first: int, gaps: Sequence[str], literals: Sequence[Literal]) -> Run | None:
-    width = 1
-    while first + width - 1 < len(gaps) and _COMMA.fullmatch(gaps[first + width - 1]):
-        width += 1
-    kinds = [literal.type for literal in literals[first : first + width]]
-    last = first + width
-    while last + width <= len(literals):
-        row = gaps[last : last + width - 1]
-        if not _NEXT_ROW.fullmatch(gaps[last - 1]) or not all(map(_COMMA.fullmatch, row)):
-            break
-        if [literal.type for literal in literals[last : last + width]] != kinds:
-            break
-        last += width
-    return Run(first, last, width, False) if last - first >= LEAST else None
+def _rows(first: int, layout: RowLayout | None) -> Run | None:
+    if layout is None or not layout.omitted:
+        return None
+    last = max(map(max, layout.slots)) + 1
+    return Run(first, last, len(layout.slots[0]), layout) if last - first >= LEAST else None

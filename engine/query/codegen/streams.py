@@ -81,9 +81,9 @@ class StreamCompiler:
                 return [f"for {self.variable(plan.rel, plan.alias, frame)} in {table}"]
             case FunctionScan():
                 return self.sets.scan(plan, frame)
-            case ParamRows(slot=first, count=count, width=width):
-                values = f"iter(p[{first}:{first + count * width}])"
-                return [f"for {self.variable(plan.rel, 'given', frame)} in zip(*[{values}] * {width})"]
+            case ParamRows():
+                given = self.module.bind("literal_rows", plan.rows)
+                return [f"for {self.variable(plan.rel, 'given', frame)} in {given}(p)"]
             case ProjectSet():
                 return self.sets.project(plan, frame)
             case GroupingSets():
