@@ -299,6 +299,13 @@ def types_before_strings(text: str) -> frozenset[str]:
 
 def with_renamed_type(text: str, name: str, new_name: str) -> str:
     """Canonical text with a type called otherwise: behind ``::``, in a cast, before a string."""
+    for token, _ in reversed(type_references(text, name)):
+        text = text[: token.start] + quote_name(new_name) + text[token.end :]
+    return text
+
+
+def type_references(text: str, name: str) -> list[tuple[Token, bool]]:
+    """The tokens that name a type, each with whether it is the schema-qualified target of a cast."""
     tokens = canonical_tokens(text)
     places = []
     casts: list[bool] = []
@@ -309,10 +316,11 @@ def with_renamed_type(text: str, name: str, new_name: str) -> str:
         elif token.is_symbol(")") and casts:
             casts.pop()
         is_name = token.kind in (TokenKind.WORD, TokenKind.QUOTED_NAME) and token.value == name
+        qualified = i > 2 and tokens[i - 1].is_symbol(".") and tokens[i - 2].value == "public"
+        if qualified:
+            before = tokens[i - 3]
         in_cast = before is not None and before.is_word("as") and bool(casts) and casts[-1]
         after_colons = before is not None and before.is_symbol("::")
         if is_name and (after_colons or in_cast or _is_type_before_string(tokens, i)):
-            places.append(token)
-    for token in reversed(places):
-        text = text[: token.start] + quote_name(new_name) + text[token.end :]
-    return text
+            places.append((token, qualified and (after_colons or in_cast)))
+    return places

@@ -5,12 +5,22 @@ leave the nodes with different definitions. The names that these functions retur
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Final
 
+from exdbsql.schema.canonical import type_references
 from exdbsql.schema.ddl import read_ddl
 from exdbsql.schema.ddl_actions import SetType
-from exdbsql.schema.ddl_statements import AlterTable, CommentOn, CreateIndex, CreateTable, CreateView, DdlStatement
+from exdbsql.schema.ddl_statements import (
+    AlterTable,
+    AlterType,
+    CommentOn,
+    CreateIndex,
+    CreateTable,
+    CreateView,
+    DdlStatement,
+    RenameType,
+)
 from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error
 from exdbsql.schema.foreign_key_rules import has_unique_key
@@ -19,6 +29,7 @@ from exdbsql.schema.table import Table
 from exdbsql.schema.table_rules import index_expressions
 from exdbsql.schema.token_reader import TokenReader
 from exdbsql.schema.tokens import Token, TokenKind, tokenize
+from exdbsql.schema.type_rules import enum_of
 
 _EXPRESSIONS: Final = {
     "regclass in a sequence function": r" (nextval|currval|setval) \( (cast \( )?(\S+|\( \S+ :: text \)) (:: regclass|as regclass \)) [,)]",
@@ -27,8 +38,11 @@ _EXPRESSIONS: Final = {
     "the function date()": r"(^|[-+(,=<>]| (select|where|and|or|by|on|when|then|else)) date \((?![^()]*\) as (\(|not |materialized ))",
     "a pattern escape function": r"[~*(,] (like_escape|similar_to_escape) \(",
     "a national character constant": r" N' ",
+    "the operator @": r"(?<!@) @ (?![@?])",
 }
 """Patterns over an expression's tokens, which are separated by spaces. A quote stands for a string or a quoted name."""
+
+_QUALIFIED_RENAME: Final = "renaming a type that a definition names with its schema"
 
 
 def new_feature(text: str, before: Dictionary) -> str | None:
@@ -39,6 +53,10 @@ def new_feature(text: str, before: Dictionary) -> str | None:
     found = reader.new_syntax or new_definition(statement, before)
     if found is not None:
         return found
+    if isinstance(statement, AlterType) and isinstance(statement.action, RenameType):
+        texts = [text for table in before.tables.values() for text in _with_index_expressions(table, before)]
+        if any(_qualifications(texts, statement.name)):
+            return _QUALIFIED_RENAME
     for token in tokens:
         if token.kind is not TokenKind.STRING:
             continue
@@ -68,6 +86,8 @@ def new_definition(statement: DdlStatement, before: Dictionary) -> str | None:
             return "a comment on a column of a view"
         case CommentOn(key) if key.kind == "INDEX" and key.name not in after.indexes:
             return "a comment on the index of a constraint"
+        case AlterType(name, RenameType()) if _rename_fails_at_level_0(name, before):
+            return _QUALIFIED_RENAME
         case CreateView(view):
             expressions = {view.query}
         case CreateIndex(index):
@@ -82,6 +102,25 @@ def new_definition(statement: DdlStatement, before: Dictionary) -> str | None:
                 expressions.update(a.using for a in statement.actions if isinstance(a, SetType) and a.using)
     shapes = [f" {' '.join(_shape(text, token) for token in tokenize(text))} " for text in expressions]
     return next((name for name, form in _EXPRESSIONS.items() if any(re.search(form, s) for s in shapes)), None)
+
+
+def _rename_fails_at_level_0(name: str, before: Dictionary) -> bool:
+    """Level 0 does not rename ``public.name``. It notices that in views and in the tables that the rename changes."""
+    texts = [view.query for view in before.views.values()]
+    for table in before.tables.values():
+        has_column = any(enum_of(column.type) == before.types[name] for column in table.columns)
+        if has_column or not all(_qualifications(_expressions_of(table), name)):
+            texts += _with_index_expressions(table, before)
+    return any(_qualifications(texts, name))
+
+
+def _qualifications(texts: Iterable[str], name: str) -> list[bool]:
+    return [qualified for text in texts for _, qualified in type_references(text, name)]
+
+
+def _with_index_expressions(table: Table, dictionary: Dictionary) -> list[str]:
+    indexes = [index for index in dictionary.indexes.values() if index.table == table.name]
+    return [*_expressions_of(table), *(text for index in indexes for text, _ in index_expressions(index))]
 
 
 def _expressions_of(table: Table) -> Iterator[str]:

@@ -105,6 +105,18 @@ def char_conversions(length: int) -> Conversions:
     return Conversions(str, f"type({{v}}) is str and len({{v}}) == {length}", coerce, fit, str)
 
 
+def trimmed_conversions() -> Conversions:
+    """Behaviour of a bpchar column. Trailing spaces are removed, so that equal values are equal as keys."""
+
+    def trim(text: str) -> str:
+        return text.rstrip(" ")
+
+    def coerce(value: Any) -> str | None:
+        return None if value is None else trim(value_to_text(value))
+
+    return Conversions(str, "type({v}) is str and not {v}[-1:].isspace()", coerce, trim, str)
+
+
 def _cut(text: str, length: int, name: str) -> str:
     if text[length:].strip(" "):
         message = f"value too long for type {name}"

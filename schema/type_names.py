@@ -176,7 +176,8 @@ def _text_with_length(reader: TokenReader, name: str) -> SqlType:
         reader.expect_symbol(")")
         return t.varchar(length) if varying else t.char(length)
     if name == "bpchar":
-        raise reader.not_supported("the type bpchar without a length", hint="Use char(n) or text.")
+        reader.uses("the type bpchar without a length")
+        return SqlType("character", trimmed=True)
     return t.VARCHAR if varying else t.char(1)
 
 

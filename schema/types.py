@@ -80,6 +80,7 @@ class SqlType:
         element: the type of the elements of an array type; None for the others.
         labels: the labels of an enum type, in their order; None for the others.
         fields: what an interval is restricted to, e.g. ``day to second``; None where it is not, and for the others.
+        trimmed: whether values are stored without trailing spaces; true for a bpchar column without a length.
         exact: Python class whose values need no conversion where the guard holds; None where all need it.
         coerce: assignment conversion of a Python value to the stored form; None passes. Raises DataError
             (22003 out of range, 22001 too long, 22P02, 22007, 22008 unreadable text) and ProgrammingError (42804).
@@ -94,6 +95,7 @@ class SqlType:
     element: "SqlType | None" = None
     labels: tuple[str, ...] | None = None
     fields: str | None = None
+    trimmed: bool = False
     exact: type | None = field(init=False, compare=False, repr=False)
     coerce: Callable[[Any], Any] = field(init=False, compare=False, repr=False)
     parse: Callable[[str], Any] = field(init=False, compare=False, repr=False)
@@ -107,7 +109,8 @@ class SqlType:
         object.__setattr__(self, "_guard", made.guard)
 
     def __reduce__(self) -> tuple[object, ...]:
-        return SqlType, (self.name, self.length, self.precision, self.scale, self.element, self.labels, self.fields)
+        sizes = self.length, self.precision, self.scale
+        return SqlType, (self.name, *sizes, self.element, self.labels, self.fields, self.trimmed)
 
     def guard(self, variable: str) -> str | None:
         """Python source of a test that holds only for values of `variable` that need no conversion.
@@ -171,7 +174,8 @@ class SqlType:
         """The same type without its parameters: what an expression over such a column gives."""
         if self.element is not None:
             return self if self.element.unconstrained is self.element else array_of(self.element.unconstrained)
-        return self if self.length is self.precision is None and self.fields is None else SqlType(self.name)
+        is_plain = self.length is self.precision is None and self.fields is None and not self.trimmed
+        return self if is_plain else SqlType(self.name)
 
     def __str__(self) -> str:
         """The type as DDL writes it, e.g. ``numeric(10,2)``, ``timestamp(3) without time zone``, ``text[]``, ``"Mood"``."""
@@ -210,6 +214,8 @@ def _conversions(t: SqlType) -> Conversions:
             return text_types.text_conversions()
         case "character varying":
             return text_types.text_conversions() if t.length is None else text_types.varchar_conversions(t.length)
+        case "character" if t.trimmed:
+            return text_types.trimmed_conversions()
         case "character":
             return text_types.text_conversions() if t.length is None else text_types.char_conversions(t.length)
         case "bytea":

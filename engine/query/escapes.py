@@ -1,4 +1,4 @@
-"""Strings with C-style escapes: ``E'...'`` (PostgreSQL's manual, section 4.1.2.2)."""
+"""Strings with escapes: ``E'...'`` and ``U&'...'`` (PostgreSQL's manual, section 4.1.2)."""
 
 import re
 from typing import Final
@@ -33,6 +33,33 @@ def decode_escapes(source: str, start: int, statement: str) -> str:
         return chr(code)
 
     return _ESCAPE.sub(decoded, source[2:-1])
+
+
+def decode_unicode_escapes(content: str, escape: str, start: int, statement: str) -> str:
+    """The text that ``U&'content' UESCAPE 'escape'`` means. Raises ProgrammingError (42601)."""
+
+    def invalid(what: str) -> ProgrammingError:
+        message = f"invalid Unicode {what}"
+        return ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR, position=start, statement=statement)
+
+    def decoded(found: re.Match[str]) -> str:
+        if found[1] is None:
+            raise invalid("escape")
+        if found[1] == escape:
+            return escape
+        code = int(found[1], 16)
+        if not 0 < code <= 0x10FFFF:
+            raise invalid("escape value")
+        return chr(code)
+
+    if not re.fullmatch(r"[^0-9A-Fa-f+'\"\s]", escape):
+        raise invalid("escape character")
+    mark = re.escape(escape)
+    text = re.sub(rf"{mark}({mark}|[0-9A-Fa-f]{{4}}|\+[0-9A-Fa-f]{{6}})?", decoded, content)
+    try:
+        return text.encode("utf-16-le", "surrogatepass").decode("utf-16-le")
+    except UnicodeDecodeError:
+        raise invalid("surrogate pair") from None
 
 
 def _wrong(message: str, position: int, statement: str) -> ProgrammingError:

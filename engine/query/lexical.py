@@ -27,7 +27,8 @@ _NUMBER = r"(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?"
 _PLAIN: Final = re.compile(rf"({_STRING}|(?<![\w$.\x80-\U0010ffff]){_NUMBER}(?![\w$.]))")
 _CAREFUL: Final = re.compile(
     r"(\"(?:[^\"]|\"\")*\"|--[^\r\n]*|/\*.*?\*/|\$((?:[A-Za-z_]\w*)?)\$.*?\$\2\$|\$\d+"
-    rf"|[eE]{_ESCAPED}(?:{STRING_CONTINUATION}{_ESCAPED})*|(?:[bBxX]|[uU]&){_STRING}|[^\W\d][\w$]*"
+    rf"|[eE]{_ESCAPED}(?:{STRING_CONTINUATION}{_ESCAPED})*|[bBxX]{_STRING}"
+    rf"|[uU]&{_STRING}(?:{STRING_CONTINUATION}{_STRING})*|(?i:uescape)(?:\s|--[^\r\n]*+|(?>/\*.*?\*/))*+{_STRING}|[^\W\d][\w$]*"
     rf"|(?:(?P<relative>{_RELATIVE})|{_STRING})(?P<continued>{STRING_CONTINUATION}{_STRING})*|{_NUMBER}(?![\w$.]))",
     re.DOTALL,
 )

@@ -19,15 +19,22 @@ from sqlglot.dialects.dialect import Dialect
 from sqlglot.errors import ParseError, TokenError
 from sqlglot.tokenizer_core import Token, TokenType
 
+from exdbsql.engine.coercion_rules import uses_old_rules
 from exdbsql.engine.query.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
 from exdbsql.engine.query.functions import CALLED_PLAINLY as _FUNCTIONS
 from exdbsql.engine.query.misspellings import keyword_hint
 from exdbsql.engine.query.names_in_tokens import with_marked_names
 from exdbsql.engine.query.negated_matches import with_negated_quantifiers
 from exdbsql.engine.query.nesting import require_depth
-from exdbsql.engine.query.precedence import regroup_prefix_operators
+from exdbsql.engine.query.precedence import absolute_value_tokens, regroup_prefix_operators
 from exdbsql.engine.query.string_tokens import with_plain_strings
-from exdbsql.engine.query.tokens import SPECIAL_FORMS, rewritten, without_catalog_names, without_overriding
+from exdbsql.engine.query.tokens import (
+    SPECIAL_FORMS,
+    is_operand_end,
+    rewritten,
+    without_catalog_names,
+    without_overriding,
+)
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.identifiers import did_you_mean
@@ -103,6 +110,7 @@ _CANNOT_FOLLOW_A_COMMA: Final = frozenset(
         TokenType.UNION,
     }
 )
+_BEFORE_KEYS: Final = frozenset({TokenType.ORDER_BY, TokenType.GROUP_BY, TokenType.PARTITION_BY})
 _NUMBER_AND_MORE: Final = re.compile(r"(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?(\w*)")
 _MAX_TEXT_LENGTH: Final = 16 * 1024 * 1024
 
@@ -283,17 +291,18 @@ def _number_placeholders(tokens: list[Token], text: str) -> tuple[list[Token], P
                 found.count, Token(TokenType.PLACEHOLDER, "?", token.line, token.col, token.start, token.start)
             )
             out.append(Token(TokenType.DCOLON, "::", token.line, token.col, token.start + 1, token.end))
+        elif kind == TokenType.PARAMETER and text[token.start] == "@":
+            is_infix = out and out[-1].token_type not in _BEFORE_KEYS and is_operand_end(out[-1], text)
+            if is_infix or uses_old_rules():
+                raise NotSupportedError("the operator @ is not supported here", position=token.start, statement=text)
+            out += absolute_value_tokens(token)
         elif kind == TokenType.PARAMETER and following is not None and following.start == token.end + 1:
             _set_style(found, "numeric", token, text)
-            if text[token.start] == "@":
-                raise NotSupportedError("the operator @ is not supported", position=token.start, statement=text)
             number = int(following.text) if following.text.isdigit() and len(following.text) < 10 else 0
             if text[token.start] != "$" or not 1 <= number <= 65535:
                 raise syntax_error(text, token.start, f'syntax error at or near "{token.text}{following.text}"')
             found.count = max(found.count, number)
             out.append(token)
-        elif kind == TokenType.PARAMETER and text[token.start] == "@":
-            raise NotSupportedError("the operator @ is not supported", position=token.start, statement=text)
         elif kind == TokenType.COLON and following is not None and following.start == token.end + 1:
             name = text[following.start : following.end + 1]
             if not name.isidentifier():

@@ -1,7 +1,8 @@
-"""The precedence of the prefix operators ``~``, ``|/`` and ``||/``.
+"""The precedence of the prefix operators ``~``, ``@``, ``|/`` and ``||/``.
 
 In PostgreSQL they bind less tightly than arithmetic: ``~5 + 3`` is ``~(5 + 3)``. sqlglot binds them like a sign.
 Each stretch of arithmetic that contains one is therefore listed in the order of the text and grouped again.
+sqlglot has no ``@``, so ``@ x`` is parsed as ``~ marker + x`` and becomes ``abs(x)`` after the grouping.
 """
 
 from collections import deque
@@ -11,12 +12,20 @@ from sqlglot import exp
 from sqlglot.tokenizer_core import Token, TokenType
 
 from exdbsql.engine.coercion_rules import uses_old_rules
+from exdbsql.engine.query.tokens import MARK
 from exdbsql.schema.recursion import recursive
 
 _INFIX: Final[dict[type, int]] = {exp.Add: 1, exp.Sub: 1, exp.Mul: 2, exp.Div: 2, exp.Mod: 2, exp.Pow: 3}
 _PREFIX: Final[dict[type, int]] = {exp.BitwiseNot: 0, exp.Sqrt: 0, exp.Cbrt: 0, exp.Neg: 4}
 _OPERATORS: Final = _INFIX | _PREFIX
 _TOKENS: Final = frozenset({TokenType.TILDE, TokenType.RLIKE, TokenType.PIPE_SLASH, TokenType.DPIPE_SLASH})
+_ABSOLUTE: Final = MARK + "@"
+
+
+def absolute_value_tokens(token: Token) -> list[Token]:
+    """The tokens that replace the prefix operator ``@``."""
+    parts = [(TokenType.TILDE, "~"), (TokenType.VAR, _ABSOLUTE), (TokenType.PLUS, "+")]
+    return [Token(*part, token.line, token.col, token.start, token.end) for part in parts]
 
 
 def regroup_prefix_operators(tree: exp.Expr, tokens: list[Token]) -> None:
@@ -43,7 +52,10 @@ def _in_text_order(node: exp.Expr, parts: deque[exp.Expr]) -> deque[exp.Expr]:
 def _grouped(parts: deque[exp.Expr], precedence: int) -> exp.Expr:
     """Take an operand from `parts`, with all following operators that bind more tightly than `precedence`."""
     left = parts.popleft()
-    if type(left) in _PREFIX:
+    if type(left) is exp.BitwiseNot and len(parts) > 2 and type(parts[0]) is exp.Column and parts[0].name == _ABSOLUTE:
+        del parts[1], parts[0]
+        left = exp.Paren(this=exp.Anonymous(this=MARK + "abs", expressions=[_grouped(parts, 0)]))
+    elif type(left) in _PREFIX:
         left.set("this", _grouped(parts, _PREFIX[type(left)]))
     while parts and _INFIX[type(parts[0])] > precedence:
         operator = parts.popleft()

@@ -5,11 +5,13 @@ from typing import Final
 
 from sqlglot.tokenizer_core import Token, TokenType
 
-from exdbsql.engine.query.escapes import decode_escapes
+from exdbsql.engine.query.escapes import decode_escapes, decode_unicode_escapes
 from exdbsql.schema.tokens import STRING_CONTINUATION
 
 _CONTINUATION: Final = re.compile(STRING_CONTINUATION)
-_QUOTED: Final = frozenset({TokenType.STRING, TokenType.NATIONAL_STRING, TokenType.BYTE_STRING})
+_QUOTED: Final = frozenset(
+    {TokenType.STRING, TokenType.NATIONAL_STRING, TokenType.BYTE_STRING, TokenType.UNICODE_STRING}
+)
 
 
 def with_plain_strings(tokens: list[Token], text: str) -> list[Token]:
@@ -27,6 +29,14 @@ def with_plain_strings(tokens: list[Token], text: str) -> list[Token]:
         while end < len(tokens) and _continues(tokens[end - 1], tokens[end], text):
             end += 1
         value = "".join(_escaped(t, text) if kind == TokenType.BYTE_STRING else t.text for t in tokens[i:end])
+        if kind == TokenType.UNICODE_STRING:
+            escape = "\\"
+            clause = tokens[end : end + 2]
+            if [t.token_type for t in clause] == [TokenType.VAR, TokenType.STRING] and clause[
+                0
+            ].text.lower() == "uescape":
+                escape, end = clause[1].text, end + 2
+            value = decode_unicode_escapes(value, escape, first.start, text)
         start = first.start + (kind == TokenType.NATIONAL_STRING)  # where `lexical` finds the literal
         parts = [(TokenType.STRING, value)]
         if kind == TokenType.NATIONAL_STRING:
