@@ -91,6 +91,8 @@ def _named(node: exp.Expr) -> tuple[str, bool]:
     """The name, and whether it stands against a cast around it: one of a column or function does, one of a type does not."""
     if isinstance(node, exp.Alias):
         return name_of(node.args["alias"]), True
+    if isinstance(node, exp.Paren) and node.meta.get("operator"):
+        return "?column?", False
     if isinstance(node, (exp.Paren, exp.Filter, exp.Window, exp.WithinGroup, exp.Bracket, exp.Collate)):
         return _named(node.this)
     if isinstance(node, exp.Cast):

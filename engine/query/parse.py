@@ -151,7 +151,7 @@ def parse_statement(
     if len(text) > _MAX_TEXT_LENGTH:
         raise OperationalError("the statement is longer than 16 MiB", sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED)
     try:
-        tokens = _POSTGRES.tokenize(text)
+        tokens = _tokenize(text)
     except TokenError as error:
         raise syntax_error(text, len(text), "the statement ends inside a string, a name or a comment") from error
     while tokens and tokens[-1].token_type == TokenType.SEMICOLON:
@@ -182,6 +182,16 @@ def parse_statement(
         raise NotSupportedError("OVERRIDING beside several INSERTs is not supported", statement=text)
     regroup_prefix_operators(trees[0], tokens)
     return ParsedStatement(trees[0], text, placeholders, overriding)
+
+
+def _tokenize(text: str) -> list[Token]:
+    """sqlglot reads what follows ``@`` as a variable name, so such a text is read again with commas in its place."""
+    tokens = _POSTGRES.tokenize(text)
+    signs = "@" in text and {t.start: t for t in tokens if t.token_type == TokenType.PARAMETER and t.text == "@"}
+    if not signs:
+        return tokens
+    masked = re.sub("@", lambda found: "," if found.start() in signs else "@", text)
+    return [signs.get(token.start, token) for token in _POSTGRES.tokenize(masked)]
 
 
 _threads_that_parse: Final[set[int]] = set()

@@ -55,6 +55,7 @@ def _grouped(parts: deque[exp.Expr], precedence: int) -> exp.Expr:
     if type(left) is exp.BitwiseNot and len(parts) > 2 and type(parts[0]) is exp.Column and parts[0].name == _ABSOLUTE:
         del parts[1], parts[0]
         left = exp.Paren(this=exp.Anonymous(this=MARK + "abs", expressions=[_grouped(parts, 0)]))
+        left.meta["operator"] = True  # the output column is not named "abs"
     elif type(left) in _PREFIX:
         left.set("this", _grouped(parts, _PREFIX[type(left)]))
     while parts and _INFIX[type(parts[0])] > precedence:
