@@ -16,9 +16,8 @@ from exdbsql.engine.query.context import StatementContext, name_of
 from exdbsql.engine.query.expressions import Call, Column, Expr
 from exdbsql.engine.query.library.array_values import assigned_element, assigned_slice
 from exdbsql.engine.query.outputs import output_name
-from exdbsql.engine.query.parse import parse_statement
 from exdbsql.engine.query.plan import Derived, Filter, Join, OutputColumn, Plan, Project, Scan, Values, output_columns
-from exdbsql.engine.query.row_functions import bound_default, generated_columns
+from exdbsql.engine.query.row_functions import bound_check, bound_default, generated_columns
 from exdbsql.engine.query.scope import Scope, Source, table_source
 from exdbsql.engine.query.statements import Change, CheckedRow, Delete, Insert, OnConflict, Returning, Update
 from exdbsql.engine.query.tokens import SUBSCRIPT
@@ -159,13 +158,6 @@ class ChangeBinder:
 
     def _default(self, table: Table, position: int) -> Expr:
         return bound_default(self.context.dictionary, table, position)
-
-    def _own_text(self, text: str) -> tuple[StatementContext, exp.Expr]:
-        """A context for an expression of the dictionary, whose literals are constants."""
-        parsed = parse_statement(text, types=self.context.dictionary.types)
-        inner = StatementContext.of(parsed, self.context.dictionary, ())
-        inner.next_rel = self.context.next_rel
-        return inner, parsed.tree.expressions[0]
 
     def _values(self, rows: list[list[Expr]], table: Table) -> Values:
         return Values(tuple(tuple(row) for row in rows), self._columns_of(table, rows))
@@ -350,15 +342,7 @@ class ChangeBinder:
 
     def checked_row(self, table: Table) -> CheckedRow:
         rel = self.context.new_rel()
-        checks = []
-        for check in table.checks:
-            inner, node = self._own_text(f"SELECT {check.expression}")
-            scope = Scope(inner)
-            source = table_source(table, table.name, rel)
-            source.nullable = [True] * len(table.columns)
-            scope.add(source, None)
-            binder = ExpressionBinder(inner, scope, QueryBinder(inner), "CHECK")
-            checks.append((check.name, binder.condition(node)))
+        checks = [(c.name, bound_check(self.context.dictionary, table, c.expression, rel)) for c in table.checks]
         return CheckedRow(table, rel, tuple(checks), generated_columns(table, self.context.dictionary, rel))
 
     def _returning(

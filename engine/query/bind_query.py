@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 
 from sqlglot import exp
 
+from exdbsql.engine.coercion_rules import bind_stored
 from exdbsql.engine.query import bind_runs, operators
 from exdbsql.engine.query.bind_expressions import ExpressionBinder
 from exdbsql.engine.query.bind_from import FromBinder
@@ -97,6 +98,9 @@ class QueryBinder:
 
     def bind_text(self, query: str, rel: int) -> tuple[StatementContext, Plan]:
         """The plan of a view's query, whose literals are constants, with relation numbers above `rel`."""
+        return bind_stored(self._bind_text, query, rel)
+
+    def _bind_text(self, query: str, rel: int) -> tuple[StatementContext, Plan]:
         parsed = parse_statement(query, types=self.context.dictionary.types)
         inner = StatementContext.of(parsed, self.context.dictionary, ())
         inner.next_rel, inner.next_cte = max(rel, self.context.next_rel), self.context.next_cte

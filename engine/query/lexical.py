@@ -14,6 +14,7 @@ import re
 from decimal import Decimal
 from typing import Final, NamedTuple
 
+from exdbsql.engine.coercion_rules import uses_old_rules
 from exdbsql.schema.number_types import read_numeric
 from exdbsql.schema.tokens import STRING_CONTINUATION
 from exdbsql.schema.types import BIGINT, INTEGER, NUMERIC, SqlType
@@ -114,7 +115,7 @@ def read_literal(text: str, start: int) -> Literal:
 
 def plain_numeric(text: str) -> Decimal:
     """The numeric that a literal spells; 1e3 is 1000, with no digits after the point."""
-    value = read_numeric(text)
+    value = Decimal(text) if uses_old_rules() else read_numeric(text)
     exponent = value.as_tuple().exponent
     return Decimal(format(value, "f")) if isinstance(exponent, int) and 0 < exponent < 1000 else value
 
