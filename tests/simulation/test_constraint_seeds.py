@@ -1,0 +1,109 @@
+"""Unique indexes on corrected expressions, NOT VALID constraints and "ddl1" entries, under crashes and partitions."""
+
+from collections import Counter
+
+import pytest
+
+from exdbsim.engine_machine import OPENING, SCHEMA, EngineMachine
+from exdbsim.runs import first_failure, run_seed
+from exdbsql.applied_log import ddl_command
+from exdbsql.engine.references import NO_LINKS
+from exdbsql.schema.ddl import parse_ddl
+
+
+class Emails(EngineMachine):
+    """The spellings of an address are equal only under the current lower()."""
+
+    schema = (
+        SCHEMA + "CREATE TABLE person (id int PRIMARY KEY, email text); CREATE UNIQUE INDEX ON person (lower(email));"
+    )
+    ddl_share = 0
+
+    def _works(self):
+        return (self._register,)
+
+    def _register(self, transaction, rng):
+        number = len(self._rows(transaction, "SELECT id FROM person"))
+        self._run(transaction, f"INSERT INTO person VALUES ({rng.getrandbits(30)}, '{rng.choice('İi')}{number}')")
+
+    def _look(self):
+        super()._look()
+        numbers = [email[1:] for _, email in self.engine.tables["person"].rows.values()]
+        assert len(set(numbers)) == len(numbers), "an address is registered twice"
+
+
+class Orphans(EngineMachine):
+    """A NOT VALID foreign key to a unique index is added, validated and dropped while rows change."""
+
+    schema = SCHEMA + (
+        "CREATE TABLE parent (id int); CREATE UNIQUE INDEX ON parent (id);"
+        "CREATE TABLE child (id int PRIMARY KEY, parent int);"
+    )
+    opening = (*OPENING, "INSERT INTO parent VALUES (0)", "INSERT INTO child VALUES (0, -1)")
+    ddl = (
+        *["ALTER TABLE child ADD CONSTRAINT fk FOREIGN KEY (parent) REFERENCES parent (id) NOT VALID"] * 4,
+        *["ALTER TABLE child VALIDATE CONSTRAINT fk"] * 2,
+        "ALTER TABLE child DROP CONSTRAINT fk",
+    )
+    ddl_share = 0
+
+    def command(self, rng):
+        return ddl_command(rng.choice(self.ddl), extended=True) if rng.random() < 0.15 else super().command(rng)
+
+    def _works(self):
+        return self._write, self._define
+
+    def _write(self, transaction, rng):
+        [(parent,)] = self._rows(transaction, "SELECT id FROM parent")
+        number = rng.getrandbits(20)
+        scripts = (
+            f"DELETE FROM child WHERE parent = {parent}; UPDATE parent SET id = id + 1",
+            f"INSERT INTO child VALUES ({number}, {parent})",
+            f"UPDATE child SET id = id + {number}",
+            f"DELETE FROM child WHERE parent <> {parent}",
+        )
+        for text in rng.choices(scripts, (6, 6, 2, 1))[0].split(";"):
+            self._run(transaction, text)
+
+    def _define(self, transaction, rng):
+        self._write(transaction, rng)
+        unchanged = ("COMMENT ON TABLE child IS 'x'", "COMMENT ON TABLE child IS NULL")
+        for text in unchanged if self._keys() else self.ddl[:1]:
+            transaction.execute_ddl(parse_ddl(text)[0], text)
+
+    def _keys(self):
+        return self.engine.dictionary.table("child").foreign_keys
+
+    def _orphans(self):
+        parents = {row[0] for row in self.engine.tables["parent"].rows.values()}
+        return Counter(parent for _, parent in self.engine.tables["child"].rows.values() if parent not in parents)
+
+    def apply(self, index, origin, command):
+        had_key, before = self._keys(), self._orphans()
+        result = super().apply(index, origin, command)
+        for key in self._keys():
+            assert not (had_key and self._orphans() - before), "a new orphan"
+            assert not (key.is_valid and self._orphans()), "an orphan under a validated key"
+        return result
+
+
+@pytest.mark.parametrize("machine", [Emails, Orphans])
+@pytest.mark.parametrize("seeds", [range(4), pytest.param(range(4, 40), marks=pytest.mark.soak)], ids=["few", "many"])
+def test_verdicts_are_equal_and_constraints_hold(machine, seeds):
+    for seed in seeds:
+        run_seed(seed, machine=machine, disks=seed % 2 == 1)
+
+
+@pytest.mark.parametrize(
+    ("machine", "rule", "result", "says"),
+    [
+        (Emails, "engine.constraints._concurrent_violation", None, "registered twice"),
+        (Emails, "engine.replicated_state._adopt_memory", None, "differ"),
+        (Orphans, "engine.certification.reference_violation", None, "a new orphan"),
+        (Orphans, "engine.ddl_commits.links_to_recheck", NO_LINKS, "a new orphan"),
+        (Orphans, "engine.definitions.validate_rows", None, "validated key"),
+    ],
+)
+def test_a_broken_rule_is_found(monkeypatch, machine, rule, result, says):
+    monkeypatch.setattr(f"exdbsql.{rule}", lambda *arguments: result)
+    assert first_failure(range(30), lambda replica: None, machine, says=says) is not None
