@@ -7,6 +7,9 @@ import released
 
 import exdbsql
 import loopback
+from exdbsql.engine.query.functions import FUNCTIONS
+from exdbsql.engine.query.library.old_functions import ADDED
+from exdbsql.engine.query.new_expressions import new_expression
 from exdbsql.schema import codec
 from exdbsql.schema.ddl import parse_ddl
 from exdbsql.schema.ddl_features import new_feature
@@ -42,6 +45,14 @@ LOGGED_BY_THE_RELEASE = [
     "CREATE VIEW n8 AS SELECT N'x'",
     "ALTER TABLE t ALTER b SET DEFAULT N'x'",
     "CREATE INDEX ON t (date(at))",
+    "CREATE UNIQUE INDEX ON t (lower(b), date(at))",
+    "CREATE VIEW x1 AS SELECT at > 'today' FROM t",
+    "CREATE TABLE x2 (d date DEFAULT CAST('now' AS date))",
+    "CREATE VIEW x3 AS SELECT DISTINCT date(at) FROM t",
+    "CREATE VIEW x4 AS SELECT pg_catalog.date(at) FROM t",
+    "CREATE VIEW x5 AS SELECT set_config('a.b', b, true) FROM t",
+    "CREATE VIEW x6 AS SELECT like_escape(b, '!') FROM t",
+    "CREATE VIEW x7 AS SELECT b LIKE ANY (SELECT b FROM t) FROM t",
     "COMMENT ON COLUMN v.id IS 'x'",
     "COMMENT ON INDEX t_pkey IS 'x'",
 ]
@@ -75,9 +86,15 @@ def test_exactly_the_statements_that_the_release_rejects_need_the_level():
     before = Dictionary().with_all(parse_ddl(SCHEMA))
     failed, digest, packed = json.loads(released.run(APPLY, *SCHEMA.split(";"), *OLD, *NEW))
     assert failed == NEW
-    assert [text for text in OLD + NEW if new_feature(text, before)] == NEW
+    gated = [text for text in OLD + NEW if new_feature(text, before) or new_expression(parse_ddl(text)[0], before)]
+    assert gated == NEW
     after = before.with_all(parse_ddl(";".join(OLD)))
     assert (after.digest(), codec.pack(dictionary_to_wire(after)).hex()) == (digest, packed)
+
+
+def test_functions_that_the_release_lacks_are_listed():
+    known = released.run("from exdbsql.engine.query.functions import FUNCTIONS; print(*FUNCTIONS)").split()
+    assert FUNCTIONS.keys() - known == ADDED
 
 
 @pytest.fixture

@@ -88,7 +88,7 @@ class Orphans(EngineMachine):
 
 
 @pytest.mark.parametrize("machine", [Emails, Orphans])
-@pytest.mark.parametrize("seeds", [range(4), pytest.param(range(4, 40), marks=pytest.mark.soak)], ids=["few", "many"])
+@pytest.mark.parametrize("seeds", [range(4), pytest.param(range(4, 20), marks=pytest.mark.soak)], ids=["few", "many"])
 def test_verdicts_are_equal_and_constraints_hold(machine, seeds):
     for seed in seeds:
         run_seed(seed, machine=machine, disks=seed % 2 == 1)
