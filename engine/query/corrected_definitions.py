@@ -48,6 +48,6 @@ def _differs(text: str, table: Table, dictionary: Dictionary) -> bool:
         return [part.template for part in walk(expr) if isinstance(part, Call) and part.template != "{0}"]
 
     try:
-        return operations(old=True) != operations(old=False)
+        return operations(old=False) != operations(old=True)
     except Error:  # applying the definition reports it
         return False

@@ -17,6 +17,7 @@ from typing import Any, Final, TypeAlias, TypeVar
 
 import regex
 
+from exdbsql.engine.coercion_rules import uses_old_rules
 from exdbsql.engine.query.runtime.backtracking import Translator, parsed, plain_length, unrolled_size
 from exdbsql.engine.query.runtime.longest_match import EndFinder, end_finder
 from exdbsql.engine.query.runtime.posix_syntax import in_python
@@ -105,7 +106,7 @@ class Expression:
     def _for_long_texts(self) -> regex.Pattern[str]:
         if self._limited is None:
             tree = parsed(self._source, self._flags)
-            if unrolled_size(tree) > _MAX_UNROLLED + 2 * len(self._source):
+            if unrolled_size(tree) > _MAX_UNROLLED + 2 * len(self._source) and not uses_old_rules():
                 raise DataError("invalid regular expression: regular expression is too complex", sqlstate="2201B")
             translated = Translator(self._flags).text(tree)
             flags = self._flags & (re.IGNORECASE | re.MULTILINE | re.DOTALL)

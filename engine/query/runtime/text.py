@@ -6,6 +6,7 @@ from collections.abc import Callable
 from functools import lru_cache
 from typing import Any, AnyStr, Final
 
+from exdbsql.engine.coercion_rules import uses_old_rules
 from exdbsql.engine.query.runtime.letter_case import lower_case, upper_case
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
@@ -28,11 +29,22 @@ def like_matcher(pattern: str, escape: str, ignore_case: bool) -> Callable[[str]
                 rf"{re.escape(escape)}(.?)|\\", lambda m: "\\" + m[m.lastindex or 0], pattern, flags=re.DOTALL
             )
         matches = like_matcher(lower_case(pattern), escape and "\\", False)
-        return lambda text: matches(text.lower() if text.isascii() else lower_case(text))
+
+        def matches_any_text(text: str) -> bool:
+            if uses_old_rules():
+                return _regex_matcher(pattern, escape and "\\", re.DOTALL | re.IGNORECASE)(text)
+            return bool(matches(lower_case(text)))
+
+        if not pattern.isascii():
+            return matches_any_text
+        return lambda text: matches(text.lower()) if text.isascii() else matches_any_text(text)
     if "_" not in pattern and (not escape or escape not in pattern):
         return _simple_matcher(pattern) or _matcher_of_parts(pattern.split("%"))
+    return _regex_matcher(pattern, escape, re.DOTALL)
+
+
+def _regex_matcher(pattern: str, escape: str, flags: int) -> Callable[[str], bool]:
     parts = _between_percents(pattern, escape)
-    flags = re.DOTALL
     if len(parts) == 1:
         find = re.compile(parts[0], flags).fullmatch
     elif len(parts) == 3 and not parts[0] and not parts[2]:
