@@ -73,14 +73,14 @@ $(COMPILED)/.built: $(INSTALLED) setup.py $(shell find exdbsql engine cluster sc
 
 compiled: $(COMPILED)/.built
 
-INTERLEAVED := tests/exdbsql/test_commit_during_a_read.py tests/exdbsql/test_interleaved_transactions.py
+INTERLEAVED := tests/exdbsql/session/test_commit_during_a_read.py tests/exdbsql/session/test_interleaved_transactions.py
 
 test-compiled: $(COMPILED)/.built
 	$(WITH_COMPILED) $(BIN)/exdbsql --version | grep compiled
-	$(WITH_COMPILED) $(BIN)/pytest -q -n 2 --dist worksteal -m "not patches" tests/test_compiled.py tests/engine/test_certification.py tests/cluster tests/e2e tests/histories $(INTERLEAVED)
+	$(WITH_COMPILED) $(BIN)/pytest -q -n 2 --dist worksteal -m "not patches" tests/test_compiled.py tests/engine/txn/test_certification.py tests/cluster tests/e2e tests/histories $(INTERLEAVED)
 
 soak: $(INSTALLED)
-	$(BIN)/python -m pytest -q -n 2 -m soak $(INTERLEAVED) tests/engine/query/test_renaming.py
+	$(BIN)/python -m pytest -q -n 2 -m soak $(INTERLEAVED) tests/engine/query/codegen/test_renaming.py
 	$(BIN)/python -m tests.soak
 
 bench: $(INSTALLED)

@@ -14,14 +14,20 @@ from setuptools import Extension, setup
 from setuptools.command.build_ext import build_ext
 
 COMPILED = {
-    "exdbsql/cluster/core": "ballot core describe elections entries following founding invariants leading lineage log membership message_codec "
-    "phases progress quorum ready recovery saving settings",
-    "exdbsql/cluster": "agreements bell duplicates everywhere fencing fine_timer handoff helm lanes lateness lines link listener lookout machine node outbox peer proposals pump "
-    "replica replica_status runtime socket_calls transport_tcp window wire",
-    "exdbsql/engine": "certification commits database references reservations single_row snapshots table versions write_set",
-    "exdbsql/schema": "codec packers untracking",
-    "exdbsql": "applied_log commit_names detachment guarantees replication session session_commits session_definitions transaction_block "
-    "turns",
+    "exdbsql/cluster/core": "ballot bootstrap describe elections entries follower invariants leader lineage log "
+    "membership message_codec persistence phases progress quorum raft ready recovery "
+    "settings",
+    "exdbsql/cluster/host": "apply_wait gil_contention listener node proposals ready_loop runtime window",
+    "exdbsql/cluster/replica": "agreements deduplication fencing machine outbox replica status",
+    "exdbsql/cluster/threads": "fine_timer io_lock polled_connections poller request_queue self_pipe socket_calls",
+    "exdbsql/cluster/transport": "channels link peer tcp wire",
+    "exdbsql/engine": "database",
+    "exdbsql/engine/mvcc": "reservations snapshots table versions",
+    "exdbsql/engine/txn": "certification commits foreign_keys single_row write_set",
+    "exdbsql/replication": "commit_ids detachment replicator state_machine",
+    "exdbsql/schema/base": "gc_untracking packers",
+    "exdbsql/schema/types": "codec",
+    "exdbsql/session": "commits concurrency_guard consistency definitions session transaction_block",
 }
 """Folder → modules. Those that declare named tuples which are checked by their types stay as they are, and so do those that the
 application's objects inherit from."""

@@ -127,8 +127,8 @@ class Exdbsql:
 
     def serve(self) -> int:
         """Serve clients over the network from now on; the port."""
-        from exdbsql.address import Address
-        from exdbsql.service import SqlService
+        from exdbsql.common.address import Address
+        from exdbsql.server.service import SqlService
 
         self.service = SqlService(
             self.db, Address("127.0.0.1", 0), workers=32, max_connections=100, frame_limit=4 * 1024 * 1024

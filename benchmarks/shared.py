@@ -10,8 +10,8 @@ import sys
 import time
 
 import exdbsql
-from exdbsql.address import Address
-from exdbsql.service import SqlService
+from exdbsql.common.address import Address
+from exdbsql.server.service import SqlService
 
 ROWS = 10_000
 ROUNDS = 9

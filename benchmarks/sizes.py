@@ -12,9 +12,9 @@ from typing import Any
 import work
 
 import exdbsql
-from exdbsql.database import Database
+from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.schema.model.dictionary import Dictionary
 
 SIZES = (10_000, 100_000, 1_000_000, 5_000_000)
 OPEN = (1, 100, 10_000)

@@ -33,7 +33,7 @@ class ClusterState:
     """What a node is doing in its cluster, for operators.
 
     Attributes:
-        state: one of :data:`exdbsql.cluster.listener.STATES`.
+        state: one of :data:`exdbsql.cluster.host.listener.STATES`.
         since: when that began, in s since the epoch.
         waits_for: what it waits for, in words; "" where it is ready.
         reasons: what other nodes say against this one while it waits.

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple, Protocol
 
-from exdbsql.schema.difference import Sides
+from exdbsql.schema.model.difference import Sides
 
 Vector = Mapping[int, int]
 """Version vector: origin node id -> up to which counter of that origin everything is here (no gaps below, R10)."""

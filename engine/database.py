@@ -8,26 +8,28 @@ replaced as one value, so that a snapshot knows which position of the log it saw
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from exdbsql.engine import commits, constraints, replicated_state
-from exdbsql.engine.catalog import Definitions, table_of
-from exdbsql.engine.certification import WINDOW, CertificationMemory, certify, resolve
-from exdbsql.engine.commits import Changes, PreparedCommit
-from exdbsql.engine.ddl_commits import apply_with_ddl, commit_with_ddl, prepare_with_ddl
-from exdbsql.engine.definitions import adopt, finish_definitions, put_in_force, work_out
-from exdbsql.engine.distributed import Exchange
-from exdbsql.engine.dots import StoreDots, new_dots
-from exdbsql.engine.guards import guards_of
-from exdbsql.engine.interruption import finish_publication
-from exdbsql.engine.memory import refuse_growth
-from exdbsql.engine.overlay import Overlay
-from exdbsql.engine.own_rows import own_part
-from exdbsql.engine.read_set import ReadSet
-from exdbsql.engine.redo import Merge, Redo
-from exdbsql.engine.references import NO_LINKS, Links
-from exdbsql.engine.row_claims import RowClaims
-from exdbsql.engine.row_ids import RowIds
-from exdbsql.engine.sequences import Detached, SequenceLog, SequenceValues
-from exdbsql.engine.serializable import (
+from exdbsql.engine.ddl.ddl_commits import apply_with_ddl, commit_with_ddl, prepare_with_ddl
+from exdbsql.engine.ddl.definitions import adopt, finish_definitions, put_in_force, work_out
+from exdbsql.engine.ddl.node_local_rows import own_part
+from exdbsql.engine.log.redo import Merge, Redo
+from exdbsql.engine.mvcc.catalog import Definitions, table_of
+from exdbsql.engine.mvcc.memory import refuse_growth
+from exdbsql.engine.mvcc.row_ids import RowIds
+from exdbsql.engine.mvcc.snapshots import SnapshotRegistry
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.version_vectors import StoreDots, new_dots
+from exdbsql.engine.replication import replicated_state
+from exdbsql.engine.replication.distributed import Exchange
+from exdbsql.engine.txn import commits, constraints
+from exdbsql.engine.txn.certification import WINDOW, CertificationMemory, certify, resolve
+from exdbsql.engine.txn.commits import Changes, PreparedCommit
+from exdbsql.engine.txn.foreign_keys import NO_LINKS, Links
+from exdbsql.engine.txn.interruption import finish_publication
+from exdbsql.engine.txn.overlay import Overlay
+from exdbsql.engine.txn.read_set import ReadSet
+from exdbsql.engine.txn.row_claims import RowClaims
+from exdbsql.engine.txn.sequences import Detached, SequenceLog, SequenceValues
+from exdbsql.engine.txn.serializable import (
     SERIALIZABLE,
     RecentChanges,
     SerializableTransaction,
@@ -35,18 +37,17 @@ from exdbsql.engine.serializable import (
     check_reads,
     local_part,
 )
-from exdbsql.engine.single_change import SingleChange
-from exdbsql.engine.single_row import apply_from_log, commit_transaction
-from exdbsql.engine.snapshots import SnapshotRegistry
-from exdbsql.engine.table import TableStore
-from exdbsql.engine.transaction import READ_COMMITTED, REPEATABLE_READ, Transaction
-from exdbsql.engine.write_set import TableWrites, WriteSet, write_set_of
-from exdbsql.schema.ddl_statements import AlterTable, DdlStatement
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.engine.txn.serialized_read_set import guards_of
+from exdbsql.engine.txn.single_change import SingleChange
+from exdbsql.engine.txn.single_row import apply_from_log, commit_transaction
+from exdbsql.engine.txn.transaction import READ_COMMITTED, REPEATABLE_READ, Transaction
+from exdbsql.engine.txn.write_set import TableWrites, WriteSet, write_set_of
+from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import Error, InterfaceError, InternalError, NotSupportedError, ProgrammingError
-from exdbsql.schema.locks import new_lock
+from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.sqlstate import UNDEFINED_TABLE
-from exdbsql.schema.table import TableKind
 
 
 class Database:
@@ -378,7 +379,7 @@ class Database:
         *,
         is_written: bool = False,
     ) -> None:
-        """Install changes as a new version, under the commit lock; order of steps: :mod:`exdbsql.engine.table`.
+        """Install changes as a new version, under the commit lock; order of steps: :mod:`exdbsql.engine.mvcc.table`.
 
         Args:
             changes: by table.
@@ -553,7 +554,7 @@ class Database:
     ) -> Error | None:
         """Certify and apply an entry with DDL and rows of one transaction; else as `apply_write_set`.
 
-        `base`, the statements and the sequences are those of :class:`~exdbsql.engine.commits.DefinitionChange`.
+        `base`, the statements and the sequences are those of :class:`~exdbsql.engine.txn.commits.DefinitionChange`.
         """
         with self.commit_lock:
             self._require_later(position)
@@ -604,11 +605,11 @@ class Database:
             self.sequences.set(sequence_id, upcoming)
 
     def export_replicated(self, max_rows: int = 0, max_bytes: int = 0) -> Iterator[bytes]:
-        """The replicated state as chunks; :func:`exdbsql.engine.replicated_state.export_replicated`."""
+        """The replicated state as chunks; :func:`exdbsql.engine.replication.replicated_state.export_replicated`."""
         return replicated_state.export_replicated(self, max_rows, max_bytes)
 
     def import_replicated(self, chunks: Iterable[bytes], committed: Iterable[PreparedCommit] = ()) -> None:
-        """Take over another node's replicated state; :func:`exdbsql.engine.replicated_state.import_replicated`."""
+        """Take over another node's replicated state; :func:`exdbsql.engine.replication.replicated_state.import_replicated`."""
         replicated_state.import_replicated(self, chunks, committed)
 
     def stats(self) -> dict[str, Any]:

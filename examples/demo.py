@@ -22,8 +22,8 @@ from datetime import datetime
 from pathlib import Path
 
 import exdbsql
-from exdbsql.shell import tables
-from exdbsql.shell.messages import error_text
+from exdbsql.shell.render import tables
+from exdbsql.shell.render.messages import error_text
 from local_cluster import EXDBSQL, LocalCluster, init
 from loopback import free_ports, ports_free
 

@@ -5,14 +5,16 @@ the tree of :mod:`exdbsql.schema.errors`; the cluster's parameters are in :mod:`
 """
 
 from exdbsql.api import connect, connect_async, discover, init_runtime, load_dictionary, open_database
-from exdbsql.async_connection import AsyncConnection
-from exdbsql.async_cursor import AsyncCursor
 from exdbsql.cluster.information import ClusterInfo, ExchangeReport, MemberInfo, NodeInfo, QuorumReport
 from exdbsql.cluster.parameters import ClusterNodeParams, ClusterParams, ClusterWindow, ModeMask
-from exdbsql.connection import Connection
-from exdbsql.cursor import Cursor
-from exdbsql.database import Database
-from exdbsql.dbapi import (
+from exdbsql.common.result import ColumnInfo, Result
+from exdbsql.database.database import Database
+from exdbsql.dbapi.async_connection import AsyncConnection
+from exdbsql.dbapi.async_cursor import AsyncCursor
+from exdbsql.dbapi.connection import Connection
+from exdbsql.dbapi.cursor import Cursor
+from exdbsql.dbapi.row_factories import RowFactory, dict_row, namedtuple_row, tuple_row
+from exdbsql.dbapi.type_objects import (
     BINARY,
     DATETIME,
     NUMBER,
@@ -29,9 +31,6 @@ from exdbsql.dbapi import (
     paramstyle,
     threadsafety,
 )
-from exdbsql.result import ColumnInfo, Result
-from exdbsql.row_factories import RowFactory, dict_row, namedtuple_row, tuple_row
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import (
     BusyError,
     ClusterError,
@@ -57,7 +56,8 @@ from exdbsql.schema.errors import (
     SyncError,
     Warning,
 )
-from exdbsql.shared import SharedDatabase
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.server.shared_database import SharedDatabase
 
 DEBUG_OUTPUT = ModeMask.DEBUG_OUTPUT
 EARLY_DATA_SEND = ModeMask.EARLY_DATA_SEND

@@ -16,35 +16,35 @@ from typing import Any, Final, Literal, overload
 
 import platformdirs
 
-from exdbsql import name_lock
-from exdbsql.address import is_remote_target
-from exdbsql.async_connection import AsyncConnection
-from exdbsql.client import connect_remote
-from exdbsql.cluster import callbacks
-from exdbsql.cluster.discover import discover as discover_members
+from exdbsql.client.remote_session import connect_remote
+from exdbsql.cluster.host.node import ClusterNode
 from exdbsql.cluster.information import NodeInfo
-from exdbsql.cluster.node import ClusterNode
 from exdbsql.cluster.parameters import ClusterParams, ModeMask, SslParameters
-from exdbsql.cluster_seed import ClusterSeed
-from exdbsql.connection import Connection
-from exdbsql.database import Database
+from exdbsql.cluster.threads import callbacks
+from exdbsql.cluster.transport.discover import discover as discover_members
+from exdbsql.common.address import is_remote_target
+from exdbsql.database.database import Database
+from exdbsql.database.folders import TARGETS, connect_folder
+from exdbsql.database.startup_schema import load_startup_schema, split_seed
+from exdbsql.dbapi.async_connection import AsyncConnection
+from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.storage import Storage
-from exdbsql.exchange_store import ClusterExchangeStore
-from exdbsql.folders import TARGETS, connect_folder
-from exdbsql.node_storage import NodeStorage
-from exdbsql.replication import Replication
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.engine.durability.storage import Storage
+from exdbsql.replication.cluster_seed import ClusterSeed
+from exdbsql.replication.exchange_store import ClusterExchangeStore
+from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.replication.replicator import Replication
+from exdbsql.schema.ddl.files import canonical
 from exdbsql.schema.errors import (
     InterfaceError,
     InternalError,
     InvalidParameterError,
     NotSupportedError,
 )
-from exdbsql.schema.files import canonical
-from exdbsql.schema.table import TableKind
-from exdbsql.shared import SharedDatabase, Wanted, open_shared
-from exdbsql.startup_schema import load_startup_schema, split_seed
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import TableKind
+from exdbsql.server import name_lock
+from exdbsql.server.shared_database import SharedDatabase, Wanted, open_shared
 
 TRANSACTION_MANAGERS: Final = ("mvcc", "mursiw", "exclusive")
 
@@ -179,7 +179,7 @@ def open_database(
         is_disk: it outlives the process: each commit is on the disk when it returns, and the next start has it.
         is_shm: other processes of this user may open the same database by its `dbname`. The first one has it in its memory, and serves the
             others from threads that this starts; for those only `dictionary`, `is_disk` and the node id of `clusterParams` count, and
-            must be the same. :mod:`exdbsql.shared` tells the rest.
+            must be the same. :mod:`exdbsql.server.shared_database` tells the rest.
         db_segment_size: bytes that the rows may take, and what scans keep of them; a statement may take twice as many beside
             (`work_mem` says otherwise). None or 0: no bound.
         state_dir: folder for the marker of membership, and for what a durable database keeps; by default under the user's state folder, by
@@ -344,8 +344,8 @@ def connect(target: str | Path | None = None) -> Connection:
     Args:
         target: None or "": a new in-memory database that lives as long as the connection. ``exdb://host:port/``, with
             several hosts ``exdb://h1:p1,h2:p2/`` where the first that answers is taken: a node over the network; the
-            options behind "?" are in :mod:`exdbsql.client_options`. ``exdb:///NAME``: the database that a process of this
-            machine has opened by that name with ``is_shm=True``. A folder: the durable database in it (:mod:`exdbsql.folders`).
+            options behind "?" are in :mod:`exdbsql.client.options`. ``exdb:///NAME``: the database that a process of this
+            machine has opened by that name with ``is_shm=True``. A folder: the durable database in it (:mod:`exdbsql.database.folders`).
 
     Raises:
         InterfaceError: a target that cannot be read.

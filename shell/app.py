@@ -11,17 +11,17 @@ from dataclasses import dataclass
 from enum import IntEnum
 
 from exdbsql.schema.errors import Error
-from exdbsql.shell import paths
-from exdbsql.shell import settings as settings_file
+from exdbsql.shell.commands.dispatch import Dispatcher
+from exdbsql.shell.commands.scripts import run_file, run_lines
 from exdbsql.shell.commands.table import all_commands
-from exdbsql.shell.context import CommandError, Context, Outcome, QuitRequest
-from exdbsql.shell.dispatch import Dispatcher
-from exdbsql.shell.executor import report
-from exdbsql.shell.link import CannotConnectError, Link
-from exdbsql.shell.output import Output
-from exdbsql.shell.scripts import run_file, run_lines
-from exdbsql.shell.settings import Settings
-from exdbsql.shell.targets import link_to
+from exdbsql.shell.connection.link import CannotConnectError, Link
+from exdbsql.shell.connection.targets import link_to
+from exdbsql.shell.execution import paths
+from exdbsql.shell.execution.context import CommandError, Context, Outcome, QuitRequest
+from exdbsql.shell.execution.executor import report
+from exdbsql.shell.render import settings as settings_file
+from exdbsql.shell.render.output import Output
+from exdbsql.shell.render.settings import Settings
 
 
 class ExitCode(IntEnum):
@@ -118,7 +118,7 @@ def _run_input(context: Context, dispatcher: Dispatcher) -> int:
     if not context.interactive:
         outcome = run_lines(context, sys.stdin, "", dispatcher.run)
         return _code(outcome, ExitCode.SCRIPT_ERROR if context.stop_on_error else ExitCode.SQL_ERROR)
-    from exdbsql.shell.interactive import run_interactively  # only a terminal needs the terminal's library
+    from exdbsql.shell.editor.interactive import run_interactively  # only a terminal needs the terminal's library
 
     context.output.say(greeting(context.link))
     return run_interactively(context, dispatcher, paths.history_file())

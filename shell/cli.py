@@ -16,7 +16,7 @@ from typing import TypeVar
 
 import click
 
-from exdbsql.shell.settings import FORMATS
+from exdbsql.shell.render.settings import FORMATS
 
 T = TypeVar("T")
 
@@ -53,7 +53,7 @@ class _OrderedCommand(click.Command):
 @click.option("--name", default="exdb", show_default=True, help="Name of the database.")
 def init(folder: Path, nodes: int, sql_port: int, cluster_port: int, name: str) -> None:
     """Write the configurations of a cluster, and a sample schema, into DIR."""
-    from exdbsql.initialize import InitPlan, write_cluster
+    from exdbsql.daemon.initialize import InitPlan, write_cluster
 
     plan = InitPlan(nodes=nodes, sql_port=sql_port, cluster_port=cluster_port, name=name)
     written = _or_exit(lambda: write_cluster(folder, plan))
@@ -69,8 +69,8 @@ def init(folder: Path, nodes: int, sql_port: int, cluster_port: int, name: str) 
 )
 def serve(config: Path) -> None:
     """Run a node until it is told to stop (Ctrl-C, SIGTERM, its terminal closed)."""
-    from exdbsql.config import load_config
-    from exdbsql.server import serve as run_node
+    from exdbsql.daemon.config import load_config
+    from exdbsql.daemon.serve import serve as run_node
 
     _or_exit(lambda: run_node(load_config(config)))
 
@@ -130,7 +130,7 @@ def shell(
 def discover(address: str, timeout: int) -> None:
     """List the members of the cluster that answers at HOST:PORT (a node's cluster port)."""
     import exdbsql
-    from exdbsql.shell.discovery import lines_for
+    from exdbsql.shell.render.discovery import lines_for
 
     members = _or_exit(lambda: exdbsql.discover(address, timeout=timeout), code=2)
     for line in lines_for(members, people=sys.stdout.isatty()):

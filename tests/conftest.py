@@ -24,6 +24,7 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 # A stretch for each worker of pytest-xdist: a node that is down for a moment finds its port free when it comes back.
 WORKER = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
 WORKERS = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
+WORKER %= WORKERS  # A worker that replaces a crashed one has a higher number.
 loopback.PORTS = loopback.PORTS[WORKER * len(loopback.PORTS) // WORKERS :][: len(loopback.PORTS) // WORKERS]
 
 # A run tells of the change that is tested, not of luck: what is drawn follows from the test alone. `make soak` draws at random.

@@ -20,7 +20,13 @@ from pathlib import Path
 from types import ModuleType
 from typing import Any
 
-IMPORTED = ("exdbsql.config", "exdbsql.server", "exdbsql.shell.app", "exdbsql.shell.cli", "exdbsql.shell.interactive")
+IMPORTED = (
+    "exdbsql.daemon.config",
+    "exdbsql.daemon.serve",
+    "exdbsql.shell.app",
+    "exdbsql.shell.cli",
+    "exdbsql.shell.editor.interactive",
+)
 LONGEST_REQUEST = 100_000
 
 

@@ -5,8 +5,8 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from exdbsql import load_dictionary
-from exdbsql.engine.table import TableStore
-from exdbsql.engine.versions import THIN_AT_DEPTH, links
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import THIN_AT_DEPTH, links
 
 SETUP = Path(__file__).parent.parent / "setup.py"
 

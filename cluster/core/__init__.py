@@ -1,1 +1,4 @@
-"""The consensus core: sans-IO, deterministic, driven by hosts."""
+"""Consensus: Raft with ranks, without I/O.
+
+This package may import `schema`.
+"""

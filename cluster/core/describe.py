@@ -11,7 +11,7 @@ from exdbsql.cluster.core.entries import ENTRY_KINDS, FENCE, RECOVERY, Append, A
 from exdbsql.cluster.core.messages import Message
 
 if TYPE_CHECKING:
-    from exdbsql.cluster.core.core import Core
+    from exdbsql.cluster.core.raft import Core
 
 
 def short(number: int) -> str:

@@ -29,7 +29,7 @@ from exdbsql.cluster.core.phases import (
 )
 
 if TYPE_CHECKING:
-    from exdbsql.cluster.core.core import Core
+    from exdbsql.cluster.core.raft import Core
 
 
 class Elections:

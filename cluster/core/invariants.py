@@ -17,7 +17,7 @@ from exdbsql.cluster.core.phases import LEADER, LEFT, NORMAL
 from exdbsql.schema.errors import InternalError
 
 if TYPE_CHECKING:
-    from exdbsql.cluster.core.core import Core
+    from exdbsql.cluster.core.raft import Core
 
 
 def check(core: "Core") -> None:

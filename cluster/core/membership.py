@@ -24,7 +24,7 @@ from exdbsql.cluster.core.progress import REPLICATE
 from exdbsql.cluster.core.ready import Refused
 
 if TYPE_CHECKING:
-    from exdbsql.cluster.core.core import Core
+    from exdbsql.cluster.core.raft import Core
 
 
 class Membership:

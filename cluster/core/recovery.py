@@ -19,7 +19,7 @@ from exdbsql.cluster.core.messages import Answer, Ask
 from exdbsql.cluster.core.phases import ASKING, LEADER, NORMAL, RECOVERING, UNKNOWN
 
 if TYPE_CHECKING:
-    from exdbsql.cluster.core.core import Core
+    from exdbsql.cluster.core.raft import Core
 
 
 class Recovery:

@@ -27,7 +27,7 @@ class ReplicaConfig:
         max_append_entries, max_append_bytes: bounds of one Append message.
         max_inflight: Append messages on the way to one node before it has answered.
         compact_entries, compact_bytes: the log keeps at most about so much of what is applied.
-        snapshot_pace_bytes: of a snapshot for one node between two ticks, while others commit (``leading.py``).
+        snapshot_pace_bytes: of a snapshot for one node between two ticks, while others commit (``leader.py``).
         max_outstanding: submitted and not yet settled; `submit` beyond it raises.
         lazy: a leader tells followers which nobody waits at of what is committed with the next entries, when the host calls
             `tell`, or at the next tick; else at once.

@@ -6,16 +6,16 @@ from dataclasses import replace
 
 from sqlglot import exp
 
-from exdbsql.engine.catalog import Catalog
-from exdbsql.engine.query import bind_runs
-from exdbsql.engine.query.bind_changes import ChangeBinder
-from exdbsql.engine.query.bind_query import QueryBinder, settle
-from exdbsql.engine.query.bind_with import CHANGES, CommonTables
-from exdbsql.engine.query.context import StatementContext
-from exdbsql.engine.query.plan import Plan, Scan, output_columns, walk
-from exdbsql.engine.query.row_locks import with_rows_kept
+from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.query.binder import literal_lists
+from exdbsql.engine.query.binder.dml import ChangeBinder
+from exdbsql.engine.query.binder.query import QueryBinder, settle
+from exdbsql.engine.query.binder.row_locks import with_rows_kept
+from exdbsql.engine.query.binder.with_clause import CHANGES, CommonTables
+from exdbsql.engine.query.ir.plan import Plan, Scan, output_columns, walk
+from exdbsql.engine.query.ir.statements import BoundStatement, Change, Insert
 from exdbsql.engine.query.rules import optimise
-from exdbsql.engine.query.statements import BoundStatement, Change, Insert
+from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.statistics import DatabaseStatistics
 
 _KINDS: dict[type[exp.Expr], str] = {
@@ -29,7 +29,7 @@ _KINDS: dict[type[exp.Expr], str] = {
 def bind_statement(tree: exp.Expr, context: StatementContext, database: Catalog) -> BoundStatement:
     """The bound and optimised statement; RecursionError where there is no room for one that is nested deeply (`nesting.deeply`)."""
     bound = _bound(with_rows_kept(tree, context), context, DatabaseStatistics(database, context))
-    bind_runs.settle(context)
+    literal_lists.settle(context)
     return bound
 
 

@@ -11,7 +11,7 @@ from dataclasses import replace
 from decimal import Decimal
 from typing import Any, Final
 
-from exdbsql.engine.query.expressions import (
+from exdbsql.engine.query.ir.expressions import (
     Accumulator,
     Call,
     Case,
@@ -37,7 +37,7 @@ from exdbsql.engine.query.expressions import (
     Quantified,
     ScalarSubquery,
 )
-from exdbsql.engine.query.plan import (
+from exdbsql.engine.query.ir.plan import (
     Aggregate,
     CteScan,
     Cut,
@@ -71,9 +71,9 @@ from exdbsql.engine.query.plan import (
     rewrite,
     walk,
 )
-from exdbsql.engine.query.statements import BoundStatement, Change, Delete, Insert, Merge, Update
-from exdbsql.schema.dictionary import Dictionary
-from exdbsql.schema.recursion import recursive
+from exdbsql.engine.query.ir.statements import BoundStatement, Change, Delete, Insert, Merge, Update
+from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.model.dictionary import Dictionary
 
 ACCUMULATOR: Final = "\0"
 

@@ -20,34 +20,34 @@ from functools import partial
 from time import perf_counter
 from typing import Any, Final, NamedTuple, TypeVar
 
-from exdbsql.engine.catalog import Catalog, definitions_in_force
 from exdbsql.engine.database import Database
+from exdbsql.engine.mvcc.catalog import Catalog, definitions_in_force
 from exdbsql.engine.query.bind_statement import bind_statement
 from exdbsql.engine.query.codegen.bulk import BulkChange, compile_bulk
 from exdbsql.engine.query.codegen.function import compile_statement
 from exdbsql.engine.query.codegen.lazy import Lazy
-from exdbsql.engine.query.codegen.read_shortcut import ReadShortcut, compile_read
-from exdbsql.engine.query.codegen.write_shortcut import FirstWrite, WriteShortcut, compile_first_write, compile_write
-from exdbsql.engine.query.context import Slot, StatementContext
+from exdbsql.engine.query.codegen.read_fast_path import ReadShortcut, compile_read
+from exdbsql.engine.query.codegen.write_fast_path import FirstWrite, WriteShortcut, compile_first_write, compile_write
 from exdbsql.engine.query.explain import plan_lines
-from exdbsql.engine.query.explain_options import ExplainOptions, as_document, read_explain
-from exdbsql.engine.query.lexical import LiftedText, Literal, lift_literals
-from exdbsql.engine.query.nesting import deeply
-from exdbsql.engine.query.own_functions import OwnFunctions
-from exdbsql.engine.query.parameter_types import ParameterTypes, generic_converter, groups_to_try
-from exdbsql.engine.query.parameters import Converter, Parameters, bind_values, converter
-from exdbsql.engine.query.parse import CALLED_PLAINLY, ParsedStatement, Placeholders, parse_statement
-from exdbsql.engine.query.plan import OutputColumn
-from exdbsql.engine.query.reals import with_shortest_reals
+from exdbsql.engine.query.functions.reals import with_shortest_reals
+from exdbsql.engine.query.functions.user_functions import OwnFunctions
+from exdbsql.engine.query.ir.plan import OutputColumn
+from exdbsql.engine.query.ir.statements import BoundStatement
+from exdbsql.engine.query.parser.explain_options import ExplainOptions, as_document, read_explain
+from exdbsql.engine.query.parser.lexical import LiftedText, Literal, lift_literals
+from exdbsql.engine.query.parser.literal_lists import NotUsable, Runs, shortened
+from exdbsql.engine.query.parser.nesting import deeply
+from exdbsql.engine.query.parser.parse import CALLED_PLAINLY, ParsedStatement, Placeholders, parse_statement
 from exdbsql.engine.query.replanning import Run, WatchedRun, depends_on_sizes
-from exdbsql.engine.query.runs import NotUsable, Runs, shortened
+from exdbsql.engine.query.semantics.context import Slot, StatementContext
+from exdbsql.engine.query.semantics.parameter_types import ParameterTypes, generic_converter, groups_to_try
+from exdbsql.engine.query.semantics.parameters import Converter, Parameters, bind_values, converter
 from exdbsql.engine.query.short_statements import is_short
-from exdbsql.engine.query.statements import BoundStatement
-from exdbsql.engine.transaction import Transaction
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import DataError, Error, NotSupportedError, ProgrammingError
-from exdbsql.schema.table import TableKind
-from exdbsql.schema.types import JSON, TEXT, SqlType
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.types.sql_types import JSON, TEXT, SqlType
 
 T = TypeVar("T")
 

@@ -15,10 +15,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Any, Final
 
-from exdbsql.engine.catalog import Catalog
-from exdbsql.engine.query.expressions import Exists, HasMatch, InArray, InList, InSubquery
-from exdbsql.engine.query.plan import Join, Limit, walk
-from exdbsql.engine.query.statements import BoundStatement
+from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.query.ir.expressions import Exists, HasMatch, InArray, InList, InSubquery
+from exdbsql.engine.query.ir.plan import Join, Limit, walk
+from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.schema.errors import Error
 
 Run = Callable[[Any, tuple[Any, ...]], Any]

@@ -7,12 +7,12 @@ cluster (a value of a sequence). As with the shortcuts (:mod:`exdbsql.engine.que
 from collections.abc import Iterable
 from typing import Any, Final
 
+from exdbsql.engine.query.binder.index_matching import bound_index
 from exdbsql.engine.query.codegen.plainness import HARMLESS, is_column
-from exdbsql.engine.query.expressions import Call, Case, Clock, Coalesce, Expr, InList
-from exdbsql.engine.query.index_matching import bound_index
-from exdbsql.engine.query.plan import Derived, Filter, OneRow, Plan, PointAccess, Project, Scan, Values, walk
-from exdbsql.engine.query.statements import BoundStatement, Delete, Insert, Update
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.engine.query.ir.expressions import Call, Case, Clock, Coalesce, Expr, InList
+from exdbsql.engine.query.ir.plan import Derived, Filter, OneRow, Plan, PointAccess, Project, Scan, Values, walk
+from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Insert, Update
+from exdbsql.schema.model.dictionary import Dictionary
 
 MAX_ROWS: Final = 100
 """Rows of VALUES."""

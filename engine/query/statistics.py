@@ -18,17 +18,17 @@ from dataclasses import dataclass, field, replace
 from itertools import islice
 from typing import Any, Final
 
-from exdbsql.engine.atomic import last_of
-from exdbsql.engine.catalog import Catalog
-from exdbsql.engine.computed_index import ComputedIndex
+from exdbsql.engine.mvcc.atomic import last_of
+from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.mvcc.computed_index import ComputedIndex
+from exdbsql.engine.mvcc.scan_cache import kept_rows
+from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher, bound_index
 from exdbsql.engine.query.codegen.filter_function import Unpredictable, compile_filters
-from exdbsql.engine.query.context import StatementContext
-from exdbsql.engine.query.expressions import Call, Column, Compare, Const, Expr, InList, Param
-from exdbsql.engine.query.index_matching import BoundIndex, Matcher, bound_index
-from exdbsql.engine.query.plan import Scan, used_rels, walk
-from exdbsql.engine.scan_cache import kept_rows
+from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, InList, Param
+from exdbsql.engine.query.ir.plan import Scan, used_rels, walk
+from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.errors import Error
-from exdbsql.schema.table import IndexColumn, IndexDef, Table
+from exdbsql.schema.model.table import IndexColumn, IndexDef, Table
 
 SAMPLE_ROWS: Final = 200
 _SMALL_TABLE: Final = 32

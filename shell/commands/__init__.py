@@ -1,1 +1,4 @@
-"""The backslash commands: one table, and the functions behind it by subject."""
+"""Backslash commands and scripts.
+
+This package may import the layers below the shell. Within `shell`, it may import `connection`, `render`, `execution`.
+"""

@@ -3,11 +3,11 @@
 import re
 from collections.abc import Callable
 
-from exdbsql.shell import executor
 from exdbsql.shell.commands.general import connection_info
 from exdbsql.shell.commands.registry import Command
-from exdbsql.shell.context import CommandError, Context
-from exdbsql.shell.settings import HUMAN_FORMATS
+from exdbsql.shell.execution import executor
+from exdbsql.shell.execution.context import CommandError, Context
+from exdbsql.shell.render.settings import HUMAN_FORMATS
 
 _GROUP = "The cluster"
 _SUM = "sum"

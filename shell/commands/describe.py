@@ -10,12 +10,12 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import Any
 
-from exdbsql.shell import executor
-from exdbsql.shell.catalog import column_of, quoted_name
 from exdbsql.shell.commands.registry import Command
-from exdbsql.shell.context import CommandError, Context
-from exdbsql.shell.database import Result
-from exdbsql.shell.local_result import columns
+from exdbsql.shell.connection.database import Result
+from exdbsql.shell.execution import executor
+from exdbsql.shell.execution.catalog import column_of, quoted_name
+from exdbsql.shell.execution.context import CommandError, Context
+from exdbsql.shell.render.local_result import columns
 
 _GROUP = "What is there"
 _DESCRIPTION = columns(("column", "text"), ("type", "text"), ("nullable", "text"), ("default", "text"))

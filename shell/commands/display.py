@@ -2,12 +2,12 @@
 
 import re
 
-from exdbsql.shell import executor
-from exdbsql.shell import settings as table_of_settings
 from exdbsql.shell.commands.registry import Command
-from exdbsql.shell.context import CommandError, Context
-from exdbsql.shell.local_result import columns
-from exdbsql.shell.settings import HUMAN_FORMATS, SETTINGS, shown
+from exdbsql.shell.execution import executor
+from exdbsql.shell.execution.context import CommandError, Context
+from exdbsql.shell.render import settings as table_of_settings
+from exdbsql.shell.render.local_result import columns
+from exdbsql.shell.render.settings import HUMAN_FORMATS, SETTINGS, shown
 
 _GROUP = "How it looks"
 

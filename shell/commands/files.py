@@ -6,10 +6,10 @@ from pathlib import Path
 
 import click
 
-from exdbsql.shell import executor
 from exdbsql.shell.commands.registry import Command
-from exdbsql.shell.context import CommandError, Context, Outcome
-from exdbsql.shell.copying import copy_with_file
+from exdbsql.shell.execution import executor
+from exdbsql.shell.execution.context import CommandError, Context, Outcome
+from exdbsql.shell.execution.copying import copy_with_file
 
 _GROUP = "Files"
 

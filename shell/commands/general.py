@@ -2,12 +2,12 @@
 
 import time
 
-from exdbsql.shell import executor, sql_help
 from exdbsql.shell.commands.registry import Command
-from exdbsql.shell.context import CommandError, Context, Outcome, QuitRequest
-from exdbsql.shell.link import CannotConnectError
-from exdbsql.shell.local_result import columns
-from exdbsql.shell.messages import error_text
+from exdbsql.shell.connection.link import CannotConnectError
+from exdbsql.shell.execution import executor, sql_help
+from exdbsql.shell.execution.context import CommandError, Context, Outcome, QuitRequest
+from exdbsql.shell.render.local_result import columns
+from exdbsql.shell.render.messages import error_text
 
 _GROUP = "General"
 

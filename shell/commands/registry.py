@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-from exdbsql.shell.context import CommandError, Context, Outcome
+from exdbsql.shell.execution.context import CommandError, Context, Outcome
 
 Completes = Literal[
     "", "table", "relation", "index", "file", "format", "setting", "switch", "statement", "command", "node", "variable"

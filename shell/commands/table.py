@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from exdbsql.shell.commands import cluster, describe, display, files, general
 from exdbsql.shell.commands.registry import Command, help_text
-from exdbsql.shell.context import Context, Outcome
+from exdbsql.shell.execution.context import Context, Outcome
 
 
 def all_commands(run_file: Callable[[Context, str], Outcome]) -> tuple[Command, ...]:

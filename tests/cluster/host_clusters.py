@@ -8,9 +8,9 @@ from typing import Any
 
 import msgpack
 
-from exdbsql.cluster.disk import LogDisk
-from exdbsql.cluster.node import ClusterNode
+from exdbsql.cluster.host.node import ClusterNode
 from exdbsql.cluster.parameters import ClusterNodeParams, ClusterParams
+from exdbsql.cluster.replica.disk import LogDisk
 from loopback import free_ports
 from waiting import DEADLINE_S, eventually
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from exdbsql.cluster.core.entries import Entry
 from exdbsql.cluster.core.ready import Checkpoint, Save, Saved, SnapshotData
-from exdbsql.cluster.disk import replay
+from exdbsql.cluster.replica.disk import replay
 
 copyreg.pickle(Entry, lambda entry: (Entry, astuple(entry)))  # a compiled class is not made without its arguments
 

@@ -5,8 +5,8 @@ from collections.abc import Iterator, Mapping, Sequence
 import msgpack
 
 from exdbsql.cluster.state_machine import Change, Origin, TableShipment
-from exdbsql.schema.difference import Sides
 from exdbsql.schema.errors import ConflictError, IntegrityError, ProgrammingError
+from exdbsql.schema.model.difference import Sides
 
 
 class KeyValueMachine:

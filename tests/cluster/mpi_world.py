@@ -1,10 +1,10 @@
-"""An MPI job within one process, for `test_mpi_network.py`: messages by rank, in order, that arrive when the test lets them."""
+"""An MPI job within one process, for `tests/cluster/transport/test_mpi_network.py`: messages by rank, in order, that arrive when the test lets them."""
 
 import time
 from collections import deque
 from collections.abc import Callable
 
-from exdbsql.cluster.mpi_job import Arrival
+from exdbsql.cluster.transport.mpi_job import Arrival
 
 
 class Message:

@@ -6,9 +6,9 @@ from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.message_codec import from_wire, to_wire
 from exdbsql.cluster.core.quorum import QuorumCallback
 from exdbsql.cluster.core.ready import Event, Marker
-from exdbsql.cluster.replica import Replica, ReplicaConfig
+from exdbsql.cluster.replica.replica import Replica, ReplicaConfig
 from exdbsql.cluster.state_machine import Origin
-from exdbsql.schema.difference import Sides
+from exdbsql.schema.model.difference import Sides
 
 
 class Ledger:

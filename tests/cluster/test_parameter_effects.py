@@ -14,12 +14,12 @@ from typing import Any
 import pytest
 import trustme
 
-from exdbsql.cluster.discover import discover
-from exdbsql.cluster.frames import BULK, CONTROL
-from exdbsql.cluster.handoff import Request, Submission
-from exdbsql.cluster.node import ClusterNode
+from exdbsql.cluster.host.node import ClusterNode
+from exdbsql.cluster.host.runtime import Runtime
 from exdbsql.cluster.parameters import ClusterNodeParams, ClusterParams, ClusterWindow, SslParameters
-from exdbsql.cluster.runtime import Runtime
+from exdbsql.cluster.threads.request_queue import Request, Submission
+from exdbsql.cluster.transport.discover import discover
+from exdbsql.cluster.transport.frames import BULK, CONTROL
 from exdbsql.schema.errors import ClusterError, InvalidParameterError, NoQuorumError
 from loopback import free_ports
 from waiting import DEADLINE_S, eventually

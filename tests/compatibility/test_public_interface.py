@@ -7,7 +7,7 @@ from pathlib import Path
 import public_interface
 
 import exdbsql
-from exdbsql.config import load_config
+from exdbsql.daemon.config import load_config
 
 DATA = Path(__file__).with_name("data")
 NAMES = json.loads((DATA / "names.json").read_text())

@@ -11,7 +11,7 @@
 A line ``NAME> SQL`` (with ``. `` before more lines of it) runs in the session of that name, in autocommit mode; a new name opens a session. Below
 it stands what it gives: rows, else the command tag, or an error with its detail and hint.
 
-``python scripts.py FILE…`` writes what statements give now into the files, for the author of a new script to check by eye.
+``python shell/commands/scripts.py FILE…`` writes what statements give now into the files, for the author of a new script to check by eye.
 """
 
 import re
@@ -20,11 +20,11 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-from exdbsql.connection import Connection
-from exdbsql.database import Database
+from exdbsql.database.database import Database
+from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error
+from exdbsql.schema.model.dictionary import Dictionary
 
 Connect = Callable[[str], Connection]
 """From the name of a session to a new connection for it."""

@@ -7,13 +7,13 @@ import released
 
 import exdbsql
 import loopback
-from exdbsql.engine.query.functions import FUNCTIONS
-from exdbsql.engine.query.library.old_functions import ADDED
-from exdbsql.engine.query.new_expressions import new_expression
-from exdbsql.schema import codec
-from exdbsql.schema.ddl import parse_ddl
-from exdbsql.schema.ddl_features import new_feature
-from exdbsql.schema.dictionary import Dictionary, dictionary_to_wire
+from exdbsql.engine.query.definitions.new_expressions import new_expression
+from exdbsql.engine.query.functions.old_functions import ADDED
+from exdbsql.engine.query.functions.scalar import FUNCTIONS
+from exdbsql.schema.ddl.features import new_feature
+from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.model.dictionary import Dictionary, dictionary_to_wire
+from exdbsql.schema.types import codec
 
 SCHEMA = """
 CREATE TABLE t (id int PRIMARY KEY CHECK (id > 0), up int REFERENCES t, a int NOT NULL, b text, at timestamp);
@@ -68,7 +68,8 @@ NEW = [
 ]
 APPLY = """
 import json
-from exdbsql.schema import codec, dictionary
+from exdbsql.schema import codec
+from exdbsql.schema import dictionary
 connection = exdbsql.connect()
 connection.autocommit = True
 failed = []
@@ -93,7 +94,7 @@ def test_exactly_the_statements_that_the_release_rejects_need_the_level():
 
 
 def test_functions_that_the_release_lacks_are_listed():
-    known = released.run("from exdbsql.engine.query.functions import FUNCTIONS; print(*FUNCTIONS)").split()
+    known = released.run("from exdbsql.engine.query.functions.scalar import FUNCTIONS; print(*FUNCTIONS)").split()
     assert FUNCTIONS.keys() - known == ADDED
 
 

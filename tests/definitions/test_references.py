@@ -3,10 +3,10 @@
 import pytest
 
 from exdbsql.engine.database import Database
-from exdbsql.engine.transaction import Transaction
-from exdbsql.schema.ddl import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError, IntegrityError
+from exdbsql.schema.model.dictionary import Dictionary
 
 SCHEMA = """
 CREATE TABLE r (id integer PRIMARY KEY);

@@ -9,10 +9,10 @@ from typing import Any
 
 import pytest
 
-from exdbsql.database import Database
+from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.schema.ddl import parse_ddl
-from exdbsql.schema.dictionary import Dictionary, TableKind
+from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.model.dictionary import Dictionary, TableKind
 
 HERE = Path(__file__).parent
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from exdbsql.connection import Connection
+from exdbsql.dbapi.connection import Connection
 from exdbsql.schema.errors import DataError, OperationalError
 
 _PATH = Path(__file__).parent.parent / "isolation" / "test_scripts.py"

@@ -25,8 +25,8 @@ from pathlib import Path
 
 import exdbsql
 from exdbsql.schema.errors import Error
-from exdbsql.schema.text_types import value_to_text
-from exdbsql.schema.type_names import parse_type
+from exdbsql.schema.types.text_types import value_to_text
+from exdbsql.schema.types.type_names import parse_type
 
 _FIELD, _RECORD = "\x1f", "\x1e"
 _NULL = "∅"

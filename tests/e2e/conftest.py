@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from exdbsql.initialize import InitPlan, write_cluster
+from exdbsql.daemon.initialize import InitPlan, write_cluster
 from forked import Popen
 
 sys.path.insert(0, str(Path(__file__).parent))

@@ -2,7 +2,7 @@
 
 python dying_node.py POINT FILE serve -c CONFIGURATION
 
-POINT is the method of a class, as `exdbsql.applied_log:AppliedLog.apply`. From the moment that FILE exists, whoever calls it is killed (SIGKILL)
+POINT is the method of a class, as `exdbsql.replication.state_machine:AppliedLog.apply`. From the moment that FILE exists, whoever calls it is killed (SIGKILL)
 before anything of the call is done.
 """
 
@@ -14,15 +14,15 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any
 
-import exdbsql.cluster.runtime
-from exdbsql import commit_names
-from exdbsql.cluster.replica import ReplicaConfig
+import exdbsql.cluster.host.runtime
+from exdbsql.cluster.replica.replica import ReplicaConfig
+from exdbsql.replication import commit_ids
 from exdbsql.shell.cli import main
 
 FEW = 10
 
 
-class FewNames(commit_names.NamedCommits):
+class FewNames(commit_ids.NamedCommits):
     """Names of the latest commits: a few."""
 
     def __init__(self, kept: int = FEW) -> None:
@@ -46,7 +46,7 @@ def die_at(point: str, mark: Path) -> None:
 if __name__ == "__main__":
     die_at(sys.argv[1], Path(sys.argv[2]))
     # Both are classes, which mypy does not let anybody replace; no parameter of a node makes its memory so short.
-    exdbsql.cluster.runtime.ReplicaConfig = partial(ReplicaConfig, compact_entries=2 * FEW)  # type: ignore[misc, assignment]
-    commit_names.NamedCommits = FewNames  # type: ignore[misc]
+    exdbsql.cluster.host.runtime.ReplicaConfig = partial(ReplicaConfig, compact_entries=2 * FEW)  # type: ignore[misc, assignment]
+    commit_ids.NamedCommits = FewNames  # type: ignore[misc]
     sys.argv = ["exdbsql", *sys.argv[3:]]
     sys.exit(main())

@@ -186,7 +186,7 @@ def test_a_node_that_is_killed_within_a_commit_has_all_of_it_when_it_is_ready(
 ) -> None:
     """Nobody has to write for that."""
     cluster = dying_nodes
-    cluster.start_all("exdbsql.applied_log:AppliedLog.apply")
+    cluster.start_all("exdbsql.replication.state_machine:AppliedLog.apply")
     with cluster.connect(0, autocommit=False) as connection:
         connection.execute("INSERT INTO sites VALUES (1, 'both', 'XX')")
         connection.execute("INSERT INTO scratch VALUES (1, 'both')")
@@ -203,7 +203,7 @@ def test_a_node_that_is_killed_within_a_commit_has_all_of_it_when_it_is_ready(
         assert connection.execute("SELECT name FROM sites WHERE id = 1").fetchall() == [("both",)]
 
 
-TAKING = "exdbsql.exchange_store:ClusterExchangeStore.finish"
+TAKING = "exdbsql.replication.exchange_store:ClusterExchangeStore.finish"
 
 
 def notes(cluster: LocalCluster, node: int) -> list[tuple[object, ...]]:

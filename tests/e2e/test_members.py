@@ -7,7 +7,7 @@ import pytest
 import exdbsql
 import local_cluster
 import loopback
-from exdbsql.initialize import InitPlan, write_cluster
+from exdbsql.daemon.initialize import InitPlan, write_cluster
 from forked import Popen
 
 

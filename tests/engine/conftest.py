@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from exdbsql.engine.database import Database
-from exdbsql.schema.ddl import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.model.dictionary import Dictionary
 
 MakeDatabase = Callable[..., Database]
 

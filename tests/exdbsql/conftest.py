@@ -6,16 +6,16 @@ from typing import Any
 
 import pytest
 
-from exdbsql.address import Address
 from exdbsql.api import load_dictionary
-from exdbsql.client import connect_remote
+from exdbsql.client.remote_session import connect_remote
 from exdbsql.cluster.state_machine import Origin
-from exdbsql.connection import Connection
-from exdbsql.database import Database
+from exdbsql.common.address import Address
+from exdbsql.database.database import Database
+from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
-from exdbsql.replication import Replication
+from exdbsql.replication.replicator import Replication
 from exdbsql.schema.errors import ClusterStoppedError, CommitOutcomeUnknownError, NoQuorumError
-from exdbsql.service import SqlService
+from exdbsql.server.service import SqlService
 
 SCHEMA = """
 CREATE TABLE t (id integer PRIMARY KEY, name text, price numeric(10, 2) DEFAULT 1.50 CHECK (price >= 0));

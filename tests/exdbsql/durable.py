@@ -4,9 +4,9 @@ import shutil
 from pathlib import Path
 from typing import Any
 
-from exdbsql.database import Database
-from exdbsql.engine.ddl_commits import fingerprint
-from exdbsql.engine.storage import Storage
+from exdbsql.database.database import Database
+from exdbsql.engine.ddl.ddl_commits import fingerprint
+from exdbsql.engine.durability.storage import Storage
 
 
 def opened(folder: Path) -> Database:

@@ -8,8 +8,8 @@ from typing import Any
 
 import exdbsql as exdb
 from exdbsql import api
-from exdbsql.connection import Connection
-from exdbsql.database import Database
+from exdbsql.database.database import Database
+from exdbsql.dbapi.connection import Connection
 from loopback import free_ports
 from waiting import DEADLINE_S, eventually
 

@@ -17,7 +17,7 @@ A line ``NAME> SQL`` runs in the session of that name; a name that was not there
 the command tag of a change, ``ROLLBACK`` where a COMMIT ends a failed transaction, or the SQLSTATE of an error. ``at most one
 commits`` is for runs in which nodes lag behind each other, where answers may differ but not what the level promises.
 
-``python scripts.py FILE…`` writes what statements give now into the files, for the author of a new script to check by eye.
+``python shell/commands/scripts.py FILE…`` writes what statements give now into the files, for the author of a new script to check by eye.
 """
 
 import re
@@ -26,11 +26,11 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-from exdbsql.connection import Connection
-from exdbsql.database import Database
+from exdbsql.database.database import Database
+from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error
+from exdbsql.schema.model.dictionary import Dictionary
 
 Connect = Callable[[str], Connection]
 """From the name of a session to a new connection for it."""

@@ -16,11 +16,11 @@ import pytest
 import exdbsql as exdb
 from exdbsql import api
 from exdbsql.cluster.state_machine import Origin
-from exdbsql.connection import Connection
-from exdbsql.database import Database
+from exdbsql.database.database import Database
+from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
-from exdbsql.replication import Replication
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.replication.replicator import Replication
+from exdbsql.schema.model.dictionary import Dictionary
 from loopback import free_ports
 
 HERE = Path(__file__).parent

@@ -12,13 +12,13 @@ from typing import Any
 
 import pytest
 
-from exdbsql.engine.commits import PreparedCommit
 from exdbsql.engine.database import Database
-from exdbsql.engine.transaction import Transaction
-from exdbsql.engine.write_set import WriteSet
-from exdbsql.schema.ddl import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.engine.txn.commits import PreparedCommit
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.write_set import WriteSet
+from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError, IntegrityError
+from exdbsql.schema.model.dictionary import Dictionary
 
 DDL = """
 create table t (id integer primary key, tag integer, n integer);

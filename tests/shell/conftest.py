@@ -12,9 +12,9 @@ sys.path.insert(0, str(Path(__file__).parent))
 from shell_fake import FakeConnection, FakeServer
 
 from exdbsql.shell.app import dispatcher_for
-from exdbsql.shell.context import Context, Outcome
-from exdbsql.shell.link import Link
-from exdbsql.shell.output import Output
+from exdbsql.shell.connection.link import Link
+from exdbsql.shell.execution.context import Context, Outcome
+from exdbsql.shell.render.output import Output
 
 
 class Bench:

@@ -10,12 +10,12 @@ from typing import Any
 
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError
-from exdbsql.shell.local_result import LocalColumn, columns
+from exdbsql.shell.render.local_result import LocalColumn, columns
 
 
 @dataclass
 class FakeResult:
-    """A result as :class:`exdbsql.shell.database.Result` wants it."""
+    """A result as :class:`exdbsql.shell.connection.database.Result` wants it."""
 
     columns: tuple[LocalColumn, ...] | None = None
     rows: list[tuple[Any, ...]] = field(default_factory=list)

@@ -9,8 +9,8 @@ import pytest
 from click.testing import CliRunner
 
 import forked
-from exdbsql import session
-from exdbsql.config import load_config
+from exdbsql.daemon.config import load_config
+from exdbsql.session import session
 from exdbsql.shell.cli import main
 
 FAKE = [sys.executable, str(Path(__file__).parent / "fake_shell.py"), "shell", "fake:1"]

@@ -1,4 +1,4 @@
-"""Nodes that leave without a quorum and come back with their log, as `detach` and `attach` have it (``cluster/attachment.py``).
+"""Nodes that leave without a quorum and come back with their log, as `detach` and `attach` have it (``cluster/host/attachment.py``).
 
 Such a node stands still for a while: nothing reaches it and its clock does not tick, but it forgets nothing. Where the
 others went on without it and its state machine has missed an entry, it comes back without memory, as after a crash.

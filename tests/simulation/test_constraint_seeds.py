@@ -6,9 +6,9 @@ import pytest
 
 from exdbsim.engine_machine import OPENING, SCHEMA, EngineMachine
 from exdbsim.runs import first_failure, run_seed
-from exdbsql.applied_log import ddl_command
-from exdbsql.engine.references import NO_LINKS
-from exdbsql.schema.ddl import parse_ddl
+from exdbsql.engine.txn.foreign_keys import NO_LINKS
+from exdbsql.replication.state_machine import ddl_command
+from exdbsql.schema.ddl.parser import parse_ddl
 
 
 class Emails(EngineMachine):

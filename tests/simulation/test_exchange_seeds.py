@@ -69,10 +69,10 @@ def test_a_dot_that_is_used_twice_or_lost_is_found(broken: str, first: int, says
 @pytest.mark.parametrize(
     ("what", "instead", "first", "says"),
     [
-        ("exdbsql.engine.distributed.form_of", lambda store: "", 10, "arrived for table"),
-        ("exdbsql.engine.definitions._move_what_is_set_aside", lambda *arguments: None, 14, "was taken on node"),
+        ("exdbsql.engine.replication.distributed.form_of", lambda store: "", 10, "arrived for table"),
+        ("exdbsql.engine.ddl.definitions._move_what_is_set_aside", lambda *arguments: None, 14, "was taken on node"),
         (
-            "exdbsql.engine.definitions._move_what_is_set_aside",
+            "exdbsql.engine.ddl.definitions._move_what_is_set_aside",
             lambda *arguments: None,
             35,
             "was committed, and is not",

@@ -3,8 +3,8 @@
 from exdbsim.checks import Violation
 from exdbsim.runs import first_failure, run_seed
 from exdbsim.world import World
-from exdbsql.cluster.agreements import Agreements
 from exdbsql.cluster.core.phases import IN_CLUSTER
+from exdbsql.cluster.replica.agreements import Agreements
 
 
 class Activations(World):

@@ -8,7 +8,7 @@ from exdbsim import broken
 from exdbsim.checks import Violation
 from exdbsim.naming_world import NamingWorld
 from exdbsim.world import Breaker
-from exdbsql.commit_names import NamedCommits, refusal
+from exdbsql.replication.commit_ids import NamedCommits, refusal
 
 BLOCKS, SEEDS_PER_BLOCK = 2, 20
 SPAN = 60
@@ -44,7 +44,7 @@ def first_violation(says: str, breaker: Breaker | None = None, first: int = 0) -
 
 
 def test_names_under_another_incarnation_are_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("exdbsql.commit_names.refusal", lambda token, incarnation: None)
+    monkeypatch.setattr("exdbsql.replication.commit_ids.refusal", lambda token, incarnation: None)
     assert first_violation("under an incarnation that did not give it", first=15) is not None
 
 

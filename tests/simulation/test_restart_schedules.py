@@ -12,7 +12,7 @@ from exdbsim import broken
 from exdbsim.directed import Stage
 from exdbsql.cluster.core.entries import Append, AppendReply
 from exdbsql.cluster.core.messages import Answer, Ask, Confirmation, ConfirmRequest, Vote, VoteRequest
-from exdbsql.cluster.replica import Replica
+from exdbsql.cluster.replica.replica import Replica
 
 A, B, C, D, E = range(5)
 Breaker = Callable[[Replica], None]

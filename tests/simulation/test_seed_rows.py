@@ -6,9 +6,9 @@ import pytest
 
 from exdbsim.engine_machine import SCHEMA, EngineMachine, dictionary_of
 from exdbsim.runs import first_failure, run_seed
-from exdbsql.cluster_seed import ClusterSeed
+from exdbsql.database.startup_schema import load_startup_schema, split_seed
 from exdbsql.engine.database import Database
-from exdbsql.startup_schema import load_startup_schema, split_seed
+from exdbsql.replication.cluster_seed import ClusterSeed
 
 
 def seed_command(number):
@@ -45,5 +45,5 @@ def test_exactly_one_proposal_takes_effect(machine):
 
 
 def test_a_seed_that_keeps_the_fingerprint_is_found(machine, monkeypatch):
-    monkeypatch.setattr("exdbsql.cluster_seed._use_up_an_id", lambda dictionary: ())
+    monkeypatch.setattr("exdbsql.replication.cluster_seed._use_up_an_id", lambda dictionary: ())
     assert first_failure(range(6), lambda replica: None, machine, says="seeded 2 times") is not None

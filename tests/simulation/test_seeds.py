@@ -13,7 +13,7 @@ from exdbsim.reads import Reads
 from exdbsim.regrets import Regrets
 from exdbsim.runs import SeedFailure, first_failure, run_kind, run_seed
 from exdbsim.world import World
-from exdbsql.cluster.core.leading import Leading
+from exdbsql.cluster.core.leader import Leading
 from exdbsql.cluster.core.progress import Transfer
 
 BLOCKS, SEEDS_PER_BLOCK = 16, 100

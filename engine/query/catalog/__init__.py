@@ -1,1 +1,5 @@
-"""What tools ask of ``pg_catalog``: numbers of objects, relations made from the dictionary, and functions over them."""
+"""The system catalogs: pg_catalog and information_schema.
+
+This package may import `schema` and the storage packages of `engine`. Within `engine/query`, it may import `ir`,
+`parser`, `runtime`, `library`.
+"""

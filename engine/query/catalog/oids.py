@@ -9,8 +9,8 @@ from __future__ import annotations
 from typing import Final
 from zlib import crc32
 
-from exdbsql.schema.interval_fields import FIELDS
-from exdbsql.schema.types import SqlType
+from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.values.interval_fields import FIELDS
 
 _FIRST: Final = 16384
 TYPES: Final = {

@@ -10,9 +10,8 @@ from functools import partial
 from typing import Any, Final
 
 from exdbsql.engine.query.catalog import oids
-from exdbsql.schema.array import Array
-from exdbsql.schema.dictionary import Dictionary
-from exdbsql.schema.table import (
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import (
     Column,
     ForeignKey,
     Identity,
@@ -22,7 +21,8 @@ from exdbsql.schema.table import (
     Table,
     UniqueKey,
 )
-from exdbsql.schema.types import BIGINT, BOOLEAN, INTEGER, REAL, SMALLINT, TEXT, SqlType, array_of
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, REAL, SMALLINT, TEXT, SqlType, array_of
+from exdbsql.schema.values.array import Array
 
 ViewColumns = Mapping[str, list[tuple[str, SqlType | None]]]
 Row = tuple[Any, ...]

@@ -5,14 +5,14 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from exdbsql.engine.query.aggregates import find_aggregate
 from exdbsql.engine.query.codegen.column_scan import ColumnScan, column_lists, column_scan, enter
 from exdbsql.engine.query.codegen.fixed_point import FixedPoint
 from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, Module, append_to_lists, nested_loops
 from exdbsql.engine.query.codegen.scans import key_of
-from exdbsql.engine.query.expressions import Column, Expr
-from exdbsql.engine.query.plan import Aggregate, AggregateCall, OrderColumn, Scan, SortKey, walk
-from exdbsql.schema.types import NUMERIC
+from exdbsql.engine.query.functions.aggregates import find_aggregate
+from exdbsql.engine.query.ir.expressions import Column, Expr
+from exdbsql.engine.query.ir.plan import Aggregate, AggregateCall, OrderColumn, Scan, SortKey, walk
+from exdbsql.schema.types.sql_types import NUMERIC
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.expressions import ExpressionCompiler

@@ -6,7 +6,7 @@ from typing import Any
 
 from exdbsql.engine.query.codegen.bulk_rows import BulkInsert, compile_bulk_insert
 from exdbsql.engine.query.codegen.bulk_update import BulkUpdate, compile_bulk_update
-from exdbsql.engine.query.statements import Change, Update
+from exdbsql.engine.query.ir.statements import Change, Update
 
 BulkChange = BulkInsert | BulkUpdate
 

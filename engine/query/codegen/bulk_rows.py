@@ -15,20 +15,20 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from exdbsql.engine.catalog import Catalog
+from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.codegen.changes import ChangeCompiler
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.plainness import is_harmless, only_known
-from exdbsql.engine.query.codegen.read_shortcut import guard_of
+from exdbsql.engine.query.codegen.read_fast_path import guard_of
 from exdbsql.engine.query.codegen.rows import RowsCompiler
-from exdbsql.engine.query.context import ASSIGN, Slot
-from exdbsql.engine.query.expressions import Expr, Param
-from exdbsql.engine.query.parameters import converter
-from exdbsql.engine.query.parse import Placeholders
-from exdbsql.engine.query.plan import Values, walk
-from exdbsql.engine.query.statements import Change, Insert
-from exdbsql.engine.table import TableStore
-from exdbsql.engine.transaction import Transaction
+from exdbsql.engine.query.ir.expressions import Expr, Param
+from exdbsql.engine.query.ir.plan import Values, walk
+from exdbsql.engine.query.ir.statements import Change, Insert
+from exdbsql.engine.query.parser.parse import Placeholders
+from exdbsql.engine.query.semantics.context import ASSIGN, Slot
+from exdbsql.engine.query.semantics.parameters import converter
+from exdbsql.engine.txn.transaction import Transaction
 
 BulkRows = Callable[[tuple[Any, ...], Sequence[Any]], Sequence[tuple[Any, ...]] | None]
 

@@ -15,22 +15,22 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from exdbsql.engine.catalog import Catalog
+from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.query.codegen.changes import ChangeCompiler, is_by_key
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.plainness import is_column, is_harmless, only_known
-from exdbsql.engine.query.codegen.read_shortcut import guard_of
+from exdbsql.engine.query.codegen.read_fast_path import guard_of
 from exdbsql.engine.query.codegen.rows import RowsCompiler
-from exdbsql.engine.query.context import ASSIGN, Slot
-from exdbsql.engine.query.expressions import Expr
-from exdbsql.engine.query.parameters import converter
-from exdbsql.engine.query.parse import Placeholders
-from exdbsql.engine.query.plan import PointAccess, Scan
-from exdbsql.engine.query.statements import Update
-from exdbsql.engine.table import TableStore
-from exdbsql.engine.transaction import Transaction
-from exdbsql.engine.versions import Key, Row
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.plan import PointAccess, Scan
+from exdbsql.engine.query.ir.statements import Update
+from exdbsql.engine.query.parser.parse import Placeholders
+from exdbsql.engine.query.semantics.context import ASSIGN, Slot
+from exdbsql.engine.query.semantics.parameters import converter
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.model.dictionary import Dictionary
 
 Find = Callable[[list[Key]], list[Row | None]]
 ChangesOf = Callable[[tuple[Any, ...], Sequence[Any], Find], dict[Key, Row] | None]

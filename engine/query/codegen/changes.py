@@ -10,8 +10,8 @@ from collections.abc import Sequence
 
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.rows import RowsCompiler
-from exdbsql.engine.query.expressions import Expr
-from exdbsql.engine.query.plan import (
+from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.plan import (
     Plan,
     PointAccess,
     Scan,
@@ -20,7 +20,7 @@ from exdbsql.engine.query.plan import (
     provided_rels,
     used_rels,
 )
-from exdbsql.engine.query.statements import (
+from exdbsql.engine.query.ir.statements import (
     BoundStatement,
     Change,
     CheckedRow,

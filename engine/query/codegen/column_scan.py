@@ -1,6 +1,6 @@
 """A scan that reads only the columns that it needs: ``for price, grp in zip(prices, grps)`` in place of ``for item in items``.
 
-The lists of columns come from the transaction (:mod:`exdbsql.engine.scan_cache`), made once and kept while the table does not change, and
+The lists of columns come from the transaction (:mod:`exdbsql.engine.mvcc.scan_cache`), made once and kept while the table does not change, and
 a loop over them touches the values alone. It pays where few columns are wanted of many rows: aggregates, DISTINCT,
 projections of a whole table. Where a row is wanted as a row, it is not for that.
 """
@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from exdbsql.engine.query.codegen.module import Frame
-from exdbsql.engine.query.expressions import Column, Expr
-from exdbsql.engine.query.plan import Plan, Scan, used_rels, walk
+from exdbsql.engine.query.ir.expressions import Column, Expr
+from exdbsql.engine.query.ir.plan import Plan, Scan, used_rels, walk
 
 MOST_COLUMNS: Final = 4
 """With more columns a loop over the rows is as good."""

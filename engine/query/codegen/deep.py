@@ -11,8 +11,8 @@ from collections.abc import Callable
 from typing import Final
 
 from exdbsql.engine.query.codegen.module import Frame
-from exdbsql.engine.query.expressions import Column, Expr, Fold
-from exdbsql.engine.query.plan import used_rels, walk
+from exdbsql.engine.query.ir.expressions import Column, Expr, Fold
+from exdbsql.engine.query.ir.plan import used_rels, walk
 
 MOST_LEVELS: Final = 12
 

@@ -14,10 +14,10 @@ import re
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.engine.query.bind_once import evaluated_once
+from exdbsql.engine.query.binder.single_evaluation import evaluated_once
 from exdbsql.engine.query.codegen import constants, deep
 from exdbsql.engine.query.codegen.module import Frame
-from exdbsql.engine.query.expressions import (
+from exdbsql.engine.query.ir.expressions import (
     Accumulator,
     Call,
     Case,
@@ -44,10 +44,10 @@ from exdbsql.engine.query.expressions import (
     RowSubquery,
     ScalarSubquery,
 )
-from exdbsql.engine.query.plan import used_rels
+from exdbsql.engine.query.ir.plan import used_rels
 from exdbsql.engine.query.runtime.arithmetic import INT_LIMITS
-from exdbsql.schema.recursion import recursive
-from exdbsql.schema.types import BOOLEAN, NUMERIC
+from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.types.sql_types import BOOLEAN, NUMERIC
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.subqueries import SubqueryCompiler

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from exdbsql.engine.catalog import Catalog
+from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.rows import RowsCompiler
-from exdbsql.engine.query.expressions import Expr
+from exdbsql.engine.query.ir.expressions import Expr
 
 
 class Unpredictable(Exception):

@@ -2,7 +2,7 @@
 
 ``sum(price * (1 - discount))`` with two decimals each is a sum of integers in units of the fourth decimal, which becomes a numeric at the end:
 the same to the last digit, and several times faster. Whether the integers are there is known when the statement runs
-(:mod:`exdbsql.engine.fixed_point`), so both ways are generated, and the other is that of any aggregate.
+(:mod:`exdbsql.engine.mvcc.fixed_point`), so both ways are generated, and the other is that of any aggregate.
 """
 
 from __future__ import annotations
@@ -11,14 +11,14 @@ from collections.abc import Iterator
 from itertools import count
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from exdbsql.engine.fixed_point import MOST_DIGITS, bound_of, decimal_of, places_in
+from exdbsql.engine.mvcc.fixed_point import MOST_DIGITS, bound_of, decimal_of, places_in
 from exdbsql.engine.query.codegen.column_scan import ColumnScan, column_lists, column_scan
 from exdbsql.engine.query.codegen.constants import is_constant
 from exdbsql.engine.query.codegen.module import Frame, append_to_lists, indented, nested_loops
 from exdbsql.engine.query.codegen.scans import key_of
-from exdbsql.engine.query.expressions import Call, Column, Compare, Const, Expr, Param
-from exdbsql.engine.query.plan import Aggregate, AggregateCall, used_rels, walk
-from exdbsql.schema.types import NUMERIC
+from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, Param
+from exdbsql.engine.query.ir.plan import Aggregate, AggregateCall, used_rels, walk
+from exdbsql.schema.types.sql_types import NUMERIC
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.aggregates import AggregateCompiler

@@ -6,11 +6,11 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from exdbsql.engine.catalog import Catalog
+from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.query.codegen.changes import ChangeCompiler
 from exdbsql.engine.query.codegen.module import Module, indented
 from exdbsql.engine.query.codegen.rows import RowsCompiler
-from exdbsql.engine.query.statements import BoundStatement
+from exdbsql.engine.query.ir.statements import BoundStatement
 
 _MANY: Final = 20
 

@@ -6,9 +6,9 @@ from itertools import chain
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
-from exdbsql.engine.query.plan import Cut, Distinct, Limit, Plan, Project, Recursive, SetOperation, With
+from exdbsql.engine.query.ir.plan import Cut, Distinct, Limit, Plan, Project, Recursive, SetOperation, With
 from exdbsql.engine.query.runtime.pipelines import Spool, distinct_rows
-from exdbsql.schema.recursion import recursive
+from exdbsql.schema.base.recursion import recursive
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.rows import RowsCompiler

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Generic, TypeVar
 
-from exdbsql.engine.query.nesting import deeply
+from exdbsql.engine.query.parser.nesting import deeply
 
 T = TypeVar("T")
 

@@ -13,9 +13,9 @@ from __future__ import annotations
 from typing import Final
 
 from exdbsql.engine.query.codegen.module import Frame, Module
-from exdbsql.engine.query.expressions import Column
-from exdbsql.engine.query.plan import Plan, Scan, used_rels, walk
-from exdbsql.engine.query.volatility import gives_the_same
+from exdbsql.engine.query.ir.expressions import Column
+from exdbsql.engine.query.ir.plan import Plan, Scan, used_rels, walk
+from exdbsql.engine.query.ir.volatility import gives_the_same
 
 MOST: Final = 50_000
 _PLAIN: Final = frozenset({"boolean", "smallint", "integer", "bigint", "text", "character varying", "date", "uuid"})

@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from exdbsql.engine.catalog import Catalog
-from exdbsql.engine.index import Index
+from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.codegen.namespace import Namespace
 from exdbsql.engine.query.codegen.pipelining import Pipelining
-from exdbsql.engine.table import TableStore
 
 
 @dataclass(slots=True)
@@ -21,7 +21,7 @@ class Module(Namespace):
         database: whose tables the function reads.
         slots: the parameters it uses.
         root: the frame of the function itself.
-        clocks: the times that it uses: variables of :class:`~exdbsql.engine.query.expressions.Clock`.
+        clocks: the times that it uses: variables of :class:`~exdbsql.engine.query.ir.expressions.Clock`.
         numeric: whether it does arithmetic on numerics.
         folds: whether it may compute constants before its loops.
         scanned: the tables of relations, as far as they are compiled.

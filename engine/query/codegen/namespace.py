@@ -18,7 +18,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from exdbsql.engine.query.runtime import ALL_NAMES
-from exdbsql.schema.recursion import too_complex
+from exdbsql.schema.base.recursion import too_complex
 
 _ALLOCATED: Final = re.compile(r"\b(_\d+)\b")
 _FIXED_WORD: Final = re.compile(r"(?<![.\w])[A-Za-z]\w*")

@@ -9,9 +9,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from exdbsql.engine.query.expressions import Call, Exists, Expr
-from exdbsql.engine.query.library.series import ITERATORS
-from exdbsql.engine.query.plan import (
+from exdbsql.engine.query.ir.expressions import Call, Exists, Expr
+from exdbsql.engine.query.ir.plan import (
     CteScan,
     Cut,
     Derived,
@@ -28,8 +27,9 @@ from exdbsql.engine.query.plan import (
     With,
     walk,
 )
-from exdbsql.engine.query.statements import BoundStatement, Update
-from exdbsql.schema.recursion import recursive
+from exdbsql.engine.query.ir.statements import BoundStatement, Update
+from exdbsql.engine.query.library.series import ITERATORS
+from exdbsql.schema.base.recursion import recursive
 
 _MOST_SUBQUERIES: Final = 100
 """Nested generators use the stack, so a statement with more pipelined subqueries than this builds lists instead."""

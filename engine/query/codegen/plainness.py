@@ -10,11 +10,11 @@ import re
 from dataclasses import fields
 from typing import Any, Final
 
-from exdbsql.engine.query.expressions import Call, Column, Compare, Const, Expr, IsNull, Logical, Not, Param
-from exdbsql.engine.query.plan import Scan, walk
-from exdbsql.engine.query.statements import CheckedRow, Delete, Insert, Update
-from exdbsql.schema.table import Column as TableColumn
-from exdbsql.schema.table import IndexColumn, IndexDef, Table
+from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, IsNull, Logical, Not, Param
+from exdbsql.engine.query.ir.plan import Scan, walk
+from exdbsql.engine.query.ir.statements import CheckedRow, Delete, Insert, Update
+from exdbsql.schema.model.table import Column as TableColumn
+from exdbsql.schema.model.table import IndexColumn, IndexDef, Table
 
 HARMLESS: Final = (Column, Param, Const, Compare, Logical, Not, IsNull)
 """Expressions that cannot fail and look at nothing but rows and parameters."""

@@ -11,8 +11,8 @@ from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.streams import StreamCompiler
 from exdbsql.engine.query.codegen.subqueries import SubqueryCompiler
 from exdbsql.engine.query.codegen.windows import WindowColumns
-from exdbsql.engine.query.expressions import Column, Expr
-from exdbsql.engine.query.plan import (
+from exdbsql.engine.query.ir.expressions import Column, Expr
+from exdbsql.engine.query.ir.plan import (
     Cut,
     Distinct,
     Limit,
@@ -29,7 +29,7 @@ from exdbsql.engine.query.plan import (
     With,
     provided_rels,
 )
-from exdbsql.schema.recursion import recursive
+from exdbsql.schema.base.recursion import recursive
 
 
 class RowsCompiler:

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
 from exdbsql.engine.query.codegen.module import Frame, Module
-from exdbsql.engine.query.expressions import Expr
-from exdbsql.engine.query.plan import (
+from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.plan import (
     HashAccess,
     ListAccess,
     PointAccess,

@@ -15,8 +15,8 @@ from exdbsql.engine.query.codegen.module import Frame, Module, append_to_lists
 from exdbsql.engine.query.codegen.scans import ScanCompiler, key_of
 from exdbsql.engine.query.codegen.sets import SetCompiler
 from exdbsql.engine.query.codegen.windows import WindowCompiler
-from exdbsql.engine.query.expressions import Expr
-from exdbsql.engine.query.plan import (
+from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.plan import (
     Aggregate,
     CteScan,
     Derived,
@@ -36,7 +36,7 @@ from exdbsql.engine.query.plan import (
     used_rels,
 )
 from exdbsql.engine.query.runtime.pipelines import Spool
-from exdbsql.schema.recursion import recursive
+from exdbsql.schema.base.recursion import recursive
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.rows import RowsCompiler

@@ -12,9 +12,9 @@ from exdbsql.engine.query.codegen.column_scan import column_scan, enter
 from exdbsql.engine.query.codegen.memo import remembered
 from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, Module, indented
 from exdbsql.engine.query.codegen.scans import key_of
-from exdbsql.engine.query.expressions import Exists, HasMatch, InSubquery, Quantified, ScalarSubquery
+from exdbsql.engine.query.ir.expressions import Exists, HasMatch, InSubquery, Quantified, ScalarSubquery
+from exdbsql.engine.query.ir.plan import Plan, Project, used_rels
 from exdbsql.engine.query.library.array_values import array_of_rows
-from exdbsql.engine.query.plan import Plan, Project, used_rels
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.expressions import ExpressionCompiler

@@ -10,14 +10,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from exdbsql.engine.query.aggregates import find_aggregate
 from exdbsql.engine.query.codegen.column_scan import MOST_COLUMNS, ColumnScan, column_lists, column_scan, enter
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.plainness import is_harmless
-from exdbsql.engine.query.expressions import Call, Column, Const, Expr, Param
-from exdbsql.engine.query.library.growing_aggregates import GROWING
-from exdbsql.engine.query.own_aggregates import OwnRun
-from exdbsql.engine.query.plan import (
+from exdbsql.engine.query.functions.aggregates import find_aggregate
+from exdbsql.engine.query.functions.user_aggregates import OwnRun
+from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr, Param
+from exdbsql.engine.query.ir.plan import (
     AggregateCall,
     FrameBound,
     Plan,
@@ -28,7 +27,8 @@ from exdbsql.engine.query.plan import (
     WindowSpec,
     walk,
 )
-from exdbsql.schema.types import NUMERIC
+from exdbsql.engine.query.library.growing_aggregates import GROWING
+from exdbsql.schema.types.sql_types import NUMERIC
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.expressions import ExpressionCompiler

@@ -1,1 +1,5 @@
-"""The functions of PostgreSQL's chapter 9, a module for each kind of values: signatures, and where it takes more than an expression, code."""
+"""Implementations of the built-in SQL functions.
+
+This package may import `schema` and the storage packages of `engine`. Within `engine/query`, it may import `ir`,
+`parser`, `runtime`.
+"""

@@ -11,11 +11,11 @@ from math import prod
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.array import Array
+from exdbsql.schema.base.size_limits import MAX_ELEMENTS, OBJECT_BYTES, SMALL, check_elements, check_size, checked_join
 from exdbsql.schema.errors import DataError, NotSupportedError
-from exdbsql.schema.size_limits import MAX_ELEMENTS, OBJECT_BYTES, SMALL, check_elements, check_size, checked_join
-from exdbsql.schema.text_types import value_to_text
-from exdbsql.schema.value_size import checked_array, serialized_size
+from exdbsql.schema.types.text_types import value_to_text
+from exdbsql.schema.types.value_size import checked_array, serialized_size
+from exdbsql.schema.values.array import Array
 
 _DEFAULT_BOUNDS: Final = Array()
 

@@ -11,8 +11,8 @@ from typing import Final
 
 from exdbsql.engine.query.runtime.text import concatenated, trimmed
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.size_limits import check_size
 from exdbsql.schema.errors import DataError
-from exdbsql.schema.size_limits import check_size
 
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 

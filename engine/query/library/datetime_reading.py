@@ -7,10 +7,10 @@ from typing import Final
 
 from exdbsql.engine.query.library.formatting import ROMAN_MONTHS, template_pieces
 from exdbsql.schema import sqlstate
-from exdbsql.schema.conversion import shortened
-from exdbsql.schema.datetime_text import JULIAN_DAY_OF_ORDINAL_ZERO, MONTHS, WEEKDAYS
 from exdbsql.schema.errors import DataError, NotSupportedError
-from exdbsql.schema.types import TIMESTAMPTZ, SqlType
+from exdbsql.schema.types.sql_types import TIMESTAMPTZ, SqlType
+from exdbsql.schema.values.conversion import shortened
+from exdbsql.schema.values.datetime_text import JULIAN_DAY_OF_ORDINAL_ZERO, MONTHS, WEEKDAYS
 
 _NUMBERS: Final = {
     **{field: ("year", len(field)) for field in ("YYYY", "YYY", "YY", "Y", "IYYY", "IYY", "IY", "I")},

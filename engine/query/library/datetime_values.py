@@ -6,13 +6,13 @@ import datetime
 from decimal import ROUND_HALF_EVEN, Decimal
 from typing import Any, Final
 
-from exdbsql.engine.query.runtime.moments import date_trunc, unit_name
-from exdbsql.schema import interval_arithmetic as arithmetic
+from exdbsql.engine.query.runtime.datetimes import date_trunc, unit_name
 from exdbsql.schema import sqlstate
-from exdbsql.schema.decimal_context import EXACT
+from exdbsql.schema.base.decimal_context import EXACT
 from exdbsql.schema.errors import DataError, NotSupportedError
-from exdbsql.schema.interval import MICROSECONDS_PER_DAY, Interval
-from exdbsql.schema.time_zones import localized, named_zone, offset_zone
+from exdbsql.schema.values import interval_arithmetic as arithmetic
+from exdbsql.schema.values.interval import MICROSECONDS_PER_DAY, Interval
+from exdbsql.schema.values.time_zones import localized, named_zone, offset_zone
 
 UTC: Final = datetime.UTC
 _OVERFLOW: Final = sqlstate.DATETIME_FIELD_OVERFLOW

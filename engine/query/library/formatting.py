@@ -13,9 +13,9 @@ from functools import lru_cache
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.datetime_text import MONTHS, WEEKDAYS
 from exdbsql.schema.errors import DataError, NotSupportedError
-from exdbsql.schema.interval import Interval
+from exdbsql.schema.values.datetime_text import MONTHS, WEEKDAYS
+from exdbsql.schema.values.interval import Interval
 
 ROMAN_MONTHS: Final = ("I", "II", "III", "IV", "V", "VI", "VII", "VIII", "IX", "X", "XI", "XII")
 _FIELDS: Final = (

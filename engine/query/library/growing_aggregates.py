@@ -16,12 +16,12 @@ from exdbsql.engine.query.library import json_values as json
 from exdbsql.engine.query.library.array_values import array_agg
 from exdbsql.engine.query.library.number_values import RegressionSums
 from exdbsql.engine.query.runtime.window_ranges import SKIPPED
-from exdbsql.schema.array import Array
-from exdbsql.schema.interval import Interval
-from exdbsql.schema.json_text import ordered
-from exdbsql.schema.jsonb import Jsonb
-from exdbsql.schema.size_limits import check_size, checked_join
-from exdbsql.schema.value_size import checked_array
+from exdbsql.schema.base.size_limits import check_size, checked_join
+from exdbsql.schema.types.value_size import checked_array
+from exdbsql.schema.values.array import Array
+from exdbsql.schema.values.interval import Interval
+from exdbsql.schema.values.json_text import ordered
+from exdbsql.schema.values.jsonb import Jsonb
 
 Frames = Sequence[tuple[int, int]]
 Growth = Callable[[list[Any], list[int]], Iterable[Any]]

@@ -8,11 +8,11 @@ from typing import Any, Final
 
 from exdbsql.engine.query.library.json_values import RawJson, quoted
 from exdbsql.engine.query.library.jsonb_changing import strip_nulls
-from exdbsql.schema import jsonb as documents
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, ProgrammingError
-from exdbsql.schema.json_text import check_syntax, write
-from exdbsql.schema.jsonb import Jsonb
+from exdbsql.schema.values import jsonb as documents
+from exdbsql.schema.values.json_text import check_syntax, write
+from exdbsql.schema.values.jsonb import Jsonb
 
 _DECODER: Final = json.JSONDecoder(parse_float=str, parse_int=str)
 _BLANKS: Final = " \t\n\r"

@@ -8,13 +8,13 @@ from decimal import Decimal
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.array import Array
+from exdbsql.schema.base.size_limits import checked_join
 from exdbsql.schema.errors import DataError
-from exdbsql.schema.json_text import ordered, write
-from exdbsql.schema.jsonb import Jsonb
-from exdbsql.schema.size_limits import checked_join
-from exdbsql.schema.text_types import value_to_text
-from exdbsql.schema.value_size import checked_document
+from exdbsql.schema.types.text_types import value_to_text
+from exdbsql.schema.types.value_size import checked_document
+from exdbsql.schema.values.array import Array
+from exdbsql.schema.values.json_text import ordered, write
+from exdbsql.schema.values.jsonb import Jsonb
 
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 

@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from decimal import Decimal
 from typing import Any, Final
 
-from exdbsql.schema import jsonb as documents
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
-from exdbsql.schema.json_text import write
-from exdbsql.schema.jsonb import Jsonb
+from exdbsql.schema.values import jsonb as documents
+from exdbsql.schema.values.json_text import write
+from exdbsql.schema.values.jsonb import Jsonb
 
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 

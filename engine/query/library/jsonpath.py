@@ -16,11 +16,11 @@ from typing import Any, Final
 from exdbsql.engine.query.library.jsonpath_syntax import Node, is_predicate, parse_path
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT, numeric_divide, numeric_modulo
 from exdbsql.engine.query.runtime.regular_expressions import Expression, compiled, regular_expression
-from exdbsql.schema.decimal_context import negated
+from exdbsql.schema.base.decimal_context import negated
 from exdbsql.schema.errors import DataError, Error, NotSupportedError
-from exdbsql.schema.json_text import whole_number
-from exdbsql.schema.jsonb import Jsonb, kind
-from exdbsql.schema.number_types import format_numeric
+from exdbsql.schema.types.number_types import format_numeric
+from exdbsql.schema.values.json_text import whole_number
+from exdbsql.schema.values.jsonb import Jsonb, kind
 
 _MEMBER_NOT_FOUND: Final = "2203A"
 _NUMBER_NOT_FOUND: Final = "2203B"

@@ -14,8 +14,8 @@ from typing import Any, Final, NamedTuple
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, NotSupportedError
-from exdbsql.schema.json_text import whole_number
-from exdbsql.schema.number_types import read_numeric
+from exdbsql.schema.types.number_types import read_numeric
+from exdbsql.schema.values.json_text import whole_number
 
 Node = tuple[Any, ...]
 

@@ -16,9 +16,9 @@ from typing import Any, Final
 
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT, numeric_round
 from exdbsql.schema import sqlstate
-from exdbsql.schema.decimal_context import new_context
+from exdbsql.schema.base.decimal_context import new_context
 from exdbsql.schema.errors import DataError, NotSupportedError
-from exdbsql.schema.number_types import format_numeric
+from exdbsql.schema.types.number_types import format_numeric
 
 _KEYWORDS: Final = re.compile(r"EEEE|FM|MI|PL|PR|RN|SG|SP|TH|[,.09BCDGLSV]", re.IGNORECASE)
 _DIGITS_OF_A_DOUBLE: Final = 15

@@ -17,9 +17,9 @@ from exdbsql.engine.query.runtime.arithmetic import (
     scale_of,
 )
 from exdbsql.schema import sqlstate
-from exdbsql.schema.array import Array
 from exdbsql.schema.errors import DataError
-from exdbsql.schema.special_numbers import DECIMAL_NAN
+from exdbsql.schema.values.array import Array
+from exdbsql.schema.values.special_numbers import DECIMAL_NAN
 
 _OUT_OF_RANGE: Final = sqlstate.NUMERIC_VALUE_OUT_OF_RANGE
 _FACTORS: Final = 500

@@ -10,10 +10,10 @@ from typing import Final
 
 from exdbsql.engine.query.runtime.arithmetic import MAX_SCALE, NUMERIC_CONTEXT, WIDE_CONTEXT, division_by_zero, scale_of
 from exdbsql.schema import sqlstate
-from exdbsql.schema.decimal_context import new_context
+from exdbsql.schema.base.decimal_context import new_context
 from exdbsql.schema.errors import DataError
-from exdbsql.schema.number_types import numeric_overflow
-from exdbsql.schema.special_numbers import DECIMAL_INFINITY, DECIMAL_NAN
+from exdbsql.schema.types.number_types import numeric_overflow
+from exdbsql.schema.values.special_numbers import DECIMAL_INFINITY, DECIMAL_NAN
 
 _SIGNIFICANT_DIGITS: Final = 16
 _LOG10_E: Final = 0.434294481903252

@@ -7,8 +7,8 @@ from typing import Any, Final
 
 from exdbsql.engine.query.library.formatting import template_pieces
 from exdbsql.schema import sqlstate
-from exdbsql.schema.datetime_text import MONTHS, WEEKDAYS
 from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.values.datetime_text import MONTHS, WEEKDAYS
 
 _LENGTHS: Final = {
     "YYYY": 4,

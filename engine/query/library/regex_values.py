@@ -9,9 +9,9 @@ from typing import Final
 
 from exdbsql.engine.query.runtime.regular_expressions import Expression, Match, compiled, regular_expression
 from exdbsql.schema import sqlstate
-from exdbsql.schema.array import Array
+from exdbsql.schema.base.size_limits import SMALL, check_size, checked_join
 from exdbsql.schema.errors import DataError, NotSupportedError
-from exdbsql.schema.size_limits import SMALL, check_size, checked_join
+from exdbsql.schema.values.array import Array
 
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 

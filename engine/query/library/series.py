@@ -9,8 +9,8 @@ from typing import Any, Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
-from exdbsql.schema.interval import Interval
-from exdbsql.schema.interval_arithmetic import add_interval
+from exdbsql.schema.values.interval import Interval
+from exdbsql.schema.values.interval_arithmetic import add_interval
 
 _BATCH: Final = 250
 """Rows built by one call into C. The statement can be cancelled between calls. The number is below the threshold of the

@@ -7,13 +7,13 @@ import unicodedata
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.engine.coercion_rules import uses_old_rules
 from exdbsql.schema import sqlstate
-from exdbsql.schema.array import Array
+from exdbsql.schema.base.coercion_rules import uses_old_rules
+from exdbsql.schema.base.identifiers import quote_name, quote_text
+from exdbsql.schema.base.size_limits import SMALL, byte_length, check_size
 from exdbsql.schema.errors import DataError
-from exdbsql.schema.identifiers import quote_name, quote_text
-from exdbsql.schema.size_limits import SMALL, byte_length, check_size
-from exdbsql.schema.text_types import value_to_text
+from exdbsql.schema.types.text_types import value_to_text
+from exdbsql.schema.values.array import Array
 
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 _MAX_DIGITS: Final = 10

@@ -1,11 +1,14 @@
-"""Rules that make a plan faster without changing what it means: each a module with one function from plan to plan.
+"""The optimizer: rules that rewrite plans.
 
 `optimise` applies them in order. A rule may rely on those before it.
+
+This package may import `schema` and the storage packages of `engine`. Within `engine/query`, it may import `ir`,
+`parser`, `runtime`, `library`, `catalog`, `functions`, `semantics`, `binder`.
 """
 
 from typing import Final
 
-from exdbsql.engine.query.plan import Plan
+from exdbsql.engine.query.ir.plan import Plan
 from exdbsql.engine.query.rules import (
     access_paths,
     common_conditions,

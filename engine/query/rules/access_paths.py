@@ -12,8 +12,8 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Final, TypeAlias
 
-from exdbsql.engine.query.expressions import Expr
-from exdbsql.engine.query.plan import (
+from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.plan import (
     Access,
     Derived,
     HashAccess,

@@ -10,12 +10,12 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
 from typing import Final
 
-from exdbsql.engine.query.context import StatementContext
-from exdbsql.engine.query.expressions import Column, Expr
-from exdbsql.engine.query.index_matching import BoundIndex
-from exdbsql.engine.query.plan import Scan
+from exdbsql.engine.query.binder.index_matching import BoundIndex
+from exdbsql.engine.query.ir.expressions import Column, Expr
+from exdbsql.engine.query.ir.plan import Scan
 from exdbsql.engine.query.rules.common import Statistics
-from exdbsql.schema.table import IndexDef, Table
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.schema.model.table import IndexDef, Table
 
 _FEW_ROWS: Final = 1000
 _SHARE_OF_PARTIAL_INDEX: Final = 0.05

@@ -6,11 +6,11 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from typing import Any, Protocol, TypeAlias
 
-from exdbsql.engine.query.expressions import Expr
-from exdbsql.engine.query.index_matching import BoundIndex, Matcher
-from exdbsql.engine.query.plan import CHILD_FIELDS, HOLDERS, Plan, Scan
-from exdbsql.schema.recursion import recursive
-from exdbsql.schema.table import IndexDef, Table
+from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher
+from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.plan import CHILD_FIELDS, HOLDERS, Plan, Scan
+from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.model.table import IndexDef, Table
 
 
 class Statistics(Protocol):

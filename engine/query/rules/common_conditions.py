@@ -8,10 +8,10 @@ from it.
 
 from __future__ import annotations
 
-from exdbsql.engine.query.expressions import Expr, Logical, conjunction, conjuncts
-from exdbsql.engine.query.plan import Filter, Join, Plan, used_rels, walk
+from exdbsql.engine.query.ir.expressions import Expr, Logical, conjunction, conjuncts
+from exdbsql.engine.query.ir.plan import Filter, Join, Plan, used_rels, walk
 from exdbsql.engine.query.rules.common import Statistics, map_plans
-from exdbsql.schema.types import BOOLEAN
+from exdbsql.schema.types.sql_types import BOOLEAN
 
 
 def apply(plan: Plan, statistics: Statistics) -> Plan:

@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from itertools import combinations
 from typing import TypeAlias
 
-from exdbsql.engine.query.expressions import Column, Compare, Expr
-from exdbsql.engine.query.plan import Plan, provided_rels
-from exdbsql.schema.types import BOOLEAN
+from exdbsql.engine.query.ir.expressions import Column, Compare, Expr
+from exdbsql.engine.query.ir.plan import Plan, provided_rels
+from exdbsql.schema.types.sql_types import BOOLEAN
 
 Place: TypeAlias = tuple[int, int]
 """A column by its relation and its position there."""

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from exdbsql.engine.query.expressions import Column, Compare, Expr
-from exdbsql.engine.query.plan import (
+from exdbsql.engine.query.ir.expressions import Column, Compare, Expr
+from exdbsql.engine.query.ir.plan import (
     Aggregate,
     Cut,
     Derived,
@@ -29,7 +29,7 @@ from exdbsql.engine.query.plan import (
     walk,
 )
 from exdbsql.engine.query.rules.common import Statistics
-from exdbsql.schema.recursion import recursive
+from exdbsql.schema.base.recursion import recursive
 
 OTHER_ROWS = 1000.0
 """Rows of what nothing is known of."""

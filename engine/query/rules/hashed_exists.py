@@ -13,8 +13,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from exdbsql.engine.query.expressions import Exists, Expr, HasMatch, conjuncts
-from exdbsql.engine.query.plan import (
+from exdbsql.engine.query.ir.expressions import Exists, Expr, HasMatch, conjuncts
+from exdbsql.engine.query.ir.plan import (
     Cut,
     Distinct,
     Filter,
@@ -27,6 +27,7 @@ from exdbsql.engine.query.plan import (
     used_rels,
     walk,
 )
+from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.rules import join_costs
 from exdbsql.engine.query.rules.access_paths import SOME_ROWS, best_path
 from exdbsql.engine.query.rules.common import Statistics, map_plans
@@ -34,8 +35,7 @@ from exdbsql.engine.query.rules.estimates import estimate
 from exdbsql.engine.query.rules.index_conditions import Conditions
 from exdbsql.engine.query.rules.join_keys import split_equality
 from exdbsql.engine.query.rules.join_order import is_costly
-from exdbsql.engine.query.volatility import gives_the_same
-from exdbsql.schema.types import BOOLEAN
+from exdbsql.schema.types.sql_types import BOOLEAN
 
 _IN_SET: Final = 8.0
 """What a key of the set costs."""

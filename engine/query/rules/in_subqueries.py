@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from exdbsql.engine.query.expressions import Compare, Exists, Expr, InSubquery, conjuncts
-from exdbsql.engine.query.plan import Aggregate, Filter, Plan, Project, used_rels
+from exdbsql.engine.query.ir.expressions import Compare, Exists, Expr, InSubquery, conjuncts
+from exdbsql.engine.query.ir.plan import Aggregate, Filter, Plan, Project, used_rels
 from exdbsql.engine.query.rules.common import Statistics, map_plans
-from exdbsql.schema.types import BOOLEAN
+from exdbsql.schema.types.sql_types import BOOLEAN
 
 
 def apply(plan: Plan, statistics: Statistics) -> Plan:

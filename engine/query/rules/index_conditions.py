@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
-from exdbsql.engine.query.expressions import (
+from exdbsql.engine.query.ir.expressions import (
     Call,
     Column,
     Compare,
@@ -22,13 +22,13 @@ from exdbsql.engine.query.expressions import (
     IsNull,
     ParamRange,
 )
-from exdbsql.engine.query.plan import RangeAccess, Scan, used_rels
+from exdbsql.engine.query.ir.plan import RangeAccess, Scan, used_rels
+from exdbsql.engine.query.ir.volatility import is_volatile
 from exdbsql.engine.query.rules.candidate_indexes import KeyPart
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.engine.query.rules.estimates import estimate
 from exdbsql.engine.query.runtime.patterns import literal_start
-from exdbsql.engine.query.volatility import is_volatile
-from exdbsql.schema.array import Array
+from exdbsql.schema.values.array import Array
 
 FLIPPED: Final = {"<": ">", ">": "<", "<=": ">=", ">=": "<=", "==": "=="}
 _BOUNDS: Final = frozenset(("<", "<=", ">", ">="))

@@ -13,8 +13,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from exdbsql.engine.query.expressions import Const, Expr, ScalarSubquery
-from exdbsql.engine.query.plan import (
+from exdbsql.engine.query.ir.expressions import Const, Expr, ScalarSubquery
+from exdbsql.engine.query.ir.plan import (
     Aggregate,
     Cut,
     Derived,
@@ -35,6 +35,7 @@ from exdbsql.engine.query.plan import (
     used_rels,
     walk,
 )
+from exdbsql.engine.query.ir.volatility import is_volatile
 from exdbsql.engine.query.rules import join_costs
 from exdbsql.engine.query.rules.access_paths import SOME_ROWS, best_path
 from exdbsql.engine.query.rules.candidate_indexes import (
@@ -47,8 +48,7 @@ from exdbsql.engine.query.rules.candidate_indexes import (
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.engine.query.rules.estimates import estimate
 from exdbsql.engine.query.rules.index_conditions import Bounds, Conditions, is_null_value
-from exdbsql.engine.query.volatility import is_volatile
-from exdbsql.schema.types import BIGINT
+from exdbsql.schema.types.sql_types import BIGINT
 
 SORT_ROW: Final = 25.0
 TOP_ROW: Final = 3.0

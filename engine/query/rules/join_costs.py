@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import Final
 
-from exdbsql.engine.query.expressions import Column, Compare
-from exdbsql.engine.query.plan import Derived, Plan, Scan, used_rels
+from exdbsql.engine.query.ir.expressions import Column, Compare
+from exdbsql.engine.query.ir.plan import Derived, Plan, Scan, used_rels
 from exdbsql.engine.query.rules.common import Statistics
 
 ROW: Final = 1.0

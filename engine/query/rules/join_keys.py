@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from exdbsql.engine.query.expressions import Column, Compare, Expr
-from exdbsql.engine.query.plan import Filter, Join, Plan, Scan, provided_rels, used_rels
+from exdbsql.engine.query.ir.expressions import Column, Compare, Expr
+from exdbsql.engine.query.ir.plan import Filter, Join, Plan, Scan, provided_rels, used_rels
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.engine.query.rules.estimates import covers_unique_key
-from exdbsql.schema.types import BOOLEAN
+from exdbsql.schema.types.sql_types import BOOLEAN
 
 
 def apply(plan: Plan, statistics: Statistics) -> Plan:

@@ -18,8 +18,8 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Final
 
-from exdbsql.engine.query.expressions import Column, Compare, Exists, Expr, InSubquery, Quantified, ScalarSubquery
-from exdbsql.engine.query.plan import CHILD_FIELDS, Filter, Join, Plan, Scan, provided_rels, used_rels, walk
+from exdbsql.engine.query.ir.expressions import Column, Compare, Exists, Expr, InSubquery, Quantified, ScalarSubquery
+from exdbsql.engine.query.ir.plan import CHILD_FIELDS, Filter, Join, Plan, Scan, provided_rels, used_rels, walk
 from exdbsql.engine.query.rules import join_costs
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.engine.query.rules.equal_columns import Condition, with_implied

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from exdbsql.engine.query.expressions import Column, Compare, Expr, InList, Logical, conjuncts
-from exdbsql.engine.query.plan import Filter, Join, Plan, Scan, provided_rels, used_rels
+from exdbsql.engine.query.ir.expressions import Column, Compare, Expr, InList, Logical, conjuncts
+from exdbsql.engine.query.ir.plan import Filter, Join, Plan, Scan, provided_rels, used_rels
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from exdbsql.engine.query.expressions import (
+from exdbsql.engine.query.ir.expressions import (
     Call,
     Column,
     Compare,
@@ -23,9 +23,9 @@ from exdbsql.engine.query.expressions import (
     ParamRange,
     Quantified,
 )
-from exdbsql.engine.query.plan import Plan, rewrite, used_rels
+from exdbsql.engine.query.ir.plan import Plan, rewrite, used_rels
 from exdbsql.engine.query.rules.common import Statistics
-from exdbsql.schema.types import BOOLEAN
+from exdbsql.schema.types.sql_types import BOOLEAN
 
 _ANY: Final = "== ANY"
 

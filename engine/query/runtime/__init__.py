@@ -1,6 +1,9 @@
-"""What generated functions call: arithmetic, text, dates, aggregates, with PostgreSQL's semantics.
+"""Functions that generated code calls.
 
 Each module gives its functions in a table `NAMES`; `ALL_NAMES` is the globals that every generated function starts from.
+
+This package may import `schema` and the storage packages of `engine`. Within `engine/query`, it may import `ir`,
+`parser`.
 """
 
 from typing import Final
@@ -9,8 +12,8 @@ from exdbsql.engine.query.runtime import (
     aggregation,
     arithmetic,
     changes,
+    datetimes,
     digests,
-    moments,
     ordering,
     patterns,
     ranges,
@@ -20,14 +23,14 @@ from exdbsql.engine.query.runtime import (
     windows,
 )
 from exdbsql.engine.query.runtime.real_sums import sum_real
-from exdbsql.schema.types import GUARD_NAMES
+from exdbsql.schema.types.sql_types import GUARD_NAMES
 
 ALL_NAMES: Final[dict[str, object]] = {
     **GUARD_NAMES,
     **arithmetic.NAMES,
     **text.NAMES,
     **regular_expressions.NAMES,
-    **moments.NAMES,
+    **datetimes.NAMES,
     "sum_real": sum_real,
     **aggregation.NAMES,
     **relations.NAMES,

@@ -15,8 +15,8 @@ from exdbsql.engine.query.runtime.arithmetic import (
     numeric_square_root,
     out_of_range,
 )
-from exdbsql.schema.interval import Interval
-from exdbsql.schema.size_limits import check_size
+from exdbsql.schema.base.size_limits import check_size
+from exdbsql.schema.values.interval import Interval
 
 _ZERO: Final = Decimal(0)
 

@@ -10,10 +10,10 @@ from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Decim
 from typing import Any, Final, NoReturn
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.decimal_context import EXACT, new_context
+from exdbsql.schema.base.decimal_context import EXACT, new_context
 from exdbsql.schema.errors import DataError, NotSupportedError
-from exdbsql.schema.number_types import NUMERIC_MAX_EXPONENT, NUMERIC_MIN_EXPONENT
-from exdbsql.schema.special_numbers import DECIMAL_NAN, NAN, special
+from exdbsql.schema.types.number_types import NUMERIC_MAX_EXPONENT, NUMERIC_MIN_EXPONENT
+from exdbsql.schema.values.special_numbers import DECIMAL_NAN, NAN, special
 
 NUMERIC_CONTEXT: Final = new_context(
     prec=NUMERIC_MAX_EXPONENT + 1 - NUMERIC_MIN_EXPONENT, Emax=NUMERIC_MAX_EXPONENT, Emin=-200_000

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final
 
-from exdbsql.engine.table import TableStore
-from exdbsql.engine.transaction import Transaction
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
 

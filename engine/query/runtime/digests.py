@@ -7,8 +7,8 @@ vanish). 128 bits: two tables that differ have the same digest by accident once 
 from hashlib import blake2b
 from typing import Any
 
-from exdbsql.engine.transaction import Transaction
-from exdbsql.schema.codec import pack
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.types.codec import pack
 
 _BITS = 128
 

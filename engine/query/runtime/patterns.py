@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any, Final
 
-from exdbsql.engine.index import Index
-from exdbsql.engine.reads import Reads, primary_of
-from exdbsql.engine.table import TableStore
+from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.txn.reads import Reads, primary_of
 
 _LAST: Final = 0x10FFFF
 

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import zip_longest
 from typing import Any
 
-from exdbsql.engine.versions import Row
+from exdbsql.engine.mvcc.versions import Row
 
 
 class Spool:

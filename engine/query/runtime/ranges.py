@@ -6,9 +6,9 @@ from collections.abc import Iterable, Iterator
 from itertools import chain, product
 from typing import Any, Final
 
-from exdbsql.engine.index import Index
-from exdbsql.engine.reads import Reads
-from exdbsql.engine.table import TableStore
+from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.txn.reads import Reads
 
 Part = tuple[Any, ...]
 

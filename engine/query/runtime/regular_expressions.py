@@ -17,13 +17,13 @@ from typing import Any, Final, TypeAlias, TypeVar
 
 import regex
 
-from exdbsql.engine.coercion_rules import uses_old_rules
 from exdbsql.engine.query.runtime.backtracking import Translator, parsed, plain_length, unrolled_size
 from exdbsql.engine.query.runtime.longest_match import EndFinder, end_finder
 from exdbsql.engine.query.runtime.posix_syntax import in_python
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import uses_old_rules
+from exdbsql.schema.base.size_limits import checked_join
 from exdbsql.schema.errors import DataError, OperationalError
-from exdbsql.schema.size_limits import checked_join
 
 LONGEST_SEARCH_S: Final = 5.0
 """Processor time that a search for one match may take."""

@@ -8,8 +8,8 @@ from operator import itemgetter
 from typing import Any, Final, NoReturn
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.array import Array
 from exdbsql.schema.errors import DataError, Error, IntegrityError, ProgrammingError
+from exdbsql.schema.values.array import Array
 
 EMPTY: Final[tuple[Any, ...]] = ()
 

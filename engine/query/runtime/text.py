@@ -6,12 +6,12 @@ from collections.abc import Callable
 from functools import lru_cache
 from typing import Any, AnyStr, Final
 
-from exdbsql.engine.coercion_rules import uses_old_rules
 from exdbsql.engine.query.runtime.letter_case import lower_case, upper_case
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import uses_old_rules
+from exdbsql.schema.base.size_limits import SMALL, byte_length, check_size, checked_join
 from exdbsql.schema.errors import DataError
-from exdbsql.schema.size_limits import SMALL, byte_length, check_size, checked_join
-from exdbsql.schema.text_types import utf8
+from exdbsql.schema.types.text_types import utf8
 
 _MAX_STEPS: Final = 2**22
 """The number of character comparisons allowed in one call into C."""

@@ -11,8 +11,8 @@ from datetime import date
 from typing import Any, Final, NamedTuple
 
 from exdbsql.schema.errors import DataError
-from exdbsql.schema.interval import Interval
-from exdbsql.schema.interval_arithmetic import add_interval
+from exdbsql.schema.values.interval import Interval
+from exdbsql.schema.values.interval_arithmetic import add_interval
 
 Frames = Sequence[Any]
 """For each row of a partition start and end, or start, end, and start and end of the hole between them."""

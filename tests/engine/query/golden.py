@@ -28,14 +28,14 @@ from uuid import UUID
 
 from exdbsql.engine.database import Database
 from exdbsql.engine.query.prepare import Planner
-from exdbsql.schema.array import Array
-from exdbsql.schema.ddl import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
-from exdbsql.schema.enum_value import EnumValue
+from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
-from exdbsql.schema.interval import Interval
-from exdbsql.schema.jsonb import Jsonb
-from exdbsql.schema.text_types import value_to_text
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.types.text_types import value_to_text
+from exdbsql.schema.values.array import Array
+from exdbsql.schema.values.enum_value import EnumValue
+from exdbsql.schema.values.interval import Interval
+from exdbsql.schema.values.jsonb import Jsonb
 
 
 class Session:

@@ -3,8 +3,8 @@
 from exdbsql.engine.database import Database
 from exdbsql.engine.query.prepare import Bound, Planner
 from exdbsql.engine.query.replanning import WatchedRun
-from exdbsql.schema.ddl import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.model.dictionary import Dictionary
 
 SCHEMA = """
 CREATE TABLE a (id integer PRIMARY KEY, b integer NOT NULL);

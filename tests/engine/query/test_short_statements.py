@@ -3,8 +3,8 @@
 import pytest
 
 import exdbsql as exdb
-from exdbsql.session import FEW_BYTES, Session
-from exdbsql.statement_cache import PlannedStatement
+from exdbsql.commands.statement_cache import PlannedStatement
+from exdbsql.session.session import FEW_BYTES, Session
 
 SCHEMA = (
     "CREATE TABLE p (id integer PRIMARY KEY, u integer UNIQUE, v text, n numeric(6, 2) CHECK (n > 0))",

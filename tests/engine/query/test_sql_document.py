@@ -7,13 +7,13 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.database import Database
-from exdbsql.engine.query.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
-from exdbsql.engine.query.bind_special import FORMS
-from exdbsql.engine.query.functions import FUNCTIONS
+from exdbsql.engine.query.binder.special_functions import FORMS
+from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
+from exdbsql.engine.query.functions.scalar import FUNCTIONS
+from exdbsql.engine.query.parser.tokens import SPECIAL_FORMS
 from exdbsql.engine.query.prepare import Planner
-from exdbsql.engine.query.tokens import SPECIAL_FORMS
-from exdbsql.schema.dictionary import Dictionary
 from exdbsql.schema.errors import Error
+from exdbsql.schema.model.dictionary import Dictionary
 
 DOCUMENT = (Path(__file__).parents[3] / "docs" / "sql.md").read_text(encoding="utf-8")
 LISTED = set(

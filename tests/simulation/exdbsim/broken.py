@@ -15,10 +15,10 @@ from exdbsql.cluster.core.messages import Vote as VoteMessage
 from exdbsql.cluster.core.phases import ASKING, LEADER, NORMAL, RECOVERING
 from exdbsql.cluster.core.progress import Progress
 from exdbsql.cluster.core.quorum import QuorumRule
-from exdbsql.cluster.duplicates import _Settled
-from exdbsql.cluster.replica import Replica
+from exdbsql.cluster.replica.deduplication import _Settled
+from exdbsql.cluster.replica.replica import Replica
 from exdbsql.cluster.state_machine import Origin
-from exdbsql.engine.write_set import TableWrites, WriteSet
+from exdbsql.engine.txn.write_set import TableWrites, WriteSet
 
 
 def verdict_by_local_state(replica: Replica) -> None:

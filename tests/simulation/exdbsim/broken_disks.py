@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from exdbsql.cluster.core.entries import Entry
 from exdbsql.cluster.core.phases import LEFT
 from exdbsql.cluster.core.ready import Checkpoint, Save
-from exdbsql.cluster.replica import Replica
+from exdbsql.cluster.replica.replica import Replica
 
 
 def sends_before_it_saves(replica: Replica) -> None:

@@ -7,13 +7,13 @@ from contextlib import AbstractContextManager
 from typing import Any
 from unittest.mock import patch
 
-from exdbsql.cluster.exchange_answers import Answers
-from exdbsql.engine import definitions
-from exdbsql.engine import distributed as engine_distributed
+from exdbsql.cluster.exchange.replies import Answers
 from exdbsql.engine.database import Database
-from exdbsql.engine.distributed import Exchange
-from exdbsql.engine.dots import Dots, KeyDots, merged
-from exdbsql.engine.prepared_exchange import Incoming
+from exdbsql.engine.ddl import definitions
+from exdbsql.engine.mvcc.version_vectors import Dots, KeyDots, merged
+from exdbsql.engine.replication import distributed as engine_distributed
+from exdbsql.engine.replication.distributed import Exchange
+from exdbsql.engine.replication.prepared_exchange import Incoming
 
 # ---- a dot is used twice ----
 

@@ -1,10 +1,10 @@
 """Rules of the exchange broken on purpose, and mistakes that it once made: what the simulator must find."""
 
-from exdbsql.cluster import exchange_frames as frames
-from exdbsql.cluster.exchange import PATIENCE, ExchangeDesk
-from exdbsql.cluster.exchange_answers import Answers
-from exdbsql.cluster.exchange_operations import Scatter
-from exdbsql.cluster.wire import Frame
+from exdbsql.cluster.exchange import frames
+from exdbsql.cluster.exchange.coordinator import PATIENCE, ExchangeDesk
+from exdbsql.cluster.exchange.operations import Scatter
+from exdbsql.cluster.exchange.replies import Answers
+from exdbsql.cluster.transport.wire import Frame
 
 
 class DecidesForItself(ExchangeDesk):

@@ -6,13 +6,13 @@ from contextlib import AbstractContextManager
 from typing import Any
 from unittest.mock import patch
 
-from exdbsql.cluster.exchange import ExchangeDesk
-from exdbsql.engine.distributed import Exchange
-from exdbsql.engine.redo import Redo, Replay
-from exdbsql.exchange_store import ClusterExchangeStore
-from exdbsql.former_lives import FormerLives
-from exdbsql.node_storage import NodeStorage
-from exdbsql.own_parts import OwnParts
+from exdbsql.cluster.exchange.coordinator import ExchangeDesk
+from exdbsql.engine.log.redo import Redo, Replay
+from exdbsql.engine.replication.distributed import Exchange
+from exdbsql.replication.exchange_store import ClusterExchangeStore
+from exdbsql.replication.in_doubt_recovery import FormerLives
+from exdbsql.replication.node_local_writes import OwnParts
+from exdbsql.replication.node_storage import NodeStorage
 
 # ---- R11: what was said to be prepared ----
 

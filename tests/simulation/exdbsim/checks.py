@@ -25,10 +25,10 @@ from typing import TYPE_CHECKING
 
 import msgpack
 
-from exdbsql.cluster.core.core import Core
 from exdbsql.cluster.core.entries import CONFIG, Entry
 from exdbsql.cluster.core.message_codec import configuration_from_wire
 from exdbsql.cluster.core.phases import HALTED, IN_CLUSTER, LEFT
+from exdbsql.cluster.core.raft import Core
 from exdbsql.cluster.core.ready import Founded, Left, PhaseChanged, Ready, Refused
 from exdbsql.cluster.state_machine import Origin
 

@@ -12,10 +12,10 @@ from random import Random
 
 from exdbsim.engine_machine import OPENING, SCHEMA, EngineMachine, Work
 from exdbsql.cluster.state_machine import Origin
-from exdbsql.engine.transaction import Transaction
-from exdbsql.schema import codec
-from exdbsql.schema.ddl import parse_ddl
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error, IntegrityError
+from exdbsql.schema.types import codec
 
 PARENTS = 5
 ALTERATIONS = (

@@ -13,7 +13,7 @@ from exdbsql.cluster.core.configuration import Configuration, Member
 from exdbsql.cluster.core.messages import Message
 from exdbsql.cluster.core.phases import LEADER, NORMAL
 from exdbsql.cluster.core.ready import Marker
-from exdbsql.cluster.replica import Replica, ReplicaConfig
+from exdbsql.cluster.replica.replica import Replica, ReplicaConfig
 
 CLUSTER = 77
 

@@ -7,11 +7,11 @@ at a time; a crash before its last piece leaves what was there without it.
 from random import Random
 
 from exdbsql.cluster.core.ready import Checkpoint, Save, Saved, SnapshotData
-from exdbsql.cluster.disk import replay
+from exdbsql.cluster.replica.disk import replay
 
 
 class Disk:
-    """Keeps one node's part of the log, over all its incarnations (see ``cluster/disk.py``)."""
+    """Keeps one node's part of the log, over all its incarnations (see ``cluster/replica/disk.py``)."""
 
     def __init__(self, eagerness: float = 0.0) -> None:
         """`eagerness`: how likely a checkpoint is, whenever somebody asks whether one is wanted."""

@@ -18,11 +18,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from exdbsim.checks import Violation
-from exdbsql.engine.commits import Changes
 from exdbsql.engine.database import Database
-from exdbsql.engine.dots import Dot, StoreDots, covers, node_of
-from exdbsql.engine.table import TableStore
-from exdbsql.engine.versions import Key, Row
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.version_vectors import Dot, StoreDots, covers, node_of
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn.commits import Changes
 
 BASE = 2
 """A row is known by its first columns: others come and go by ALTER TABLE, which gives no dot."""

@@ -28,16 +28,16 @@ from exdbsim.folder_disk import FolderDisk
 from exdbsim.node import SimNode
 from exdbsql.cluster.core.phases import ENDED
 from exdbsql.cluster.state_machine import TableShipment
-from exdbsql.engine import checkpoints
 from exdbsql.engine.database import Database
-from exdbsql.engine.dots import Dot
-from exdbsql.engine.prepared_exchange import SETTLED_HERE
-from exdbsql.engine.table import TableStore
-from exdbsql.engine.versions import Key
-from exdbsql.engine.wal import log as engine_log
-from exdbsql.schema.ddl import parse_ddl
-from exdbsql.schema.dictionary import Dictionary
+from exdbsql.engine.durability import checkpoints
+from exdbsql.engine.log.wal import log as engine_log
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.version_vectors import Dot
+from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE
+from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError
+from exdbsql.schema.model.dictionary import Dictionary
 
 IN_MEMORY = Path("/dev/shm")
 SMALL_LOG = 6000

@@ -12,13 +12,13 @@ from typing import cast
 
 from exdbsim.engine_machine import Work
 from exdbsim.exchange_machine import ExchangeMachine
-from exdbsql.cluster.machine import CountedMachine
-from exdbsql.cluster.replica import Replica
+from exdbsql.cluster.replica.machine import CountedMachine
+from exdbsql.cluster.replica.replica import Replica
+from exdbsql.cluster.replica.reports import read_transaction_id
 from exdbsql.cluster.state_machine import Origin, StateMachine, transaction_id
-from exdbsql.cluster.views import read_transaction_id
-from exdbsql.engine.transaction import Transaction
-from exdbsql.node_interface import Node
-from exdbsql.node_storage import NodeStorage
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.replication.node_interface import Node
+from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.schema.errors import CommitOutcomeUnknownError, Error, NoQuorumError
 
 Unheard = Callable[[object], object]

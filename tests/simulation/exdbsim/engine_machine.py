@@ -1,6 +1,6 @@
 """The database itself as the simulated state machine: real write sets, real certification, real snapshots.
 
-Each node has an engine and the glue between it and the log (`exdbsql.applied_log`). Transactions are SQL: transfers
+Each node has an engine and the glue between it and the log (`exdbsql.replication.state_machine`). Transactions are SQL: transfers
 between accounts, increments, unique codes, a duty roster under SERIALIZABLE, and DDL that comes and goes. Some are made
 and kept open for a while, so that they meet what others did meanwhile. Every transaction also writes one row of its own
 into a ledger. What must hold after every entry:
@@ -16,21 +16,21 @@ from functools import cache
 from random import Random
 from zlib import crc32
 
-from exdbsql.applied_log import CLOSE, transaction_command
 from exdbsql.cluster.state_machine import Origin
-from exdbsql.engine.commits import PreparedCommit
 from exdbsql.engine.database import Database
 from exdbsql.engine.query.prepare import Planner
 from exdbsql.engine.query.runtime.digests import table_digest
-from exdbsql.engine.transaction import Transaction
-from exdbsql.node_storage import NodeStorage
-from exdbsql.own_parts import OWN_PART
-from exdbsql.replication import Replication
-from exdbsql.schema import codec
-from exdbsql.schema.ddl import parse_ddl
-from exdbsql.schema.dictionary import Dictionary, TableKind
-from exdbsql.schema.difference import Sides
+from exdbsql.engine.txn.commits import PreparedCommit
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.replication.node_local_writes import OWN_PART
+from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.replication.replicator import Replication
+from exdbsql.replication.state_machine import CLOSE, transaction_command
+from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error
+from exdbsql.schema.model.dictionary import Dictionary, TableKind
+from exdbsql.schema.model.difference import Sides
+from exdbsql.schema.types import codec
 
 ACCOUNTS, PEOPLE, EACH = 6, 3, 100
 SCHEMA = """

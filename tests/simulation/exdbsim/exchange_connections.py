@@ -16,7 +16,7 @@ import msgpack
 
 from exdbsim.exchange_telling import told
 from exdbsim.node import SimNode
-from exdbsql.cluster.wire import Frame
+from exdbsql.cluster.transport.wire import Frame
 
 if TYPE_CHECKING:
     from exdbsim.exchange_world import ExchangeWorld

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from exdbsim.exchange_machine import RENAMINGS
 from exdbsim.faults import Faults
 from exdbsql.cluster.core.phases import NORMAL
-from exdbsql.schema import codec
+from exdbsql.schema.types import codec
 
 if TYPE_CHECKING:
     from exdbsim.exchange_world import ExchangeWorld
@@ -50,7 +50,7 @@ class ExchangeFaults(Faults):
             world.at(world.rng.randrange(400, 1500), self._rescue)
 
     def _rename(self) -> None:
-        """What the one that is away cannot follow (``engine/own_rows.py``)."""
+        """What the one that is away cannot follow (``engine/ddl/node_local_rows.py``)."""
         world = self.world
         there = [n for n in world.nodes if n.up and n.id not in self._marooned]
         able = [n for n in there if n.replica.core.phase == NORMAL and not n.replica.core.membership.leaving]

@@ -9,9 +9,9 @@ from exdbsim.checks import Violation
 from exdbsim.dot_ledger import DotLedger, Place
 from exdbsql.cluster.state_machine import TableShipment
 from exdbsql.engine.database import Database
-from exdbsql.engine.dots import Dot
-from exdbsql.engine.write_set import key_from_wire
-from exdbsql.exchange_store import ClusterExchangeStore
+from exdbsql.engine.mvcc.version_vectors import Dot
+from exdbsql.engine.txn.write_set import key_from_wire
+from exdbsql.replication.exchange_store import ClusterExchangeStore
 
 Finished = Callable[[str, bool], None]
 """Is told what became of a prepared operation."""

@@ -4,8 +4,8 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from exdbsim.dot_ledger import DotLedger
-from exdbsql.cluster import exchange_frames as frames
-from exdbsql.schema.codec import unpack_rows
+from exdbsql.cluster.exchange import frames
+from exdbsql.schema.types.codec import unpack_rows
 
 _STEPS = (
     *("ASK_VECTORS", "VECTORS", "WANT", "SHIPMENT", "SHIPPED"),

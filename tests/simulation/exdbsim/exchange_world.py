@@ -29,15 +29,14 @@ from exdbsim.exchange_machine import TABLES, ExchangeMachine
 from exdbsim.exchange_store import CheckedStore, Finished
 from exdbsim.node import SimNode
 from exdbsim.world import TIMING, World
-from exdbsql.cluster import exchange
-from exdbsql.cluster import exchange_frames as frames
 from exdbsql.cluster.core.phases import ENDED, LEFT, NORMAL
 from exdbsql.cluster.core.ready import Event, PhaseChanged, QuorumChanged, VerdictReached
-from exdbsql.cluster.exchange import ExchangeDesk
+from exdbsql.cluster.exchange import coordinator, frames
+from exdbsql.cluster.exchange.coordinator import ExchangeDesk
+from exdbsql.cluster.host.proposals import Proposals
 from exdbsql.cluster.information import ExchangeReport
-from exdbsql.cluster.proposals import Proposals
-from exdbsql.cluster.wire import Frame
-from exdbsql.engine import dots
+from exdbsql.cluster.transport.wire import Frame
+from exdbsql.engine.mvcc import version_vectors
 from exdbsql.schema.errors import (
     ClusterError,
     ClusterStoppedError,
@@ -133,7 +132,7 @@ class ExchangeWorld(World):
         return CheckedStore(node.id, machine.engine, self.ledger, finished)
 
     def _watch_restore(self, node: SimNode, machine: ExchangeMachine) -> None:
-        """Tell of rows that do not outlive another node's definitions (``engine/own_rows.py``)."""
+        """Tell of rows that do not outlive another node's definitions (``engine/ddl/node_local_rows.py``)."""
         restore = machine.restore
 
         def watched(chunks: Iterator[bytes]) -> None:
@@ -284,8 +283,8 @@ class ExchangeWorld(World):
         """Everything is small, so that much happens: shipments of several frames, logs of dots that are compacted, sweeps."""
         with (
             patch.object(frames, "ROWS_PER_FRAME", 2),
-            patch.object(dots, "COMPACT_ABOVE", 3),
-            patch.object(exchange, "SWEEP_EVERY", 6),
+            patch.object(version_vectors, "COMPACT_ABOVE", 3),
+            patch.object(coordinator, "SWEEP_EVERY", 6),
         ):
             super().run()
 

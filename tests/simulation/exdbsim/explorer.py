@@ -31,12 +31,12 @@ from typing import Any
 from exdbsim.checks import Violation
 from exdbsim.machine import Model
 from exdbsql.cluster.core.configuration import Configuration, Member
-from exdbsql.cluster.core.core import Core
 from exdbsql.cluster.core.entries import Append, AppendReply, Entry
 from exdbsql.cluster.core.messages import Answer, Ask, Confirmation, ConfirmRequest, Message, Vote, VoteRequest
 from exdbsql.cluster.core.phases import ASKING, CANDIDATE, CONFIRMING, HALTED, LEADER, NORMAL
+from exdbsql.cluster.core.raft import Core
 from exdbsql.cluster.core.ready import Marker
-from exdbsql.cluster.replica import Replica, ReplicaConfig
+from exdbsql.cluster.replica.replica import Replica, ReplicaConfig
 
 CLUSTER = 77
 Step = tuple[str, ...]

@@ -17,11 +17,11 @@ from typing import NamedTuple
 from exdbsim.checks import Violation
 from exdbsql.cluster.core.ready import Checkpoint, Save, Saved
 from exdbsql.engine.database import Database
-from exdbsql.engine.dots import Dot
-from exdbsql.engine.versions import Key
-from exdbsql.node_storage import NodeStorage
-from exdbsql.schema.dictionary import Dictionary
-from exdbsql.schema.table import TableKind
+from exdbsql.engine.mvcc.version_vectors import Dot
+from exdbsql.engine.mvcc.versions import Key
+from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import TableKind
 
 EAGERNESS = 0.04
 """How likely a checkpoint is, whenever somebody asks whether one is wanted."""

@@ -11,8 +11,8 @@ from typing import Protocol
 from zlib import crc32
 
 from exdbsql.cluster.state_machine import Origin
-from exdbsql.schema.difference import Sides
 from exdbsql.schema.errors import ConflictError
+from exdbsql.schema.model.difference import Sides
 
 WINDOW = 40
 PIECE = 200

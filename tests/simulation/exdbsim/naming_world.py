@@ -1,4 +1,4 @@
-"""A world whose clients name their commits, as sessions over the network do, and ask any node what became of them (exdbsql/commit_names.py).
+"""A world whose clients name their commits, as sessions over the network do, and ask any node what became of them (exdbsql/replication/commit_ids.py).
 
 Each session has one commit under way at a time. Some commits are named under the incarnation before the one that proposes them, as where
 a node has left and joined again between the statement and the commit. What must hold, whichever node is asked, and whenever:
@@ -20,13 +20,13 @@ from exdbsim.checks import Violation
 from exdbsim.engine_machine import EngineMachine
 from exdbsim.node import SimNode
 from exdbsim.world import Breaker, World
-from exdbsql import commit_names
-from exdbsql.applied_log import transaction_command
 from exdbsql.cluster.core.phases import IN_CLUSTER
+from exdbsql.cluster.replica.reports import read_transaction_id
 from exdbsql.cluster.state_machine import Origin
-from exdbsql.cluster.views import read_transaction_id
-from exdbsql.commit_names import BoundName, NamedCommits, refusal
-from exdbsql.engine.transaction import Transaction
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.replication import commit_ids
+from exdbsql.replication.commit_ids import BoundName, NamedCommits, refusal
+from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema.errors import Error, NoQuorumError
 
 FEW = 4
@@ -96,20 +96,20 @@ class NamingMachine(EngineMachine):
     def new_name(self, rng: Random, incarnation: int, *, is_stale: bool) -> bytes:
         """The name of the next commit of some session."""
         if is_stale or not self._idle or rng.random() < 0.3:
-            session = commit_names.bound_session(next(self.world.sessions), incarnation)
+            session = commit_ids.bound_session(next(self.world.sessions), incarnation)
             if is_stale:
-                return commit_names.name_of(session, 1)
+                return commit_ids.name_of(session, 1)
         else:
             session = self._idle.pop(rng.randrange(len(self._idle)))
         self._requests[session] = self._requests.get(session, 0) + rng.randrange(1, 4)
-        return commit_names.name_of(session, self._requests[session])
+        return commit_ids.name_of(session, self._requests[session])
 
     def apply(self, index: int, origin: Origin, command: bytes) -> object:
         result = super().apply(index, origin, command)
         if command[:1] == b"T":
-            name = command[1 : 1 + commit_names.NAME_BYTES]
-            if origin.node_id == self.node_id and name[: commit_names.SESSION_BYTES] in self._requests:
-                self._idle.append(name[: commit_names.SESSION_BYTES])
+            name = command[1 : 1 + commit_ids.NAME_BYTES]
+            if origin.node_id == self.node_id and name[: commit_ids.SESSION_BYTES] in self._requests:
+                self._idle.append(name[: commit_ids.SESSION_BYTES])
             took_effect = not isinstance(result, Exception)
             if self.world is None:
                 self.replayed.append((origin, name, took_effect))
@@ -183,10 +183,10 @@ class NamingWorld(World):
         for cluster, bound in self._names:
             if cluster != node.replica.core.cluster:
                 continue
-            told = commit_names.bound_text(bound.node_id, bound.incarnation, bound.position, bound.name[:8])
+            told = commit_ids.bound_text(bound.node_id, bound.incarnation, bound.position, bound.name[:8])
             request_id = int.from_bytes(bound.name[8:], "big")
             machine: Any = node.machine
-            status = machine.replication.transaction_status(commit_names.text_of_bound(told, request_id))
+            status = machine.replication.transaction_status(commit_ids.text_of_bound(told, request_id))
             self.asked[status] += 1
             if status == "void":
                 self._void.add((cluster, bound.name))
@@ -201,7 +201,7 @@ class NamingWorld(World):
         alive = self.alive()
         for node in alive:
             lives = self.lives(alive)
-            latest = {b.name[: commit_names.SESSION_BYTES]: b for _, b in self._names}.values()
+            latest = {b.name[: commit_ids.SESSION_BYTES]: b for _, b in self._names}.values()
             over = [b for b in self.ask(node) if lives.get(b.node_id) != b.incarnation and b in latest]
             if over and not forced and self._kept > FEW:
                 raise Violation(f"node {node.id} does not know what became of {over[0]}, whose incarnation is over")

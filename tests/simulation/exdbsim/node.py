@@ -8,8 +8,8 @@ from exdbsim.disk import Disk
 from exdbsim.machine import Machine, Model
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.ready import Marker, Ready
-from exdbsql.cluster.disk import DiskKeeper
-from exdbsql.cluster.replica import Replica, ReplicaConfig
+from exdbsql.cluster.replica.disk import DiskKeeper
+from exdbsql.cluster.replica.replica import Replica, ReplicaConfig
 
 
 class SimNode:

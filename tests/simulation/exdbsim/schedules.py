@@ -30,7 +30,7 @@ from exdbsql.cluster.core.configuration import Configuration
 from exdbsql.cluster.core.entries import NOOP, RECOVERY, Append, AppendReply, Entry
 from exdbsql.cluster.core.messages import Answer, Ask, Confirmation, ConfirmRequest, Message, Vote, VoteRequest
 from exdbsql.cluster.core.phases import ASKING, HALTED, LEADER, NORMAL, RECOVERING
-from exdbsql.cluster.replica import Replica
+from exdbsql.cluster.replica.replica import Replica
 
 Breaker = Callable[[Replica], None]
 

@@ -24,7 +24,7 @@ from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.messages import Message
 from exdbsql.cluster.core.phases import ENDED, IN_CLUSTER, LEFT, STOPPED
 from exdbsql.cluster.core.ready import Event, Ready
-from exdbsql.cluster.replica import Replica
+from exdbsql.cluster.replica.replica import Replica
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.schema.errors import CommitOutcomeUnknownError
 

@@ -1,0 +1,511 @@
+"""The leader's side: entries to everybody, acknowledgements, the commit rule, handing over.
+
+Appends are made in `flush`, once per turn of the host: everything proposed in between travels in one message per node.
+
+The commit rule is Raft's: an entry of the leader's own term that a quorum holds is committed, and all before it. Acks
+of recovering nodes count (R6 b). A node that reports itself as recovering gets a RECOVERY entry that names its
+incarnation; when that is committed there, its recovery is over: the leader surely appended it after the node asked.
+
+Entries go at once to as many followers as commit them together with the leader, those that were the first to answer last
+time; to the others a moment later, in fewer and larger messages (:data:`LAG`), where a host is `lazy` (settings). If the
+quick ones do not answer, the host's next `tell` or tick sends everything to everybody, and others are the quick ones then.
+
+That something is committed is news to a follower. It travels with the next entries; by itself, at once, if it is about
+the cluster's own entries or about what the follower itself proposed, for there somebody waits. For the rest a host may
+be `lazy` (settings): then it goes by itself when the host says so, or with the next tick.
+
+A snapshot is made by the thread that carries the commits. So while there are any it is *paced*: a little with each tick. That ends when the log,
+which has to be kept behind the snapshot, outgrows its bounds: the node would never catch up otherwise.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Final
+
+import msgpack
+
+from exdbsql.cluster.core.configuration import Configuration
+from exdbsql.cluster.core.entries import COMMAND, CONFIG, NOOP, READ_MARK, RECOVERY, Append, AppendReply, Entry
+from exdbsql.cluster.core.follower import REFUSED, TAKEN
+from exdbsql.cluster.core.message_codec import configuration_to_wire
+from exdbsql.cluster.core.messages import Heartbeat, HeartbeatReply, SnapshotChunk, SnapshotReply, TimeoutNow
+from exdbsql.cluster.core.phases import LEADER
+from exdbsql.cluster.core.progress import LARGE_IN_FLIGHT, PROBE, REPLICATE, SNAPSHOT, Progress, Transfer
+from exdbsql.cluster.core.quorum import committed_index
+
+if TYPE_CHECKING:
+    from exdbsql.cluster.core.raft import Core
+
+
+LAG: Final = 16
+"""Entries of the log that a follower whose answer is not needed may be behind before it is sent them."""
+
+LAG_BYTES: Final = 64 * 1024
+"""The same for the size of the newest of them."""
+
+PIECES_AT_ONCE: Final = 16
+"""Of a snapshot, in one turn: each takes time to make, and others wait for their commits."""
+
+PIECE_OVERHEAD: Final = 16 * 1024
+"""To make and send a piece takes about as long as so many more bytes in it would."""
+
+
+class Leading:
+    """What a node does while it leads; idle otherwise."""
+
+    def __init__(self, core: Core) -> None:
+        self.core = core
+        self.progress: dict[int, Progress] = {}
+        self.heartbeat_at = 0
+        self.handing_to: int | None = None
+        self.handing_until = 0
+        self.telling = False
+        """Whether this turn tells everybody what is committed."""
+        self._news: dict[int, int] = {}
+        self._news_for_all = 0
+        self._quick: frozenset[int] = frozenset()
+        """Followers that are sent everything at once, because they and this node are a quorum; empty: all are."""
+        self._is_trim = True
+        """Whether one of these less would be no quorum."""
+        self._asking: set[int] = set()
+        """Followers that have proposed entries since the last turn, and wait for them."""
+        self._urgent = 0
+        """Index of the last entry that everybody is sent at once."""
+        self._commit_at_tick = 0
+        self._is_paced = False
+        """Whether snapshots are, until the next tick."""
+
+    # ---- beginning and end ----
+
+    def start(self) -> None:
+        """The election is won: an entry of the own term, so that what is older can be committed."""
+        c = self.core
+        self.progress = {}
+        self.handing_to = None
+        self._news, self._news_for_all = {}, c.log.last_index
+        self._quick, self._urgent = frozenset(), c.log.last_index
+        self._asking.clear()
+        self.sync_members()
+        if c.log.last_index == 0:
+            # A founder's first entry tells the list to nodes that replay the log from its beginning.
+            self.append(CONFIG, msgpack.packb(configuration_to_wire(c.configuration)))
+        else:
+            self.append(NOOP, b"")
+        self._beat()
+
+    def stop(self) -> None:
+        self.progress = {}
+        self.handing_to = None
+        self.core.membership.forget_requests()
+
+    def append(self, kind: int, data: bytes) -> int:
+        """An entry of the leader's own."""
+        c = self.core
+        c.append(Entry(c.term, kind, c.id, c.incarnation, 0, 0, data))
+        self._urgent = c.log.last_index
+        return c.log.last_index
+
+    def accepts(self) -> bool:
+        """Whether proposals are taken: leading, and not about to hand over."""
+        return self.core.role == LEADER and self.handing_to is None
+
+    def expect(self, node_id: int) -> None:
+        """A follower waits for entries that it has proposed."""
+        self._asking.add(node_id)
+
+    def sync_members(self) -> None:
+        """Feed the members and those who join; one who was taken off until it knows of it, or is gone."""
+        c = self.core
+        wanted = c.configuration.ids().union(c.membership.joiners, c.membership.farewells) - {c.id}
+        for node_id in wanted.difference(self.progress):
+            p = Progress(next=c.log.last_index + 1, incarnation=c.present.get(node_id, 0))
+            p.heard_ms = p.moved_ms = c.now
+            self.progress[node_id] = p
+        for node_id in list(c.membership.farewells):
+            if node_id not in c.present or self.progress[node_id].commit >= c.configuration.log_index:
+                c.membership.farewells.discard(node_id)
+        for node_id in self.progress.keys() - wanted:
+            knows = self.progress[node_id].commit >= c.configuration.log_index
+            if not c.configuration.is_joint and (knows or node_id not in c.present):
+                del self.progress[node_id]
+
+    # ---- who is there ----
+
+    def on_connected(self, node_id: int, incarnation: int) -> None:
+        p = self.progress.get(node_id)
+        if p is not None:
+            p.probe()
+            p.heard_ms = p.moved_ms = self.core.now
+            if incarnation:
+                self._learn(p, incarnation)
+
+    def on_disconnected(self, node_id: int) -> None:
+        """Without a quorum of connections there is nothing to lead."""
+        c = self.core
+        self._quick = frozenset()
+        if node_id in self.progress:
+            self.progress[node_id].transfer = None
+        if not c.rule.is_quorum(c.configuration, {c.id, *c.present}):
+            c.become_follower(None)
+        elif self.handing_to == node_id:
+            self.handing_to = None
+
+    def learn_incarnation(self, node_id: int, incarnation: int) -> None:
+        """R6 (c): a node was heard to have started again."""
+        p = self.progress.get(node_id)
+        if p is not None:
+            self._learn(p, incarnation)
+
+    def _learn(self, p: Progress, incarnation: int) -> None:
+        if p.incarnation != incarnation:
+            p.restart(incarnation, self.core.log.last_index + 1)
+
+    def _heard(self, p: Progress, m: AppendReply | HeartbeatReply) -> None:
+        p.heard_ms = self.core.now
+        self._learn(p, m.incarnation)
+        p.recovering = m.recovering
+        missed = p.mark != 0 and p.match >= p.mark and p.commit >= p.mark
+        if m.recovering and (p.mark == 0 or missed) and self.accepts():
+            c = self.core
+            c.append(Entry(c.term, RECOVERY, self._id_of(p), p.incarnation, 0, 0, b""))
+            p.mark = self._urgent = c.log.last_index
+
+    def _id_of(self, p: Progress) -> int:
+        return next(i for i, q in self.progress.items() if q is p)
+
+    def tick(self) -> None:
+        """Heartbeats; and check-quorum: a leader that a quorum no longer answers steps down."""
+        c = self.core
+        self.telling = True
+        self.sync_members()
+        self._pace_snapshots()
+        if c.now >= self.heartbeat_at:
+            self._beat()
+        if not c.rule.is_quorum(c.configuration, self.answering()):
+            c.become_follower(None)
+        elif self.handing_to is not None and c.now >= self.handing_until:
+            self.handing_to = None
+        elif self.handing_to is None and c.membership.leaving:
+            self.hand_over(None)
+
+    def answering(self) -> set[int]:
+        """Who has answered lately, and this node."""
+        recent = self.core.now - 2 * self.core.config.election_ms
+        return {self.core.id} | {i for i, p in self.progress.items() if p.heard_ms >= recent}
+
+    def _beat(self) -> None:
+        c = self.core
+        self.heartbeat_at = c.now + c.config.heartbeat_ms
+        beat = Heartbeat(c.cluster, c.term)
+        for node_id in self.progress:
+            if node_id in c.present:
+                c.send(node_id, beat)
+
+    # ---- answers ----
+
+    def _for_me(self, term: int) -> bool:
+        """Whether an answer is for the term that this node leads; a higher one ends it."""
+        c = self.core
+        if term > c.term:
+            c.adopt_term(term)
+            return False
+        return c.role == LEADER and term == c.term
+
+    def on_append_reply(self, sender: int, m: AppendReply) -> None:
+        p = self.progress.get(sender)
+        if not self._for_me(m.term) or p is None or m.match > self.core.log.last_index:
+            return
+        self._heard(p, m)
+        p.waiting = False
+        if m.match > p.match or m.commit > p.commit:
+            p.moved_ms = self.core.now
+        p.commit = max(p.commit, m.commit)
+        if p.sent_commit < m.commit and m.success:
+            p.sent_commit = m.commit  # it has found out by itself
+        if not m.success:
+            if m.match + 1 < p.next:
+                p.next = max(m.match + 1, p.match + 1)
+                p.probe()
+            return
+        p.match = max(p.match, m.match)
+        p.next = max(p.next, p.match + 1)
+        p.inflight = 0 if p.match == p.next - 1 else max(0, p.inflight - 1)
+        if p.state == PROBE:
+            p.state, p.inflight = REPLICATE, 0
+        if sender == self.handing_to:
+            self._hand_over_if_ready()
+
+    def on_heartbeat_reply(self, sender: int, m: HeartbeatReply) -> None:
+        """Alive; and if nothing that it acknowledges has moved for a while, what was sent is lost."""
+        p = self.progress.get(sender)
+        if not self._for_me(m.term) or p is None:
+            return
+        self._heard(p, m)
+        if not p.owes_answer():
+            p.moved_ms, p.patience = self.core.now, 1
+        elif p.has_lost(self.core.now, self.core.config.heartbeat_ms) and not (p.transfer and p.transfer.rewind()):
+            p.next = p.match + 1 if p.match else min(p.next, m.last_index + 1)
+            p.probe()
+
+    def on_snapshot_reply(self, sender: int, m: SnapshotReply) -> None:
+        p = self.progress.get(sender)
+        if not self._for_me(m.term) or p is None or p.transfer is None or m.log_index != p.transfer.log_index:
+            return
+        p.heard_ms = self.core.now
+        self._learn(p, m.incarnation)
+        if p.transfer is None:
+            return
+        if m.wanted == TAKEN:
+            place = min(m.log_index, self.core.log.last_index)
+            p.match = max(p.match, place)
+            p.commit = max(p.commit, place)  # it may say no more: where the cluster's end is in it, it has ended
+            p.next, p.moved_ms, p.taken_bytes = p.match + 1, self.core.now, p.transfer.made_bytes
+            p.probe()
+        elif m.wanted == REFUSED:
+            p.probe()
+        else:
+            if m.wanted > p.transfer.wanted:
+                p.moved_ms = self.core.now
+            p.transfer.acknowledge(m.wanted)
+
+    # ---- one turn's work ----
+
+    def flush(self) -> None:
+        """Commit what a quorum holds, go on with changes of members, and send everybody what it lacks."""
+        c = self.core
+        self._commit()
+        last = c.log.last_index
+        c.membership.proceed()
+        if c.log.last_index != last:
+            self._commit()
+        if c.role != LEADER:
+            return
+        if self._asking:
+            self._prefer_asking()
+        patient = self._may_wait_for_quick()
+        for node_id, p in self.progress.items():
+            if node_id in c.present and not (patient and self._is_spared(node_id, p)):
+                self._feed(node_id, p)
+        self.telling = False
+
+    def _prefer_asking(self) -> None:
+        """Who waits for entries of its own is sent them first, where that is a quorum: it commits them as soon as it has them."""
+        asking = [i for i in self._asking if self.core.is_quorum_with(i)]
+        self._asking.clear()
+        if asking and self._quick:
+            self._quick = frozenset(asking)
+            self._is_trim = len(asking) == 1
+
+    def _may_wait_for_quick(self) -> bool:
+        """Whether the quick followers are enough for now."""
+        c, progress, quick = self.core, self.progress, self._quick
+        if self.telling or not quick or not c.config.lazy or self.handing_to is not None:
+            return False
+        if c.configuration.outgoing is not None:
+            return False
+        log = c.log
+        if self._urgent > c.commit or (log.last_index > c.commit and len(log.entry(log.last_index).data) > LAG_BYTES):
+            return False
+        for node_id in quick:
+            p = progress.get(node_id)
+            if p is None or p.state != REPLICATE or node_id not in c.present:
+                return False
+        return True
+
+    def _is_spared(self, to: int, p: Progress) -> bool:
+        """Whether a follower is sent what it lacks later: it is up to date but for the newest, and does not wait for that."""
+        c = self.core
+        return (
+            to not in self._quick
+            and to not in c.membership.joiners
+            and to not in c.membership.farewells
+            and p.state == REPLICATE
+            and not p.recovering
+            and c.log.last_index - p.next < LAG
+            and p.sent_commit >= self._news_for_all
+            and p.sent_commit >= self._news.get(to, 0)
+            and p.next > self._urgent
+        )
+
+    def _note_quick(self, index: int) -> None:
+        """`index` is committed: who holds it were quick, as many as are needed."""
+        c = self.core
+        quick = {i for i, p in self.progress.items() if p.match >= index}
+        if quick == self._quick and self._is_trim:
+            return
+        self._is_trim = True
+        if len(quick) > 1 or not self._needs_others():
+            for node_id in sorted(quick - self._quick) + sorted(quick & self._quick):
+                if c.rule.is_quorum(c.configuration, (quick - {node_id}) | {c.id}):
+                    quick.discard(node_id)
+        self._quick = frozenset(quick)
+
+    def _commit(self) -> None:
+        c = self.core
+        if c.role != LEADER or c.log.last_index == c.commit:
+            return
+        own = c.stable if c.config.durable else c.log.last_index
+        if self._quick and not any(p.match > c.commit for p in self.progress.values()) and self._needs_others():
+            return  # nobody has acknowledged anything new
+        matches = [(i, p.match) for i, p in self.progress.items()]
+        matches.append((c.id, own))
+        index = self.committed(matches)
+        if index > c.commit and c.log.term_at(index) == c.term:
+            if c.config.lazy:
+                self._note_news(c.commit + 1, index)
+                self._note_quick(index)
+            c.commit_to(index)
+
+    def _needs_others(self) -> bool:
+        """Whether what this node alone holds is surely not committed."""
+        c = self.core
+        return c.rule.callback is None and not c.is_quorum_with(c.id)
+
+    def _note_news(self, first: int, last: int) -> None:
+        """Who waits for these, which are committed now."""
+        log, news = self.core.log, self._news
+        for index in range(first, last + 1):
+            entry = log.entry(index)
+            if entry.kind == COMMAND or entry.kind == READ_MARK:
+                news[entry.node_id] = index
+            else:
+                self._news_for_all = index
+
+    def _is_news(self, to: int, p: Progress) -> bool:
+        """Whether a follower is to hear at once of what is committed."""
+        if self.telling or not self.core.config.lazy or p.recovering:
+            return True
+        return p.sent_commit < self._news_for_all or p.sent_commit < self._news.get(to, 0)
+
+    def owes_news(self) -> bool:
+        """Whether a follower that is there has not been sent the whole log, or not been told of all that is committed."""
+        c = self.core
+        commit, last = c.commit, c.log.last_index
+        return any((p.sent_commit < commit or p.next <= last) and i in c.present for i, p in self.progress.items())
+
+    def committed(self, matches: list[tuple[int, int]]) -> int:
+        """The highest index that a quorum holds, by what each node acknowledged."""
+        return committed_index(self.core.rule, self.core.configuration, matches)
+
+    def _feed(self, to: int, p: Progress) -> None:
+        c, log = self.core, self.core.log
+        if p.state == SNAPSHOT:
+            self._feed_snapshot(to, p)
+            return
+        if p.next <= log.base_index or (p.next == 1 and log.last_index and to in c.begin_elsewhere):
+            if c.membership.leaving:
+                return  # this node's state machine stands still already; its successor has the state
+            self._begin_snapshot(p)
+            self._feed_snapshot(to, p)
+        elif p.state == PROBE:
+            if not p.waiting:
+                p.waiting = True
+                self._append_to(to, p, 0 if p.match == 0 and p.next > 1 else c.config.max_append_entries)
+        else:
+            while p.next <= log.last_index and p.inflight < (
+                LARGE_IN_FLIGHT if p.is_far_behind else c.config.max_inflight
+            ):
+                self._append_to(to, p, c.config.max_append_entries)
+                p.is_far_behind = p.next <= log.last_index
+            if p.sent_commit < c.commit and p.next > log.last_index and self._is_news(to, p):
+                self._append_to(to, p, 0)
+
+    def _append_to(self, to: int, p: Progress, max_entries: int) -> None:
+        c, log = self.core, self.core.log
+        prev = p.next - 1
+        entries = log.batch(p.next, max_entries, c.config.max_append_bytes) if max_entries else ()
+        term = log.term_at(prev)
+        assert term is not None
+        c.send(to, Append(c.cluster, c.term, prev, term, entries, c.commit, c.begun.get(term, 0)))
+        p.inflight += 1
+        p.sent_commit = min(c.commit, prev + len(entries))
+        if p.state == REPLICATE:
+            p.next += len(entries)
+
+    # ---- snapshots ----
+
+    def _begin_snapshot(self, p: Progress) -> None:
+        index, term, configuration = self.core.snapshot_place()
+        p.transfer = Transfer(index, term, _with_head(configuration, self.core.port.pieces()))
+        p.state = SNAPSHOT
+
+    def begin_snapshots(self) -> None:
+        """The state machine is about to stand still: who lacks what is compacted away, or may lack it, could not be given it later."""
+        c = self.core
+        for node_id, p in self.progress.items():
+            if node_id in c.present and p.match < c.log.base_index and p.transfer is None:
+                p.next = p.match + 1
+                self._begin_snapshot(p)
+
+    def _pace_snapshots(self) -> None:
+        c = self.core
+        self._is_paced = c.commit > self._commit_at_tick and c.is_log_within_bounds
+        self._commit_at_tick = c.commit
+        for p in self.progress.values():
+            if p.transfer is not None:
+                p.transfer.spent_bytes = 0
+
+    def _feed_snapshot(self, to: int, p: Progress) -> None:
+        c, transfer = self.core, p.transfer
+        assert transfer is not None
+        for _ in range(PIECES_AT_ONCE):
+            if self._is_paced and transfer.spent_bytes >= c.config.snapshot_pace_bytes:
+                return
+            piece = transfer.next_piece()
+            if piece is None:
+                return
+            number, data, last = piece
+            transfer.spent_bytes += len(data) + PIECE_OVERHEAD
+            c.send(to, SnapshotChunk(c.cluster, c.term, transfer.log_index, transfer.term, number, last, data))
+
+    def needed_from(self) -> int:
+        """The lowest log index that a connected follower still needs."""
+        c = self.core
+        lowest = c.log.last_index + 1
+        for node_id, p in self.progress.items():
+            if node_id in c.present:
+                lowest = min(lowest, p.transfer.log_index + 1 if p.transfer else p.match + 1)
+        return lowest
+
+    def snapshot_bytes(self) -> int:
+        """Size of the largest snapshot that a connected follower is being sent, or has been sent and lacks much still."""
+        present = self.core.present
+        return max((p.snapshot_bytes() for i, p in self.progress.items() if i in present), default=0)
+
+    # ---- handing over ----
+
+    def hand_over(self, to: int | None) -> None:
+        """Let another node lead: `to`, or the connected voter that holds most and is not recovering."""
+        c = self.core
+        if c.role != LEADER:
+            return
+        fit = [
+            (p.match, c.configuration.rank(i), i)
+            for i, p in self.progress.items()
+            if i in c.present and not p.recovering and c.configuration.rank(i) > 0 and (to is None or i == to)
+        ]
+        if not fit:
+            return
+        self.handing_to = max(fit)[2]
+        self.handing_until = c.now + c.config.election_ms
+        self._hand_over_if_ready()
+
+    def _hand_over_if_ready(self) -> None:
+        c = self.core
+        assert self.handing_to is not None
+        if self.progress[self.handing_to].match == c.log.last_index:
+            c.send(self.handing_to, TimeoutNow(c.cluster, c.term))
+
+    def flush_farewell(self) -> None:
+        """This node leads and is taken off the list: the others should hear that it is committed."""
+        c = self.core
+        if c.role == LEADER:
+            for node_id, p in self.progress.items():
+                if node_id in c.present and p.state == REPLICATE:
+                    self._append_to(node_id, p, c.config.max_append_entries)
+
+
+def _with_head(configuration: Configuration, pieces: Iterator[bytes]) -> Iterator[bytes]:
+    yield msgpack.packb(configuration_to_wire(configuration))
+    yield from pieces

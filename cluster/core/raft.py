@@ -1,0 +1,619 @@
+"""The consensus core of one node: Raft with ranks, diskless restart, joint membership, founding. Sans-IO.
+
+Rules (DESIGN.md section 5), and where they live:
+
+R5   a committed entry is never truncated                follower.py
+R6   diskless restart: (a) recovery.py, (b) (b') ballot.py and elections.py, (c) leader.py
+R7   changes of members and ranks are joint              membership.py, quorum.py
+R8   first start                                         bootstrap.py
+
+What a durable node saves, and begins with, is in persistence.py.
+
+This module holds what these share: phase, term, vote, log, configuration, commit index, who is connected; and the
+dispatch of messages. It has no clock (time comes with `tick`), no random source (a seed comes with the settings), no
+thread and no socket. What is to be sent collects in `out`, what is to be told in `events`.
+
+Phases of a node::
+
+    waiting ──> founded ───────────────┐          a first start; no marker anywhere
+       │                               v
+       └──────> asking ──> recovering ──> normal ──> left | stopped
+                  ^ a marker, no log                 halted (R5): from any phase with a log
+
+Left out: leases, reads without the log (a read mark is an entry), flow control across several leaders.
+"""
+
+import random
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, Final, Protocol
+
+import msgpack
+
+from exdbsql.cluster.core import messages as msg
+from exdbsql.cluster.core.bootstrap import Founding
+from exdbsql.cluster.core.configuration import EMPTY, Configuration, Member
+from exdbsql.cluster.core.elections import Elections
+from exdbsql.cluster.core.entries import CONFIG, RECOVERY, Append, AppendReply, Entry
+from exdbsql.cluster.core.follower import Following
+from exdbsql.cluster.core.leader import Leading
+from exdbsql.cluster.core.lineage import Lineage
+from exdbsql.cluster.core.log import Log
+from exdbsql.cluster.core.membership import Membership
+from exdbsql.cluster.core.message_codec import configuration_from_wire, configuration_to_wire
+from exdbsql.cluster.core.messages import Message
+from exdbsql.cluster.core.persistence import Saving
+from exdbsql.cluster.core.phases import (
+    ASKING,
+    ENDED,
+    FOLLOWER,
+    FOUNDED,
+    HALTED,
+    IN_CLUSTER,
+    LEADER,
+    LEFT,
+    NOBODY,
+    NORMAL,
+    RECOVERING,
+    STOPPED,
+    VOTING,
+    WAITING,
+)
+from exdbsql.cluster.core.quorum import QuorumRule
+from exdbsql.cluster.core.ready import (
+    Diverged,
+    Event,
+    LeaderChanged,
+    Left,
+    Marker,
+    MembersChanged,
+    PhaseChanged,
+    PresenceChanged,
+    QuorumChanged,
+    SnapshotData,
+)
+from exdbsql.cluster.core.recovery import Recovery
+from exdbsql.cluster.core.settings import ReplicaConfig
+from exdbsql.schema.errors import ClusterStoppedError
+
+LATEST: Final = 8
+"""Entries that are never compacted away, however large: a follower that is just behind them would need a snapshot."""
+
+_FRESH: Final = frozenset({msg.PreVote, msg.VoteRequest, msg.ConfirmRequest, Append, msg.Heartbeat})
+"""What a node that has agreed to found takes part in."""
+
+
+class SnapshotPort(Protocol):
+    """Where the core gets and puts the replicated state; the replica implements it."""
+
+    def pieces(self) -> Iterator[bytes]:
+        """The state at the applied index, in bounded pieces; later applies do not disturb it."""
+        ...
+
+    def install(self, pieces: Sequence[bytes], log_index: int) -> None:
+        """Replace the state; atomic. May raise any Error."""
+        ...
+
+
+class Core:
+    """Shared state and dispatch; the parts do the work."""
+
+    def __init__(self, config: ReplicaConfig, port: SnapshotPort) -> None:
+        self.config = config
+        self.port = port
+        self.id = config.node_id
+        self.incarnation = config.incarnation
+        self.me = Member(config.node_id, config.addr, config.rank)
+        self.rule = QuorumRule(config.node_id, config.quorum_callback)
+        self.random = random.Random(config.seed)
+        self.now = 0
+        self.deadline = 0
+        self._last_tick: int | None = None
+
+        self.phase = WAITING
+        self.cluster = 0
+        self.lineage: Lineage = ()
+        self.term = 0
+        self.voted_for = NOBODY
+        self.voted_incarnation = 0
+        self.voted_recovering = False
+        self.role = FOLLOWER
+        self.leader: int | None = None
+        self.heard_leader_ms = -1
+        self.log = Log()
+        self.begun: dict[int, int] = {}
+        """Term -> incarnation of the leader whose entry begins it in this log. Where an application's quorum rule has let
+        two lead in one term, index and term do not tell their entries apart, and this does (R5)."""
+        self.commit = 0
+        self.applied = 0
+        self.stable = 0
+        self.configurations: list[Configuration] = [EMPTY]
+        self.adopted = EMPTY
+        self.configuration = EMPTY
+        self.special: list[int] = []
+        self.known: dict[int, Member] = {m.node_id: m for m in config.members}
+        self.begin_elsewhere: set[int] = set()
+        """Nodes whose state machine does not begin where this one's did (the host knows): the log from its first entry on is not for them."""
+        self.known[self.id] = self.me
+        self.present: dict[int, int] = {}
+        self.leaderless_since = 0
+        self._missed_a_leader = False
+
+        self.out: list[tuple[int, Message]] = []
+        self.events: list[Event] = []
+        self.marker: Marker | None = None
+        self.remove_marker = False
+        self.last_marker = config.marker
+        """What this node's marker says, or said last."""
+        self._own_mark = 0
+        """Index of the last mark in the log that a life of this node began."""
+        self._announced: dict[int, Member] = {}
+        self._had_quorum = False
+        self._pairs: tuple[Configuration, dict[int, bool]] = (EMPTY, {})
+        self._told_members: tuple[Member, ...] = ()
+        self.holds_what_it_promised = False
+        """Whether this node is normal, or ended as a normal one; one that recovers has forgotten something."""
+        self.hard_changed = False
+        """Term or vote are not saved as they are; below: from which entry on, and which snapshot."""
+        self.unsaved_from: int | None = None
+        self.unsaved_snapshot: SnapshotData | None = None
+
+        self.elections = Elections(self)
+        self.leading = Leading(self)
+        self.following = Following(self)
+        self.recovery = Recovery(self)
+        self.founding = Founding(self)
+        self.membership = Membership(self)
+        self.saving = Saving(self)
+        self._handlers = self._handlers_by_kind()
+        self._begin()
+
+    def _handlers_by_kind(self) -> dict[type[Any], Callable[[int, Any], None]]:
+        return {
+            msg.Hello: self.founding.on_hello,
+            msg.Found: self.founding.on_found,
+            msg.FoundReply: self.founding.on_found_reply,
+            msg.Ask: self.recovery.on_ask,
+            msg.Answer: self.recovery.on_answer,
+            msg.PreVote: self.elections.on_pre_vote,
+            msg.PreVoteReply: self.elections.on_pre_vote_reply,
+            msg.VoteRequest: self.elections.on_vote_request,
+            msg.Vote: self.elections.on_vote,
+            msg.ConfirmRequest: self.elections.on_confirm_request,
+            msg.Confirmation: self.elections.on_confirmation,
+            msg.TimeoutNow: self.elections.on_timeout_now,
+            Append: self.following.on_append,
+            msg.Heartbeat: self.following.on_heartbeat,
+            msg.SnapshotChunk: self.following.on_snapshot_chunk,
+            AppendReply: self.leading.on_append_reply,
+            msg.HeartbeatReply: self.leading.on_heartbeat_reply,
+            msg.SnapshotReply: self.leading.on_snapshot_reply,
+            msg.Join: self.membership.on_join,
+            msg.JoinRefused: self.membership.on_join_refused,
+            msg.Leave: self.membership.on_leave,
+        }
+
+    def _begin(self) -> None:
+        """Where a start leads: a durable node goes on, one with a marker asks, the others wait (R8)."""
+        marker = self.config.marker
+        if marker is not None:
+            self.cluster, self.lineage = marker.cluster, marker.lineage
+            self.adopted = marker.configuration
+        if self.saving.load():
+            self.enter(NORMAL)
+        elif marker is not None and marker.founding:
+            self.founding.resume(marker)
+        elif marker is not None:
+            self.recovery.start()
+        else:
+            self.refresh()
+
+    # ---- what happens ----
+
+    def tick(self, now_ms: int) -> None:
+        """Time passed. A gap longer than a third of the election time-out counts as just that (a host held up)."""
+        if self._last_tick is not None:
+            self.now += max(0, min(now_ms - self._last_tick, self.config.election_ms // 3))
+        self._last_tick = now_ms
+        if self.phase in ENDED:
+            return
+        self.founding.tick()
+        self.recovery.tick()
+        self.membership.tick()
+        if self._is_leaderless() and not self._missed_a_leader:
+            self._missed_a_leader = True  # from now on others count by what they say of themselves
+            self.refresh_presence()
+        if self.role == LEADER:
+            self.leading.tick()
+        elif self.phase in IN_CLUSTER and self.now >= self.deadline:
+            self.elections.time_out()
+
+    def step(self, sender: int, message: Message) -> None:
+        """A message of a verified sender."""
+        if self.phase in ENDED or sender == self.id:
+            return
+        if self.phase == NORMAL and isinstance(message, (Append, AppendReply)):  # nearly all: the same, in short
+            if message.cluster == self.cluster != 0 and message.term <= msg.MAX_NUMBER:
+                self._handlers[type(message)](sender, message)
+            return
+        kind = type(message)
+        handler = self._handlers.get(kind)
+        if handler is None:
+            return
+        if kind is not msg.Hello and kind is not msg.Found and kind is not msg.FoundReply:
+            if message.cluster != self.cluster or self.cluster == 0 or getattr(message, "term", 0) > msg.MAX_NUMBER:
+                return
+            if self.phase in (WAITING, FOUNDED) and kind not in _FRESH:
+                return
+            if self.phase == ASKING and kind is not msg.Answer and kind is not msg.JoinRefused:
+                return  # R6 (a): no vote, no acknowledgement, no answer
+        handler(sender, message)
+
+    def connected(self, node_id: int, incarnation: int) -> None:
+        """The transport reaches this node now."""
+        if node_id == self.id:
+            return
+        self.present[node_id] = incarnation
+        self.founding.greet(node_id)
+        self.recovery.ask(node_id)
+        self.leading.on_connected(node_id, incarnation)
+        self.refresh_presence()
+
+    def disconnected(self, node_id: int) -> None:
+        """It no longer does. A leader without quorum steps down at once; a follower stands soon."""
+        self.present.pop(node_id, None)
+        self.founding.forget(node_id)
+        if self.role == LEADER:
+            self.leading.on_disconnected(node_id)
+        elif node_id == self.leader:
+            self.set_leader(None)
+            self.heard_leader_ms = -1
+            soon = self.now + self.random.randrange(self.config.heartbeat_ms, self.config.election_ms)
+            self.deadline = min(self.deadline, soon)
+        self.refresh_presence()
+
+    def flush(self) -> None:
+        """What collects between two turns goes out together: commit, and the appends for everybody."""
+        if self.role == LEADER:
+            self.leading.flush()
+        else:
+            self.following.flush()
+
+    def own_list(self) -> set[int]:
+        """Ids of the list that this node was started with, itself included."""
+        return {m.node_id for m in self.config.members if m.addr or m.node_id == self.id} | {self.id}
+
+    def learn_peer(self, member: Member) -> None:
+        """A node that is to be connected with was heard of."""
+        if self.known.get(member.node_id) != member:
+            self.known[member.node_id] = member
+            self.events.append(MembersChanged(self.configuration.members))
+
+    @property
+    def has_marker(self) -> bool:
+        """Whether this node has, or had, a marker of a cluster (R8)."""
+        return self.last_marker is not None
+
+    # ---- sending ----
+
+    def send(self, to: int, message: Message) -> None:
+        self.out.append((to, message))
+
+    def broadcast(self, message: Message) -> None:
+        """To everyone who is connected."""
+        for node_id in self.present:
+            self.out.append((node_id, message))
+
+    # ---- phase, term, role ----
+
+    def enter(self, phase: str) -> None:
+        """Go to another phase."""
+        if phase == self.phase:
+            return
+        self.phase = phase
+        if phase not in ENDED:
+            self.holds_what_it_promised = phase == NORMAL
+        self.events.append(PhaseChanged(phase))
+        if phase in ENDED:
+            self.become_follower(None)
+        self.reset_deadline()
+        self.refresh()
+
+    def start_over(self) -> None:
+        """Forget everything, as in a crash: only for a node without a disk, and without an entry."""
+        assert not self.log.last_index and not self.config.durable
+        self.become_follower(None)
+        self.term, self.voted_for, self.voted_incarnation = 0, NOBODY, 0
+        self.adopted, self.configurations = EMPTY, [EMPTY]
+        self.recovery.start()
+
+    def halt(self, text: str) -> None:
+        """R5: stop, keep the data, and say so."""
+        self.events.append(Diverged(text))
+        self.enter(HALTED)
+
+    def adopt_term(self, term: int) -> None:
+        """A higher term was seen: follow in it, with a vote to give."""
+        if term > self.term:
+            self.term = term
+            self.voted_for = NOBODY
+            self.voted_incarnation = 0
+            self.hard_changed = True
+            self.become_follower(None)
+            if self.phase == FOUNDED:
+                self.enter(NORMAL)
+
+    def vote_for(self, candidate: int, incarnation: int) -> None:
+        self.voted_for, self.voted_incarnation = candidate, incarnation
+        self.voted_recovering = self.phase == RECOVERING
+        self.hard_changed = True
+
+    def become_follower(self, leader: int | None) -> None:
+        if self.role == LEADER:
+            self.leading.stop()
+        self.role = FOLLOWER
+        self.set_leader(leader)
+
+    def set_leader(self, leader: int | None) -> None:
+        if leader != self.leader:
+            self.leader = leader
+            self.leaderless_since = self.now
+            self._missed_a_leader = False
+            if leader is not None:
+                self.founding.told.clear()  # from before it led: who has no leader again asks again what the others are
+            self.events.append(LeaderChanged(leader, self.term))
+            self.refresh_presence()
+
+    def reset_deadline(self) -> None:
+        self.deadline = self.now + self.config.election_ms + self._below(self.config.election_ms)
+
+    def _below(self, bound: int) -> int:
+        """What ``random.randrange(bound)`` gives, without its detours: each message of a leader asks for one."""
+        bits = bound.bit_length()
+        number = self.random.getrandbits(bits)
+        while number >= bound:
+            number = self.random.getrandbits(bits)
+        return number
+
+    def fork(self) -> str:
+        """An operator's word that the rest is gone for good: a cluster of this node alone, under a new id (R8)."""
+        if self.phase in (LEFT, STOPPED):
+            raise ClusterStoppedError(f"this node is {self.phase}: start it again first")
+        alone = self.me._replace(rank=max(1, self.me.rank))
+        if self.phase not in IN_CLUSTER and self.phase != HALTED:
+            self.founding.found_alone(alone)
+            return "This node held no state: it begins an empty cluster of its own; all replicated rows are lost."
+        old, held = self.cluster, self.log.last_index
+        self.become_follower(None)
+        self.cluster, self.lineage = self.founding.new_id(), ()
+        self.enter(NORMAL)
+        self.adopt_term(self.term + 1)
+        self.vote_for(self.id, self.incarnation)
+        data = msgpack.packb(configuration_to_wire(Configuration(0, (alone,))))
+        self.append(Entry(self.term, CONFIG, self.id, self.incarnation, 0, 0, data))
+        self.elections.lead()
+        return (
+            f"Cluster {old:016x} goes on as {self.cluster:016x} with this node alone, from entry {held}: commits that did"
+            " not reach this node are lost, and some that were never confirmed to their writers may now count."
+        )
+
+    # ---- log and configuration ----
+
+    def append(self, entry: Entry) -> None:
+        """Add an entry; a configuration is in force from here on (R7)."""
+        if entry.term != self.log.last_term:
+            self.begun[entry.term] = entry.incarnation
+        self.log.append(entry)
+        if entry.kind == CONFIG:
+            index = self.log.last_index
+            decoded = configuration_from_wire(msgpack.unpackb(entry.data))
+            self.configurations.append(decoded._replace(log_index=index, term=entry.term))
+            self.special.append(index)
+            self.refresh()
+        elif entry.kind == RECOVERY:
+            self.special.append(self.log.last_index)
+            if entry.node_id == self.id:
+                self._own_mark = self.log.last_index
+        if self.unsaved_from is None:
+            self.unsaved_from = self.log.last_index
+
+    def truncate_from(self, index: int) -> None:
+        """Drop uncommitted entries that another leader's history does not have."""
+        assert index > self.commit, "R5: a committed entry is never truncated"
+        self.log.truncate_from(index)
+        self.begun = {t: leader for t, leader in self.begun.items() if t <= self.log.last_term}
+        self.unsaved_from = index if self.unsaved_from is None else min(self.unsaved_from, index)
+        self.stable = min(self.stable, index - 1)
+        while self.special and self.special[-1] >= index:
+            self.special.pop()
+        if self._own_mark >= index:
+            self._own_mark = 0
+        if self.configurations[-1].log_index >= index:
+            while self.configurations[-1].log_index >= index:
+                self.configurations.pop()
+            self.refresh()
+
+    def commit_to(self, index: int) -> None:
+        """Everything up to `index` is committed; the cluster's own entries take effect."""
+        if index <= self.commit:
+            return
+        self.commit = index
+        while self.special and self.special[0] <= index:
+            place = self.special.pop(0)
+            entry = self.log.entry(place)
+            if entry.kind == RECOVERY:
+                self.recovery.on_mark(entry)
+            else:
+                self._committed_configuration(place)
+
+    def _committed_configuration(self, index: int) -> None:
+        place = next(i for i, c in enumerate(self.configurations) if c.log_index == index)
+        # Only a change that takes this node off ends it, and only the last one of this life: a log that is replayed, or
+        # that is older than this node's return, may tell of an earlier one.
+        self.membership.on_committed(self.configurations[place])
+        if place and self.id in self.configurations[place - 1].ids() and index > self._own_mark:
+            self._end_if_off(self.configurations[place])
+        while len(self.configurations) > 1 and self.configurations[1].log_index <= self.log.base_index:
+            self.configurations.pop(0)
+
+    def _end_if_off(self, configuration: Configuration) -> None:
+        """A committed list is without this node, which was a member: it has left. (Not while it recovers: then this
+        may be history of an earlier membership.)"""
+        if not configuration.is_joint and self.phase == NORMAL and self.id not in configuration.ids():
+            self.leading.flush_farewell()
+            self.end_membership()
+
+    def end_membership(self) -> None:
+        """This node is off the list for good, in this incarnation."""
+        self.remove_marker = True
+        self.events.append(Left())
+        self.enter(LEFT)
+
+    def restore(self, index: int, term: int, configuration: Configuration, pieces: Sequence[bytes]) -> None:
+        """Take a snapshot in place of the log. May raise what the state machine raises; then nothing changed."""
+        self.port.install(pieces, index)
+        was_member = self.id in self.configurations[-1].ids()
+        self.log.reset(index, term)
+        self.begun.clear()
+        self.commit = self.applied = self.stable = index
+        self.configurations = [configuration]
+        self.special.clear()
+        self.unsaved_from = None
+        if self.config.durable:
+            self.unsaved_snapshot = SnapshotData(index, term, configuration, tuple(pieces))
+        self.refresh()
+        self.membership.on_committed(configuration)
+        if was_member:
+            self._end_if_off(configuration)
+
+    @property
+    def is_log_within_bounds(self) -> bool:
+        """Whether it has no more entries and bytes than the settings say."""
+        return len(self.log) <= self.config.compact_entries and self.log.size <= self.config.compact_bytes
+
+    def compact(self) -> None:
+        """Keep the log within its bounds. What connected followers still need is kept, up to four times as much, or up to the size of a
+        snapshot that one of them is sent: without what is written meanwhile it would need another one, as long as somebody writes.
+        """
+        log, config = self.log, self.config
+        if self.is_log_within_bounds:
+            return
+        if self.membership.leaving:
+            return  # the state machine stands still: the log is all that this node could give a successor
+        entries = config.compact_entries // 2
+        drop_to = min(self.applied, log.last_index - min(entries, LATEST))
+        is_short = len(log) <= 4 * config.compact_entries and log.size <= 4 * config.compact_bytes
+        if is_short or log.size <= self.leading.snapshot_bytes():
+            drop_to = min(drop_to, self.leading.needed_from() - 1)
+            if drop_to - log.base_index < len(log) // 8:
+                return  # the rest is moved each time, and a follower that catches up answers often
+        target = log.first_within(entries, config.compact_bytes // 2, drop_to) - 1
+        if target <= log.base_index:
+            return
+        log.compact_to(target)
+        self.begun = {t: leader for t, leader in self.begun.items() if t >= log.base_term}
+        while len(self.configurations) > 1 and self.configurations[1].log_index <= target:
+            self.configurations.pop(0)
+
+    def snapshot_place(self) -> tuple[int, int, Configuration]:
+        """Index, term and configuration of a snapshot that is made now."""
+        term = self.log.term_at(self.applied)
+        assert term is not None
+        return self.applied, term, [c for c in self.configurations if c.log_index <= self.applied][-1]
+
+    # ---- what the host is told ----
+
+    def refresh(self) -> None:
+        """The configuration in force may have changed: tell it, and keep the marker up to date."""
+        newest = self.configurations[-1]
+        if self.phase in (ASKING, RECOVERING) and self.adopted.place > newest.place or not newest.members:
+            newest = self.adopted
+        if newest is not self.configuration:
+            self.configuration = newest
+            self.known.update({m.node_id: m for m in newest.members if m.addr or m.node_id not in self.known})
+            self.known[self.id] = self.me
+            if newest.members != self._told_members:
+                self._told_members = newest.members
+                self.events.append(MembersChanged(newest.members))
+        self._keep_marker(newest)
+        if self.role == LEADER:
+            self.leading.sync_members()
+        self.refresh_presence()
+
+    def _keep_marker(self, newest: Configuration) -> None:
+        """Write down the list in force, before anything is done under it."""
+        if not self.cluster or self.phase in (WAITING, ASKING, LEFT):
+            return
+        place, last = newest.log_index, self.last_marker
+        founding = self.phase == FOUNDED
+        marker = Marker(self.cluster, newest.members, place, newest.term, newest.outgoing, self.lineage, founding)
+        same = last is not None and last.cluster == self.cluster
+        if last is not None and same and (self.id not in newest.ids() or self._is_replaying(last, newest)):
+            # An older list, or one without this node, replaces nothing; but from here on it takes part.
+            marker = last._replace(founding=founding)
+        elif self.id not in newest.ids():
+            return
+        if marker != last:
+            self.marker = self.last_marker = marker
+
+    def _is_replaying(self, last: Marker, newest: Configuration) -> bool:
+        """Whether this node has acknowledged a newer list in an earlier life, and is not back there yet."""
+        return self.phase == RECOVERING and newest.place < last.configuration.place
+
+    def refresh_presence(self) -> None:
+        """Tell which members came and went, and whether there is a quorum."""
+        ids = self.configuration.ids()
+        now = {i: m for i in self.present if i in ids and (m := self.configuration.member(i)) is not None}
+        for node_id in [i for i in self._announced if i not in now]:
+            self.events.append(PresenceChanged(self._announced.pop(node_id), False))
+        for node_id, member in now.items():
+            if node_id not in self._announced:
+                self.events.append(PresenceChanged(member, True))
+            self._announced[node_id] = member
+        has = self.has_quorum()
+        if has != self._had_quorum:
+            self._had_quorum = has
+            self.events.append(QuorumChanged(has))
+
+    @property
+    def is_changing(self) -> bool:
+        """Whether a change of members is under way: the newest list is joint, or not known to be committed."""
+        return self.configuration.is_joint or self.configuration.log_index > self.commit
+
+    def has_quorum(self) -> bool:
+        """In a cluster, and connected (itself included) to nodes that are a quorum, and could elect a leader if there is none
+        for some time."""
+        if self.phase not in IN_CLUSTER:
+            return False
+        if self.leader is not None and any(self.is_quorum_with(i) for i in self.present):
+            return True  # asked for each commit; by ranks, more than a quorum is one too
+        if not self.rule.is_quorum(self.configuration, self.counting()):
+            return False
+        return not self._is_leaderless() or self.rule.is_half(self.configuration, self.remembering())
+
+    def is_quorum_with(self, node_id: int) -> bool:
+        """Whether this node and that one are a quorum by their ranks alone: a callback is not asked for this."""
+        if self._pairs[0] is not self.configuration:
+            self._pairs = (self.configuration, {})
+        known = self._pairs[1]
+        answer = known.get(node_id)
+        if answer is None:
+            by_rank = self.rule.callback is None
+            answer = known[node_id] = by_rank and self.rule.is_quorum(self.configuration, {self.id, node_id})
+        return answer
+
+    def counting(self) -> set[int]:
+        """Nodes that are there and count, this one among them. Those that came back without memory do not where nobody has
+        led for a while: they have a vote again only when enough others tell them of terms (R6 a)."""
+        if not self._is_leaderless():
+            return {self.id, *self.present}
+        told = self.founding.told
+        return {self.id, *(i for i in self.present if i not in told or told[i] in VOTING)}
+
+    def remembering(self) -> set[int]:
+        """Of these, the ones that do not recover: without half of them there is no election (R6 b)."""
+        phases = self.founding.told | {self.id: self.phase}
+        return {i for i in self.counting() if phases.get(i) != RECOVERING}
+
+    def _is_leaderless(self) -> bool:
+        """Long enough for an election, and for the others to say what they are."""
+        return self.leader is None and self.now >= self.leaderless_since + 2 * self.config.election_ms

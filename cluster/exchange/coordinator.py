@@ -1,0 +1,432 @@
+"""Scatter and gather: rows of DISTRIBUTED tables shipped between nodes, all or nothing (DESIGN.md section 6, R10, R11).
+
+Sans-IO: :class:`ExchangeDesk` is one node's part in all operations under way, as origin and as the other side. It is
+called from the listener's thread, and sends through its :class:`ExchangeLine`.
+
+A scatter, step by step:
+
+1. The origin asks each target for its version vectors; a target whose vectors cover everything here takes no part.
+2. It ships to each what that one's vectors do not cover, and the target *prepares*: every row is checked by R10 and the
+   constraints, and its key is reserved.
+3. When all have prepared, the origin proposes "commit" as an entry of the replicated log. The first verdict for an
+   operation counts, on every node; on it, targets take or drop the rows, and tell the origin.
+4. If anything failed before 3, the origin has not asked for a commit and never will: CANCEL suffices.
+
+A target that has prepared and loses its origin proposes "abort" through the log. Whichever verdict is first there
+counts for everybody, so it does no harm if the origin lives and was only cut off (R11). So does an origin that gave up
+waiting for its own proposal, which may never get there.
+
+A node that lost sight of an origin tells it so, operation by operation, as soon as it can (``replies.py``): the origin may have
+begun after it lost sight of that node itself, and would wait for answers that are gone.
+
+A gather has one target, the node that asked, so its verdict is local: it asks the sources one after the other, each
+with what its own vectors and the earlier sources cover, so that nothing travels twice; then it prepares everything, and
+takes it, in one step. Two sources whose rows exclude each other void the whole; rows that one source has only seen, and another has
+changed since, are dropped first.
+
+Deleted rows are remembered (as tombstones) until every member knows of them: now and then, and only while there are
+some and all members are connected, a node asks everybody for vectors (:class:`Sweep`), and forgets what all of them cover.
+
+A durable target has what it has prepared on its disk before it says so. When it is killed, it has that prepared again in its next life, and
+hears the verdict from the log, where it comes to the place; where there is none, it is one that has lost its origin. (The log remembers a bounded number of verdicts,
+``cluster/replica/agreements.py``: to who was away for longer, "abort" is said, and the next scatter brings the rows.) A target in memory loses its distributed rows with it. A gather needs
+none of that: it takes the rows, or nothing has happened.
+"""
+
+import logging
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, ClassVar, Protocol
+
+from exdbsql.cluster.exchange import frames
+from exdbsql.cluster.exchange.operations import Done, Gather, Operation, Scatter, Sweep, changes_behind, check_complete
+from exdbsql.cluster.exchange.replies import Answers
+from exdbsql.cluster.information import ExchangeReport
+from exdbsql.cluster.state_machine import ExchangeStore, Vector
+from exdbsql.cluster.threads.waits import cancelled
+from exdbsql.cluster.transport.wire import Frame
+from exdbsql.schema.errors import ClusterError, CommitOutcomeUnknownError, Error, ProgrammingError, ProtocolError
+
+log = logging.getLogger("exdbsql.cluster")
+
+SWEEP_EVERY = 100
+"""After so many calls of `settle_orphans` deleted rows are looked at."""
+
+PATIENCE = 600
+"""After so many calls of `settle_orphans` an operation that was prepared here is asked about, and one of this node's own ends if nothing
+was heard of it."""
+
+
+MANY = 1000
+"""Shipments that may be on their way to a node; who begins more of them speaks out of protocol."""
+
+
+class ExchangeLine(Protocol):
+    """What an exchange desk needs of its node."""
+
+    def send_bulk(self, node_id: int, frame: Frame) -> bool:
+        """Send over the bulk connection; False if the node is not connected."""
+        ...
+
+    def expect_silence(self, rows: int) -> None:
+        """This node deals with so many rows next, in one step, and says nothing meanwhile: nobody is to take it for dead."""
+        ...
+
+    def connected(self) -> list[int]:
+        """The other nodes that are connected now."""
+        ...
+
+    def members(self) -> frozenset[int]:
+        """All members of the cluster, this node included; empty where there is none."""
+        ...
+
+    def waits_for(self) -> str:
+        """What this node waits for before it is a synchronised member, in words; "" where it is one."""
+        ...
+
+    def propose_verdict(self, operation: str, commit: bool, done: Callable[[object], None]) -> None:
+        """Propose a verdict; `done` gets the one that counts (a bool), or the error by which none was written."""
+        ...
+
+    def finish(self, failure: Error) -> None:
+        """End this node: it cannot do what the log says."""
+        ...
+
+
+@dataclass(slots=True)
+class Prepared:
+    """An operation of another node that is prepared here and waits for its verdict.
+
+    Attributes:
+        origin: whose operation it is.
+        rows: how many there are to take, as far as this life of the node has counted them.
+        unsaid: what the origin is to hear as soon as a crash cannot take it back any more; None when it has.
+        age: calls of `settle_orphans` that it has seen.
+    """
+
+    origin: int
+    rows: int = 0
+    unsaid: dict[str, int] | None = None
+    age: int = 0
+
+
+class ExchangeDesk:
+    """One node's part in scatter and gather; see the module."""
+
+    def __init__(self, node_id: int, incarnation: int, store: ExchangeStore, line: ExchangeLine) -> None:
+        self.node_id = node_id
+        self._name = f"{node_id}-{incarnation:x}"
+        self._store = store
+        self._line = line
+        self._count = 0
+        self._own: dict[str, Operation] = {}
+        self._incoming: dict[tuple[int, str], frames.ShipmentReader] = {}
+        self._told: dict[tuple[int, str], Mapping[str, Vector]] = {}  # the vectors that an operation is founded on here
+        self._prepared: dict[str, Prepared] = {}
+        self._turns = 0
+        self._answers = Answers(line, PATIENCE)
+        self._orphans: set[str] = set()  # prepared here, origin lost, no verdict proposed yet; and what is in doubt
+        self._in_doubt: set[str] = set()  # own ones, of which nobody knows whether the proposed commit is in the log
+
+    def take_up(self) -> None:
+        """The node begins to take part: what it had prepared in a former life has no origin that would care for it."""
+        self._prepared.update((name, Prepared(origin)) for name, origin in self._store.kept().items())
+        self._orphans.update(self._prepared)
+
+    # ---- asked by the application ----
+
+    def scatter(
+        self, tables: Sequence[str] | None, nodes: Sequence[int] | None, done: Done, keep: str | None = None
+    ) -> None:
+        """Begin to push; `done` gets the report or the error, once."""
+        self._begin(Scatter, tables, nodes, done, keep)
+
+    def gather(
+        self, tables: Sequence[str] | None, nodes: Sequence[int] | None, done: Done, keep: str | None = None
+    ) -> None:
+        """Begin to pull; `done` gets the report or the error, once."""
+        self._begin(Gather, tables, nodes, done, keep)
+
+    def _begin(
+        self,
+        kind: type[Operation],
+        tables: Sequence[str] | None,
+        nodes: Sequence[int] | None,
+        done: Done,
+        keep: str | None = None,
+    ) -> None:
+        try:
+            names = list(dict.fromkeys(tables)) if tables is not None else self._store.distributed_tables()
+            others = self._others(nodes)
+            vectors = self._store.vectors(names)
+        except Error as error:
+            done(error)
+            return
+        if kind is not Sweep and (not others or not names):
+            done(ExchangeReport())
+            return
+        self._count += 1
+        name = f"{self._name}-{self._count}"
+        operation = kind(name, self.node_id, others, vectors, self._store, self._line, done, self._ended, keep)
+        self._own[name] = operation
+        self._guarded(operation, operation.start)
+
+    def _ended(self, operation: Operation, result: ExchangeReport | Exception) -> None:
+        """An own operation has its result."""
+        self._own.pop(operation.name, None)
+        if isinstance(result, CommitOutcomeUnknownError):  # its targets wait, and see no reason to ask
+            self._in_doubt.add(operation.name)
+            self._orphans.add(operation.name)
+        operation.asker(result)
+
+    def cancel(self, done: Done) -> None:
+        """End the operation that was begun with this `done`, unless its verdict is on its way: that counts then, and comes soon."""
+        for operation in [operation for operation in self._own.values() if operation.asker == done]:
+            operation.fail(cancelled())
+
+    def sweep(self) -> None:
+        """Forget deleted rows that all members know of, if there are any and all members are connected."""
+        others = sorted(self._line.members() - {self.node_id})
+        tables = [table for table in self._store.distributed_tables() if self._store.has_tombstones(table)]
+        sweeping = any(isinstance(operation, Sweep) for operation in self._own.values())
+        if tables and not sweeping and self._line.members() and set(others) <= set(self._line.connected()):
+            self._begin(Sweep, tables, others, lambda result: None)
+
+    def _others(self, nodes: Sequence[int] | None) -> list[int]:
+        connected = self._line.connected()
+        if nodes is None:
+            return connected
+        others = [node for node in dict.fromkeys(nodes) if node != self.node_id]
+        missing = [node for node in others if node not in connected]
+        if missing:
+            members = self._line.members()
+            unknown = bool(members) and not members.issuperset(missing)
+            raise ClusterError(
+                f"node {_listed(missing)} cannot be reached, so nothing was shipped to or from any node",
+                hint=f"The members are {_listed(sorted(members))}."
+                if unknown
+                else "Only connected nodes take part; name these, or wait until all are there.",
+                retryable=not unknown,
+            )
+        return others
+
+    # ---- what happens ----
+
+    def received(self, sender: int, frame: Frame) -> None:
+        """An EXCHANGE frame of another node.
+
+        Raises:
+            ProtocolError: it is malformed.
+        """
+        if len(frame) < 3 or type(frame[1]) is not int:
+            raise ProtocolError("an exchange frame is malformed")
+        step, name, fields = frame[1], frames.text(frame[2]), frame[3:]
+        if step in _TO_ORIGIN:
+            operation = self._own.get(name)
+            if operation is not None and step == frames.LOST:
+                if sender in operation.nodes:
+                    self._guarded(operation, lambda: operation.lost(sender))
+            elif operation is not None:
+                operation.silent_for = 0
+                self._guarded(operation, lambda: operation.received(sender, step, fields))
+            return
+        handler = self._TO_PARTICIPANT.get(step)
+        if handler is None:
+            raise ProtocolError(f"unknown step {step} of an exchange")
+        try:
+            handler(self, sender, name, fields)
+        except Error:
+            raise
+        except Exception as error:  # rows that no table can have, and the like
+            raise ProtocolError(f"an exchange frame makes no sense: {error!r:.200}") from error
+
+    def peer_lost(self, node_id: int) -> None:
+        """A node is gone, or frames to or from it may be lost: what waits for it is void."""
+        for operation in list(self._own.values()):
+            if node_id in operation.nodes:
+                self._guarded(operation, partial(operation.lost, node_id))
+        begun = [key for key in self._incoming if key[0] == node_id]
+        for key in begun:
+            del self._incoming[key]
+        self._told = {key: vectors for key, vectors in self._told.items() if key[0] != node_id}
+        self._answers.doubt(node_id, [name for _, name in begun])
+        self._orphans.update(name for name, prepared in self._prepared.items() if prepared.origin == node_id)
+        self.settle_orphans()
+
+    def settle_orphans(self) -> None:
+        """Propose "abort" for what was prepared here and lost its origin; called ten times a second.
+
+        What has waited very long is asked for in the same way, for its verdict may have passed in a snapshot.
+        """
+        self._turns += 1
+        self._answers.look()
+        if self._turns % SWEEP_EVERY == 0:
+            self.sweep()
+        for name, prepared in list(self._prepared.items()):
+            self._say_prepared(name, prepared)
+            prepared.age += 1
+            if prepared.age % PATIENCE == 0:
+                self._orphans.add(name)
+        for operation in list(self._own.values()):
+            operation.silent_for += 1
+            if operation.silent_for >= PATIENCE:
+                self._guarded(operation, operation.give_up)
+        for name in list(self._orphans):
+            self._orphans.discard(name)
+            self._line.propose_verdict(name, False, partial(self._orphan_settled, name))
+
+    def _orphan_settled(self, name: str, result: object) -> None:
+        if isinstance(result, bool):
+            self.verdict(name, result)
+        elif name in self._prepared or name in self._in_doubt:
+            self._orphans.add(name)
+
+    def verdict(self, name: str, commit: bool) -> None:
+        """The first verdict for an operation was applied in the log."""
+        prepared = self._prepared.pop(name, None)
+        self._orphans.discard(name)
+        self._in_doubt.discard(name)
+        if prepared is not None:
+            self._line.expect_silence(prepared.rows if commit else 0)
+            try:
+                self._store.finish(name, commit)
+            except Error as error:  # the others have the rows: this node gets them when it starts again
+                self._line.finish(error)
+                return
+            self._answers.send(prepared.origin, name, frames.frame(frames.FINISHED, name, commit))
+        operation = self._own.get(name)
+        if operation is not None:
+            self._guarded(operation, lambda: operation.verdict(commit))
+
+    def close(self, *, leaves: bool = True) -> None:
+        """The node stops: what is under way here ends without result, what is prepared here is dropped.
+
+        Args:
+            leaves: it leaves its cluster; else what its next life will have prepared again stays as it is.
+        """
+        for operation in list(self._own.values()):
+            operation.stop()
+        self._own.clear()
+        for name in self._prepared.keys() - (() if leaves else self._store.kept().keys()):
+            self._store.finish(name, False)
+        self._prepared.clear()
+
+    def _guarded(self, operation: Operation, work: Callable[[], None]) -> None:
+        """Do the next step of an own operation; an error of the database ends it."""
+        try:
+            work()
+        except ProtocolError:
+            operation.fail(ClusterError("a node answered out of protocol, so nothing was shipped"))
+            raise
+        except Error as error:
+            operation.fail(error)
+        except Exception as error:
+            operation.fail(ClusterError("a node shipped what no table can have, so nothing was taken"))
+            raise ProtocolError(f"an exchange frame makes no sense: {error!r:.200}") from error
+
+    # ---- the other side of an operation ----
+
+    def _give_vectors(self, sender: int, name: str, fields: Sequence[Any]) -> None:
+        tables = frames.tables_from_wire(fields[0])
+        try:
+            vectors = self._store.vectors(tables)
+        except Error as error:
+            self._tell_failure(sender, name, error)
+            return
+        self._told[sender, name] = vectors
+        if len(self._told) > MANY:  # most come to nothing: their origin has no more than this node
+            del self._told[next(iter(self._told))]
+        self._answers.send(sender, name, frames.frame(frames.VECTORS, name, frames.vectors_to_wire(vectors)))
+
+    def _ship(self, sender: int, name: str, fields: Sequence[Any]) -> None:
+        wanted = frames.vectors_from_wire(fields[0])
+        try:
+            vectors = self._store.vectors(list(wanted))  # an unknown table is told before anything travels
+            self._line.expect_silence(sum(changes_behind(wanted[table], vector) for table, vector in vectors.items()))
+            shipments = [self._store.changes_unknown_to(table, vector) for table, vector in wanted.items()]
+        except Error as error:
+            self._tell_failure(sender, name, error)
+            return
+        for shipment in shipments:
+            for frame in frames.shipment_frames(name, shipment):
+                self._answers.send(sender, name, frame)
+        self._answers.send(sender, name, frames.frame(frames.SHIPPED, name))
+
+    def _take_shipment(self, sender: int, name: str, fields: Sequence[Any]) -> None:
+        operation = self._own.get(name)
+        if operation is not None:
+            operation.silent_for = 0
+            self._guarded(operation, lambda: operation.received(sender, frames.SHIPMENT, fields))
+        elif (sender, name) in self._told:
+            # Else this is the rest of what was lost, or for a gather of this node that has ended: neither may be taken for a scatter.
+            if len(self._incoming) >= MANY and (sender, name) not in self._incoming:
+                raise ProtocolError("too many exchanges at once")
+            self._incoming.setdefault((sender, name), frames.ShipmentReader()).take(fields)
+
+    def _prepare(self, sender: int, name: str, fields: Sequence[Any]) -> None:
+        operation = self._own.get(name)
+        if operation is not None:
+            operation.silent_for = 0
+            self._guarded(operation, lambda: operation.received(sender, frames.SHIPPED, fields))
+            return
+        reader, told = self._incoming.pop((sender, name), None), self._told.pop((sender, name), None)
+        if reader is None or told is None:  # lost sight of the origin since, which may not know it
+            self._tell_failure(sender, name, ClusterError("what was shipped before is lost", retryable=True))
+            return
+        try:
+            keep = frames.keep_from_wire(fields)
+            self._line.expect_silence(reader.count)
+            shipments = reader.shipments()
+            check_complete(self._store, told, shipments)
+            (taken,) = self._store.prepare(name, [(sender, shipments)], keep)
+        except Error as error:
+            self._tell_failure(sender, name, error)
+            return
+        prepared = self._prepared[name] = Prepared(sender, reader.count, taken)
+        self._say_prepared(name, prepared)
+
+    def _say_prepared(self, name: str, prepared: Prepared) -> None:
+        """Tell the origin, if it does not know yet and a crash cannot take it back any more."""
+        taken, origin = prepared.unsaid, prepared.origin
+        if taken is None:
+            return
+        try:
+            if not self._store.keep(name):
+                return
+        except Error as error:
+            self._cancelled(origin, name, ())
+            self._tell_failure(origin, name, error)
+            return
+        prepared.unsaid = None
+        self._answers.send(origin, name, frames.frame(frames.PREPARED, name, frames.counts_to_wire(taken)))
+
+    def _cancelled(self, sender: int, name: str, fields: Sequence[Any]) -> None:
+        self._incoming.pop((sender, name), None)
+        self._told.pop((sender, name), None)
+        prepared = self._prepared.get(name)
+        if prepared is not None and prepared.origin == sender:
+            del self._prepared[name]
+            self._orphans.discard(name)
+            self._store.finish(name, False)
+
+    def _tell_failure(self, sender: int, name: str, error: Error) -> None:
+        waits_for = isinstance(error, ProgrammingError) and self._line.waits_for()
+        if waits_for:  # it lacks what the others have defined meanwhile
+            error = ClusterError(f"the node is not ready: it waits for {waits_for}", retryable=True)
+        self._answers.send(sender, name, frames.frame(frames.FAILED, name, frames.error_to_wire(error)))
+
+    _TO_PARTICIPANT: ClassVar = {
+        frames.ASK_VECTORS: _give_vectors,
+        frames.WANT: _ship,
+        frames.SHIPMENT: _take_shipment,
+        frames.SHIPPED: _prepare,
+        frames.CANCEL: _cancelled,
+    }
+
+
+_TO_ORIGIN = frozenset({frames.VECTORS, frames.PREPARED, frames.FAILED, frames.FINISHED, frames.LOST})
+
+
+def _listed(nodes: Iterable[int]) -> str:
+    return ", ".join(map(str, nodes))

@@ -1,0 +1,108 @@
+"""Who is let into the cluster through this node, and what speaks against others, and others against this one, while it waits.
+
+What is compared is in ``cluster/transport/handshake.py``. A peer whose dictionary is one that this cluster has started from is let in, and what it has heard of such
+dictionaries is believed from then on.
+"""
+
+from collections.abc import Callable
+from typing import Final
+
+from exdbsql.cluster.features import SUPPORTED_LEVEL, MemberLevels
+from exdbsql.cluster.replica.machine import CountedMachine
+from exdbsql.cluster.replica.replica import Replica
+from exdbsql.cluster.transport.frames import CONTROL
+from exdbsql.cluster.transport.handshake import MAX_DIGESTS, Hello, Refusal, digest_of, judge, refuse_level
+from exdbsql.schema.errors import Error
+
+MANY_REASONS: Final = 20
+"""So many reasons of other nodes are kept."""
+
+MANY_LINES: Final = 100
+"""Lines that are kept of each."""
+
+
+class Admission:
+    """The :class:`~exdbsql.cluster.transport.tcp.Doorkeeper` of one stay in a cluster.
+
+    Attributes:
+        reasons: by node id, what other nodes say against this one, and this one against them.
+    """
+
+    def __init__(
+        self,
+        replica: Replica,
+        machine: CountedMachine,
+        schema_text: str,
+        levels: MemberLevels,
+        finish: Callable[[Error], None],
+        on_change: Callable[[], None],
+    ) -> None:
+        """`schema_text`: the dictionary that the node was started with. `finish`: ends the stay. `on_change`: told of new reasons."""
+        self.reasons: dict[int, str] = {}
+        self._replica = replica
+        self._machine = machine
+        self._levels = levels
+        self._schema_text = schema_text
+        self._digests = {digest_of(schema_text)}
+        self._finish = finish
+        self._on_change = on_change
+
+    def own_hello(self, channel: str) -> Hello:
+        """What this node says of itself when it connects."""
+        config, status, core = self._replica.config, self._replica.status(), self._replica.core
+        return Hello(
+            node_id=config.node_id,
+            incarnation=config.incarnation,
+            addr=config.addr,
+            rank=config.rank,
+            cluster_id=status.cluster,
+            running=self._is_running,
+            channel=channel,
+            modes=(("disk", config.durable),),
+            dictionary=self._schema_text,
+            digests=tuple(sorted(self._digests)),
+            # Who was in no cluster yet belongs to the one that it was told of, and to none of its kin.
+            lineage=core.lineage if core.has_marker else (),
+            level=SUPPORTED_LEVEL,
+            known_levels=tuple(self._levels.known.items()),
+        )
+
+    @property
+    def _is_running(self) -> bool:
+        """A member of a cluster that is formed: what others say against such a node does not end it."""
+        return self._replica.status().phase == "normal"
+
+    def judge(self, hello: Hello) -> Refusal | None:
+        """Whether a peer is let in."""
+        own = self.own_hello(CONTROL)
+        refusal = judge(hello, own, self._digests, self._machine.dictionary_difference)
+        refusal = refusal or refuse_level(hello, own, self._replica.feature_level)
+        if refusal is not None:
+            self._note(hello.node_id, refusal)
+        return refusal
+
+    def admitted(self, hello: Hello) -> None:
+        """A peer is let in: its dictionary is one that this cluster started from."""
+        self.reasons.pop(hello.node_id, None)
+        self._levels.learn(hello.node_id, hello.level, hello.known_levels)
+        begins_alike = digest_of(hello.dictionary) == digest_of(self._schema_text)
+        elsewhere = self._replica.core.begin_elsewhere
+        (elsewhere.discard if begins_alike else elsewhere.add)(hello.node_id)
+        for digest in (digest_of(hello.dictionary), *hello.digests):
+            if len(self._digests) < MAX_DIGESTS:
+                self._digests.add(digest)
+
+    def refused(self, refusal: Refusal) -> None:
+        """Another node did not let this one in."""
+        if refusal.fatal and (refusal.reason == "duplicate" or not self._is_running):
+            self._finish(refusal.to_error())
+        elif refusal.reason != "self":
+            self._note(refusal.refused_by, refusal)
+            self._on_change()
+
+    def _note(self, node_id: int, refusal: Refusal) -> None:
+        """What speaks against another node, or another node against this one. Only so much is kept, for strangers have a say too."""
+        self.reasons.pop(node_id, None)
+        while len(self.reasons) >= MANY_REASONS:
+            del self.reasons[next(iter(self.reasons))]
+        self.reasons[node_id] = "\n".join((refusal.message, *refusal.lines[:MANY_LINES]))

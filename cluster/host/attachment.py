@@ -1,0 +1,134 @@
+"""Leaving the cluster and coming back: what a node carries from one stay to the next.
+
+A node leaves in one of two ways. With a quorum, the change of the member list is committed, and the node is *seen off*:
+its rank is out of the sum, and it comes back as any node joins. Without one, nobody can write down that it left. It is
+then a member that is away, and what it holds may be the only copy there is; so it comes back with its term, vote and
+log, as after a cut cable, if its state machine has missed nothing of that log. If it has, a quorum went on
+without it, and it comes back as a node that lost its memory.
+
+Rows of the replicated tables stay where they are until the cluster brings others (``cluster/replica/machine.py``). Should that cluster
+be another one than the node left, somebody has to agree first: it may be that nobody else has these rows.
+"""
+
+from collections.abc import Callable, Sequence
+
+from exdbsql.cluster.host.incarnations import Stays, usable
+from exdbsql.cluster.host.listener import Listener
+from exdbsql.cluster.host.runtime import Runtime
+from exdbsql.cluster.parameters import ClusterParams, wrong
+from exdbsql.cluster.replica.machine import CountedMachine
+from exdbsql.cluster.threads.request_queue import Request
+from exdbsql.schema.errors import ClusterError, Error
+
+
+def refuse_another_cluster(another: bool) -> None:
+    """Raise ClusterError if the cluster is another one than the node left."""
+    if another:
+        raise ClusterError(
+            "the cluster that answers is another one than this node left: its history would replace the rows here",
+            hint="Nobody else may have these rows. Save them before they are given up.",
+        )
+
+
+class Attachment:
+    """The node's leaving and coming back, for any thread but the listener's."""
+
+    def __init__(self, listener: Listener, machine: CountedMachine, stays: Stays, first_state: Sequence[bytes]) -> None:
+        """`first_state`: a snapshot of what a log from its beginning is applied to."""
+        self._listener = listener
+        self._machine = machine
+        self._stays = stays
+        self._first_state = first_state
+        self._left_cluster = 0
+        listener.join_anew = self._join_anew
+
+    def begin_anew(self, before_replacing: Callable[[bool], None] = lambda another: None) -> None:
+        """The database holds rows that are of no log; they stay until one brings others. `before_replacing`: see ``ClusterNode.attach``."""
+        runtime = self._listener.runtime
+        self._machine.begin_anew(
+            self._first_state,
+            lambda: before_replacing(runtime.left_cluster not in (0, runtime.replica.core.cluster)),
+        )
+
+    def _join_anew(self) -> Runtime:
+        """The node was taken off the list while it was down. It has heard of that from its own log, and joins like a new one."""
+        runtime = self._stays.begin(self._listener.note_change, founds=False)
+        self.begin_anew()
+        return runtime
+
+    def detach(self, patience_s: float) -> None:
+        """Leave; wait for being seen off at most so long, and not at all without a quorum."""
+        listener = self._listener
+        listener.refuse_when_over()
+        if listener.is_detached or listener.detach_unheard():
+            return
+        listener.put(Request(lambda request: self._leave(patience_s)))
+        listener.wait_until(lambda: listener.is_detached, None)
+        listener.refuse_when_over()
+
+    def _leave(self, patience_s: float) -> None:
+        runtime = self._listener.runtime
+        if runtime.was_ready:
+            self._left_cluster = runtime.status.cluster
+        runtime.departure.leave(patience_s if runtime.replica.has_quorum() else 0.0)
+
+    def attach(
+        self,
+        params: ClusterParams | None,
+        timeout: float | None,
+        before_replacing: Callable[[bool], None],
+        *,
+        takes_another: bool = False,
+    ) -> None:
+        """Begin a new stay; see ``ClusterNode.attach``.
+
+        Raises:
+            ClusterError: the node is attached.
+            InvalidParameterError: another own address or rank, for a member that the others count as away.
+        """
+        if params is not None:
+            params = usable(params)
+
+        def attach(request: Request) -> None:
+            stays = self._stays
+            before, stays.params = stays.params, params or stays.params
+            try:
+                self._begin_stay(before_replacing, takes_another=takes_another)
+            except Error as error:
+                stays.params = before
+                request.settle(error)
+            else:
+                request.settle(None)
+
+        result = self._listener.call("attach()", attach, timeout, detached_too=True)
+        if isinstance(result, Error):
+            raise result
+
+    def _begin_stay(self, before_replacing: Callable[[bool], None], *, takes_another: bool) -> None:
+        listener, former = self._listener, self._listener.runtime
+        if not listener.is_detached:
+            raise ClusterError(f"node {former.node_id} is attached already")
+        # A stay that was refused before it replaced anything may have made this node a member already; there is nothing
+        # to go on from then, and whoever wants the rows here saved has to be asked again.
+        goes_on = not former.departure.seen_off and former.replica.can_come_back and self._machine.holds_its_log
+        founds = takes_another or (False if self._left_cluster else None)  # a new one would be refused once it is there
+        runtime = self._stays.begin(listener.note_change, former if goes_on else None, founds=founds)
+        if goes_on:
+            if (runtime.addr, runtime.rank) != (former.addr, former.rank):
+                raise wrong(
+                    f"nodes[{former.node_id}]",
+                    "this node left without a quorum that could write it down, so it comes back as it was",
+                    f"{former.addr} and rank {former.rank}",
+                )
+            self._machine.go_on()
+        else:
+
+            def check() -> None:
+                left, now = self._left_cluster, runtime.replica.core.cluster
+                before_replacing(left not in (0, now))
+                self._left_cluster = 0
+
+            self._machine.begin_anew(self._first_state, check)
+        if runtime.params is former.params or runtime.params.window is None:
+            runtime.window.bounds = former.window.bounds  # which may have been set meanwhile
+        listener.enter(runtime)

@@ -1,0 +1,134 @@
+"""The ways in which a node's stay in its cluster ends because somebody wants it to end.
+
+- `stop`: all nodes together. The log says when all have asked for it. Without a quorum it cannot, and then the word of the connected nodes is enough,
+  for nothing that was committed can be lost by that.
+- `close`: this node alone. A leader hands over first.
+- `leave`: this node alone, and off the member list, so that its rank leaves the sum.
+
+All calls come from the listener's thread. Others may read the attributes: they are replaced, never changed.
+"""
+
+import asyncio
+import logging
+from typing import TYPE_CHECKING, Final
+
+from exdbsql.cluster.host import proposals
+from exdbsql.cluster.threads.request_queue import Call
+from exdbsql.cluster.transport.frames import STOP
+from exdbsql.schema.errors import ClusterError, Error
+
+if TYPE_CHECKING:
+    from exdbsql.cluster.host.runtime import Runtime
+
+log = logging.getLogger("exdbsql.cluster")
+
+HANDOVER_S: Final = 0.2
+"""For how long a leader that goes stays to hand over, in s."""
+
+
+class Departure:
+    """That of one stay.
+
+    Attributes:
+        detached: the stay has ended because the node left the cluster.
+        seen_off: the node was taken off the member list.
+        is_stopping: the application has called stop().
+        also_stopping: other connected nodes that want to stop.
+    """
+
+    def __init__(self, runtime: "Runtime") -> None:
+        self.detached = self.seen_off = self.is_stopping = False
+        self.also_stopping: frozenset[int] = frozenset()
+        self._runtime = runtime
+
+    def stop(self, call: Call) -> None:
+        """The application called stop(): no more submissions; `call` gets an error, also where the node is detached meanwhile, or nothing until the end."""
+        runtime = self._runtime
+        runtime.proposals.ended_by = proposals.STOP
+        self.is_stopping = True
+        for node_id in runtime.connected():
+            self.tell(node_id)
+
+        def refused(result: object) -> None:
+            if self.detached:
+                why = f"node {runtime.node_id} was detached before all active nodes had called stop()"
+                call.settle(ClusterError(why, hint="Call it again to end this node alone."))
+            elif isinstance(result, Error) and not runtime.pump.ended:
+                call.settle(result)
+
+        runtime.ask(runtime.replica.submit_stop, refused)
+
+    def tell(self, node_id: int) -> None:
+        """Another node is connected: it hears that this one wants to stop, if it does."""
+        if self.is_stopping:
+            self._runtime.send_control(node_id, [STOP])
+
+    def hear(self, node_id: int) -> None:
+        """Another node wants to stop."""
+        self.also_stopping |= {node_id}
+
+    def forget(self, node_id: int) -> None:
+        """It is not connected any more."""
+        self.also_stopping -= {node_id}
+
+    def waits_for(self) -> str:
+        """What a node that wants to stop waits for, in words; else ""."""
+        if not self.is_stopping or self._runtime.pump.ended:
+            return ""
+        others = sorted(self._runtime.status.present - self.also_stopping - {self._runtime.node_id})
+        return (
+            f"stop() to be called at all active nodes; not yet at: {', '.join(f'node {i}' for i in others) or 'none'}"
+        )
+
+    def wishes_of_others(self) -> tuple[str, ...]:
+        """What others wait for this node for, a sentence each."""
+        if self.is_stopping or self._runtime.pump.ended:
+            return ()
+        what = "has called stop(), and waits until all active nodes have: ALTER CLUSTER STOP, or stop() in Python"
+        return tuple(f"node {i} {what}" for i in sorted(self.also_stopping))
+
+    def stop_without_quorum(self) -> None:
+        """Now and then: end, where the log cannot say so and all that are connected want to. The marker stays."""
+        runtime = self._runtime
+        if self.is_stopping and not runtime.replica.has_quorum() and self.also_stopping.issuperset(runtime.connected()):
+            runtime.finish()
+
+    def close(self) -> None:
+        """This node goes alone: a leader hands over first, and what is on its way gets a moment to leave."""
+        runtime = self._runtime
+        runtime.proposals.ended_by = proposals.CLOSE
+        if runtime.status.role != "leader" or len(runtime.status.present) < 2:
+            runtime.finish()
+            return
+        runtime.replica.transfer_leadership()
+        runtime.pump.schedule_pump()
+        asyncio.get_running_loop().call_later(HANDOVER_S, runtime.finish)
+
+    def leave(self, patience_s: float) -> None:
+        """Take this node off the member list; the stay ends once that is done, or cannot be within `patience_s`."""
+        runtime = self._runtime
+        runtime.proposals.ended_by = proposals.DETACH
+        runtime.replica.leave()
+        runtime.pump.schedule_pump()
+        asyncio.get_running_loop().call_later(patience_s, self._left)
+
+    def taken_off(self) -> None:
+        """This node is off the member list."""
+        self.seen_off = True
+        if not self._runtime.proposals.ended_by:
+            self._runtime.proposals.ended_by = proposals.TAKEN_OFF
+            what_next = "it joins anew" if self.was_unasked else "ALTER CLUSTER ATTACH brings it back"
+            log.warning("node %d leaves: %s; %s", self._runtime.node_id, proposals.TAKEN_OFF, what_next)
+        self._left()
+
+    def _left(self) -> None:
+        if not self._runtime.pump.ended:
+            self.detached = True
+            self._runtime.finish()
+
+    @property
+    def was_unasked(self) -> bool:
+        """Whether the stay has ended because the node, which had not been told to leave, was off the list when it started; or because it had been
+        told so in the stay that this one goes on with, and the others carry that out only now."""
+        runtime = self._runtime
+        return self.seen_off and not runtime.replica.is_leaving and (runtime.goes_on or not runtime.was_ready)

@@ -1,0 +1,87 @@
+"""Scatter and gather, for any thread; what they do is in ``cluster/exchange/coordinator.py``."""
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import Final, cast
+
+from exdbsql.cluster.host.listener import Listener
+from exdbsql.cluster.information import ExchangeReport
+from exdbsql.cluster.parameters import wrong
+from exdbsql.cluster.threads.request_queue import Request
+from exdbsql.cluster.threads.waits import Wait
+from exdbsql.schema.errors import ClusterError, Error
+
+DEFINED_S: Final = 1.0
+"""For how long an exchange waits, in s, until the other active nodes know the tables that this one knows: a commit is on a quorum when
+it returns, and a CREATE TABLE just before the exchange may not be everywhere."""
+
+
+class ExchangeCalls:
+    """Those of one node. `wait_everywhere` waits, for so many seconds at most, until all nodes have applied what this one has."""
+
+    def __init__(self, listener: Listener, wait_everywhere: Callable[[float], None]) -> None:
+        self._listener = listener
+        self._wait_everywhere = wait_everywhere
+
+    def scatter(
+        self,
+        tables: Sequence[str] | None = None,
+        nodes: Sequence[int] | None = None,
+        timeout: float | None = None,
+        keep: str | None = None,
+        wait: Wait | None = None,
+    ) -> ExchangeReport:
+        """Push to these nodes (None: all connected) what they lack of these tables (None: all); all or nothing.
+
+        Args:
+            tables, nodes: which.
+            timeout: seconds to wait for the result.
+            keep: "source" or "target": whose row stays where both sides changed it; None: refuse.
+            wait: cancels this call, from another thread.
+
+        Raises:
+            ConflictError, IntegrityError: a row cannot be taken; names table, key and node.
+            ClusterError: a node cannot be reached.
+            NoQuorumError: the verdict cannot be written.
+        """
+        return self._exchange("scatter()", tables, nodes, timeout, keep, wait or Wait())
+
+    def gather(
+        self,
+        tables: Sequence[str] | None = None,
+        nodes: Sequence[int] | None = None,
+        timeout: float | None = None,
+        keep: str | None = None,
+        wait: Wait | None = None,
+    ) -> ExchangeReport:
+        """Pull from these nodes (None: all connected) what this one lacks; all or nothing. Otherwise as `scatter`."""
+        return self._exchange("gather()", tables, nodes, timeout, keep, wait or Wait())
+
+    def _exchange(
+        self,
+        call: str,
+        tables: Sequence[str] | None,
+        nodes: Sequence[int] | None,
+        timeout: float | None,
+        keep: str | None,
+        wait: Wait,
+    ) -> ExchangeReport:
+        if keep not in (None, "source", "target"):
+            raise wrong("keep", f"{keep!r} is neither side", '"source" or "target"')
+
+        def begin(request: Request) -> None:
+            desk = self._listener.runtime.desk
+            if wait.begins(request, lambda: desk.cancel(request.settle)):
+                (desk.scatter if call == "scatter()" else desk.gather)(tables, nodes, request.settle, keep)
+
+        try:
+            with suppress(ClusterError):  # what keeps a node from it is said by the exchange
+                self._wait_everywhere(DEFINED_S if timeout is None else min(timeout, DEFINED_S))
+            result = self._listener.call(call, begin, timeout)
+        except BaseException:
+            # Ctrl-C in a program, or its time is over: rows are not to be taken behind its back
+            wait.cancel(self._listener.put)
+            raise
+        if isinstance(result, Error):
+            raise result
+        return cast(ExchangeReport, result)

@@ -1,0 +1,79 @@
+"""A node's stays in its cluster, one after another: what each of them begins with."""
+
+from collections.abc import Callable
+
+from exdbsql.cluster.core.ready import Saved
+from exdbsql.cluster.host.runtime import Runtime
+from exdbsql.cluster.parameters import ClusterParams
+from exdbsql.cluster.replica.disk import LogDisk
+from exdbsql.cluster.replica.machine import CountedMachine
+from exdbsql.cluster.replica.membership_file import MarkerFile
+from exdbsql.cluster.state_machine import ExchangeStore
+from exdbsql.cluster.transport.handshake import check_size
+from exdbsql.cluster.transport.mpi_job import settled
+from exdbsql.cluster.transport.sockets import Sockets
+
+
+class Stays:
+    """Makes them. Arguments are those of :class:`~exdbsql.cluster.host.node.ClusterNode`.
+
+    Attributes:
+        params: how the node takes part, from the next stay on.
+    """
+
+    def __init__(
+        self,
+        params: ClusterParams,
+        machine: CountedMachine,
+        store: ExchangeStore,
+        marker_file: MarkerFile,
+        disk: LogDisk | None,
+        *,
+        debug: bool,
+    ) -> None:
+        self.params = params
+        self._machine = machine
+        self._store = store
+        self._marker_file = marker_file
+        self._schema_text = machine.dictionary_text()
+        check_size(self._schema_text)
+        self._disk = disk
+        self._debug = debug
+        self._has_read = False
+
+    def begin(
+        self, on_change: Callable[[], None], resumed: Runtime | None = None, *, founds: bool | None = None
+    ) -> Runtime:
+        """The next stay, of the former one where that goes on. `on_change`, `founds`: see :class:`Runtime`."""
+        return Runtime(
+            self.params,
+            self._machine,
+            self._store,
+            self._marker_file,
+            self._schema_text,
+            on_change,
+            resumed,
+            self._debug,
+            self._disk,
+            None if resumed is not None else self._read_disk(),
+            founds,
+        )
+
+    def _read_disk(self) -> Saved | None:
+        """What the node's first stay in a cluster begins with. Each further one begins with nothing, but where it goes on with the
+        former: what that has left on the disk is not the log of this one."""
+        if self._disk is None:
+            return None
+        if self._has_read:
+            self._disk.erase()
+            return None
+        self._has_read = True
+        return self._disk.read()
+
+
+def usable(params: ClusterParams) -> ClusterParams:
+    """What cannot be used here is found now, not when somebody listens: TLS material, a place in an MPI job."""
+    if params.nwtype == "MPI":
+        return settled(params)
+    Sockets(params.tcp)
+    return params

@@ -1,0 +1,344 @@
+"""The listener: the thread that called ``listen()``, its event loop, and the node's lives in clusters one after another.
+
+A node is in a cluster (a :class:`Runtime` runs), or detached (nothing runs, and letters are answered with an error), and
+goes from one to the other until it stops. Each stay in a cluster is a runtime of its own, with a new incarnation.
+
+While it listens, the interpreter's switch interval is lowered to :data:`SWITCH_INTERVAL_S`: a busy thread of the
+application would otherwise keep each message waiting for 5 ms, and a commit needs several.
+"""
+
+import asyncio
+import threading
+import time
+from collections.abc import Callable
+from typing import Final
+
+from exdbsql.cluster.host.proposals import DETACH
+from exdbsql.cluster.host.runtime import Runtime, carry_out
+from exdbsql.cluster.threads import callbacks
+from exdbsql.cluster.threads.descriptors import descriptors_of
+from exdbsql.cluster.threads.event_loop import HelmLoop, HelmSelector
+from exdbsql.cluster.threads.io_lock import Helm, get_ident
+from exdbsql.cluster.threads.polled_connections import Lines
+from exdbsql.cluster.threads.request_queue import Alarm, Mailbox, Request, Submission
+from exdbsql.cluster.threads.switch_interval import switch_interval
+from exdbsql.schema.errors import ClusterError, ClusterStoppedError, Error, InternalError
+
+SWITCH_INTERVAL_S: Final = 0.0002
+"""Beside a busy thread on the leader each commit of another node waits for it two or three times."""
+
+UNHEARD_S: Final = 60.0
+"""For how long calls wait, in s, until somebody calls `listen()`: programs start that thread and go on at once."""
+
+STATES = (
+    "not listening",
+    "waiting",
+    "recovering",
+    "catching up",
+    "ready",
+    "without quorum",
+    "held up",
+    "stopping",
+    "detached",
+    "stopped",
+)
+"""In the order of a node's life; `waiting` is for other nodes, `recovering` from a restart, `catching up` with the log,
+`held up` by a callback, `stopping` until all others want to stop, too."""
+
+_WORDS: Final = {"founded": "waiting", "asking": "recovering", "left": "stopped", "halted": "stopped"}
+"""Phases of the core that are something simpler to people."""
+
+
+class Listener:
+    """See the module.
+
+    Attributes:
+        runtime: the node's stay in a cluster: the present one, or the last.
+        is_detached: the node is in no cluster, by its own wish.
+        is_over: `listen()` has returned.
+        alarm: wakes the threads whose commits have an outcome.
+        since: when `has_quorum` last changed, by `time.monotonic()`, in s.
+        state: what the node is doing, in one word or two; see :data:`STATES`.
+        state_since: when that last changed, in s since the epoch.
+        join_anew: makes the next stay of a node that hears when it starts, or attaches, that it was taken off the list meanwhile.
+    """
+
+    def __init__(self, node_id: int, make_runtime: Callable[[Callable[[], None]], Runtime], detached: bool) -> None:
+        self.is_detached = detached
+        self.since = time.monotonic()
+        self._node_id = node_id
+        self._had_quorum = False
+        self._attached_again = False
+        self.state = "detached" if detached else "not listening"
+        self.state_since = time.time()
+        self._mailbox = Mailbox()
+        self._helm, self._lines = Helm(), Lines()
+        self.alarm = Alarm()
+        self._thread: int | None = None
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self.is_over = False
+        self._changed = threading.Condition()
+        self._go_on = asyncio.Event()
+        self.join_anew: Callable[[], Runtime] | None = None
+        self.runtime = make_runtime(self.note_change)
+
+    # ---- the loop ----
+
+    def listen(self) -> None:
+        """See ``ClusterNode.listen``."""
+        if self.is_over:
+            raise ClusterStoppedError("the cluster runtime of this node has stopped", hint="Open the database again.")
+        with self._changed:
+            if self._thread is not None:
+                raise ClusterError("listen() runs already in another thread of this process")
+            self._thread = get_ident()
+            self._changed.notify_all()
+        switch_interval.lower(self, SWITCH_INTERVAL_S)
+        self._helm.lock.acquire()
+        try:
+            with asyncio.Runner(loop_factory=self._make_loop) as runner:
+                runner.run(self._live())
+        except Error as error:
+            self.runtime.failure = error
+            raise
+        finally:
+            switch_interval.restore(self)
+            self._helm.board(None)
+            self._end()
+            self._helm.abandon()
+            self._helm.timer = None
+            self._lines.close()
+
+    def descriptors(self) -> list[int]:
+        """Those that it has open; from any thread, also of a process that was forked meanwhile."""
+        return [*descriptors_of(self._loop), *self._lines.descriptors()]
+
+    def _make_loop(self) -> asyncio.AbstractEventLoop:
+        loop = HelmLoop(HelmSelector(self._helm, self._lines, self._mailbox))
+        self._helm.board(loop)
+        self._loop = loop
+        return loop
+
+    def _end(self) -> None:
+        self.is_over = True
+        self._mailbox.close()
+        self.note_change()
+
+    async def _live(self) -> None:
+        """In the cluster, then detached, then in it again, until the end."""
+        while True:
+            if not self.is_detached:
+                await self._live_in_cluster()
+            self.note_change()
+            if not self.is_detached:
+                return
+            self.runtime.part_from_all()
+            await self._wait_detached()
+            if self.is_detached:
+                return
+
+    async def _live_in_cluster(self) -> None:
+        """One stay. An attach that the cluster refuses leaves the node detached, as it was before."""
+        try:
+            await self.runtime.run(self._mailbox, self.alarm, self._helm, self._lines)
+            while self.join_anew is not None and self.runtime.departure.was_unasked:
+                self.runtime.part_from_all()
+                self.runtime = self.join_anew()
+                await self.runtime.run(self._mailbox, self.alarm, self._helm, self._lines)
+        except Error as error:
+            if not self._attached_again or self.runtime.was_ready:
+                raise
+            self.runtime.failure = error
+            self.is_detached = True
+        else:
+            self.is_detached = self.runtime.departure.detached
+
+    async def _wait_detached(self) -> None:
+        """Until `go_on` is called, after `enter` or without it."""
+        self._go_on.clear()
+        self._mailbox.attach(asyncio.get_running_loop(), self._open_letters_detached)
+        await self._go_on.wait()
+
+    def _open_letters_detached(self) -> None:
+        if not self.is_detached:
+            return  # `enter` was called: the new runtime opens them, when it takes the mailbox over
+        requests = self._mailbox.take_requests()
+        for submission in self._mailbox.take_commands():
+            # where the node left by its own wish, the database sends no commits any more: this is one that it sent before it knew
+            submission.settle(self.detached_error(runs_again=self.runtime.proposals.ended_by == DETACH))
+        for request in requests:
+            if not self.is_detached:
+                self._mailbox.put(request)  # the one before has ended that: the new runtime opens what came behind it
+            elif request.detached_too:
+                carry_out(request)
+            else:
+                request.settle(self.detached_error())
+
+    # ---- for actions that run in the loop ----
+
+    def enter(self, runtime: Runtime) -> None:
+        """End being detached with this runtime."""
+        self.runtime, self.is_detached, self._attached_again = runtime, False, True
+        self.go_on()
+
+    def go_on(self) -> None:
+        """End being detached; without `enter` before, that is the end of `listen()`."""
+        self._go_on.set()
+
+    def note_change(self) -> None:
+        """Something that others may wait for has changed."""
+        has_quorum = self.runtime.status.has_quorum
+        if has_quorum != self._had_quorum:
+            self._had_quorum, self.since = has_quorum, time.monotonic()
+        state = self._state()
+        if state != self.state:
+            self.state, self.state_since = state, time.time()
+        with self._changed:
+            self._changed.notify_all()
+
+    def _state(self) -> str:
+        if self.is_over:
+            return "stopped"
+        if self.is_detached:
+            return "detached"
+        if self._thread is None:
+            return "not listening"
+        if self.runtime.departure.is_stopping:
+            return "stopping"
+        status = self.runtime.status
+        if status.phase == "normal":
+            return "ready" if status.ready else "catching up" if status.has_quorum else "without quorum"
+        return _WORDS.get(status.phase, status.phase)
+
+    # ---- for other threads ----
+
+    def close_unheard(self) -> bool:
+        """End a listener that nobody ever ran; False if somebody did."""
+        with self._changed:
+            if self._thread is not None:
+                return False
+            self.is_over = True
+        self._end()
+        return True
+
+    def detach_unheard(self) -> bool:
+        """Have a listener that nobody has run yet start detached; False if somebody has."""
+        with self._changed:
+            if self._thread is not None:
+                return False
+            self.is_detached = True
+        return True
+
+    @property
+    def held_up_by(self) -> str:
+        """The callback that the listener's thread has been in for a while, in words; else ""."""
+        return callbacks.holds_up(self._thread)
+
+    @property
+    def is_listening(self) -> bool:
+        """Whether `listen()` runs."""
+        return self._thread is not None and not self.is_over
+
+    @property
+    def is_current_thread(self) -> bool:
+        """Whether the caller is a callback, or something else in the loop, or runs inside of a commit of its own thread."""
+        own = get_ident()
+        return (own == self._thread and not self.is_over) or own == self._helm.steersman
+
+    def refuse_in_callback(self, call: str) -> None:
+        """Raise ClusterError if the caller is a callback; `call` names what it wanted."""
+        if self.is_current_thread:
+            raise callbacks.refusal(call)
+
+    def refuse_when_over(self) -> None:
+        """Raise ClusterStoppedError if `listen()` has returned; it says why, where the node ended by itself."""
+        if self.is_over:
+            failure = self.runtime.failure
+            why = f": {failure.message}" if failure is not None else ""
+            raise ClusterStoppedError(f"the cluster runtime of this node has stopped{why}") from failure
+
+    def wait_heard(self, call: str, timeout: float | None = None) -> None:
+        """Wait until somebody has called `listen()`, for `timeout` seconds and never longer than :data:`UNHEARD_S`.
+
+        Raises:
+            ClusterError: nobody has; `call` names what cannot be done so.
+        """
+        if self._thread is not None:
+            return
+        patience = UNHEARD_S if timeout is None else min(timeout, UNHEARD_S)
+        if not self.wait_until(lambda: self._thread is not None, patience):
+            raise ClusterError(
+                f"{call} needs the node's listener: nobody has called listen() within {patience:g} s",
+                hint="Call listen() in a thread of its own; it returns when the cluster stops.",
+            )
+
+    def detached_error(self, *, runs_again: bool = False) -> ClusterError:
+        """The error of calls that need a cluster. `runs_again`: of a transaction that met the node on its way out or in."""
+        return ClusterError(
+            f"node {self._node_id} is detached from its cluster",
+            hint="Run the transaction again in a moment."
+            if runs_again
+            else "ALTER CLUSTER ATTACH, or attach() in Python, brings it back.",
+            retryable=runs_again,
+        )
+
+    def put(self, letter: Submission | Request) -> None:
+        """Give the loop something to do."""
+        self._mailbox.put(letter)
+
+    def leave(self, submission: Submission) -> None:
+        """Begin a commit without waiting or steering, for a fiber: whoever waits at the helm is woken, where no answers are due that will,
+        and once for all commits until it looks."""
+        mailbox, bell = self._mailbox, self._lines.bell
+        mailbox.leave(submission)
+        if bell is None or self._lines.crew is None:
+            mailbox.wake()
+        elif not (mailbox.expecting or mailbox.rung):
+            mailbox.rung = True
+            bell.ring()
+
+    def carry_through(self, submission: Submission) -> None:
+        """Begin a commit, and take it as far as this thread may; then it has an outcome, or others go on with it."""
+        mailbox, lock = self._mailbox, self._helm.lock
+        if not self._helm.may_steer():
+            # Nor take the lock for a moment: Ctrl-C may hit the main thread between that and the release.
+            mailbox.put(submission)
+            return
+        mailbox.leave(submission)
+        voyage: Submission | None = submission
+        while not self._helm.away and lock.acquire(False):  # who is away looks into the mailbox afterwards
+            runtime = self.runtime
+            if not runtime.pump.can_be_steered:
+                lock.release()
+                mailbox.wake()
+                return
+            runtime.pump.steer(voyage)
+            voyage = None
+            if not mailbox.has_submissions:
+                return
+
+    def call(
+        self, call: str, action: Callable[[Request], None], timeout: float | None = None, detached_too: bool = False
+    ) -> object:
+        """Have the loop do something and wait for its result.
+
+        Raises:
+            ClusterError: the caller is a callback, nobody listens, or there was no result within `timeout` seconds.
+            ClusterStoppedError: `listen()` has returned.
+            InternalError: the action failed.
+        """
+        self.refuse_in_callback(call)
+        self.wait_heard(call, timeout)
+        self.refuse_when_over()
+        request = Request(action, detached_too)
+        self._mailbox.put(request)
+        if not request.wait(timeout):
+            raise ClusterError(f"{call} had no result within {timeout} s", retryable=True)
+        if isinstance(request.result, ClusterStoppedError | InternalError):
+            raise request.result
+        return request.result
+
+    def wait_until(self, condition: Callable[[], bool], timeout: float | None) -> bool:
+        """Wait until the condition holds or `listen()` has returned; False after `timeout` seconds."""
+        with self._changed:
+            return self._changed.wait_for(lambda: self.is_over or condition(), timeout)

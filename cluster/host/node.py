@@ -1,0 +1,584 @@
+"""The cluster as the rest of the database uses it: :class:`ClusterNode`, for any thread.
+
+One thread of the application calls `listen()`, and is the listener from then on: an asyncio loop (``listener.py``) with
+everything of ``runtime.py`` in it. All other threads call the rest, here, in ``exchange_calls.py`` and in ``operator_calls.py``. Calls that wait
+sleep on a lock of their own and cost the listener one letter (``cluster/threads/request_queue.py``); calls that only look read values that the listener replaces and never
+changes.
+
+From a callback (which runs in the listener) only `info()` and `active_nodes()` may be called: anything that waits
+would wait for itself, so it is refused with an error.
+
+`stop()` ends the cluster together with all active nodes; one of durable nodes goes on when they start again. `close()` ends this node
+alone, and the others see it go.
+"""
+
+import time
+from collections.abc import Callable
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import Final, cast
+
+from exdbsql.cluster.core.configuration import Member
+from exdbsql.cluster.host.attachment import Attachment, refuse_another_cluster
+from exdbsql.cluster.host.barrier import BarrierCall
+from exdbsql.cluster.host.exchange_calls import ExchangeCalls
+from exdbsql.cluster.host.incarnations import Stays, usable
+from exdbsql.cluster.host.listener import Listener
+from exdbsql.cluster.host.operator_calls import OperatorCalls
+from exdbsql.cluster.host.proposal_timeout import GRACE_S
+from exdbsql.cluster.host.proposals import TAKEN_OFF, leaving_error
+from exdbsql.cluster.host.runtime import Runtime
+from exdbsql.cluster.host.tracing import TRACING
+from exdbsql.cluster.information import ClusterInfo, ClusterState, MemberInfo, NodeInfo, QuorumReport
+from exdbsql.cluster.parameters import ClusterParams, ClusterWindow, ModeMask, wrong
+from exdbsql.cluster.replica.disk import LogDisk
+from exdbsql.cluster.replica.machine import CountedMachine
+from exdbsql.cluster.replica.membership_file import MarkerFile
+from exdbsql.cluster.replica.reports import members_of, no_quorum_error, read_transaction_id, report_of, state_of
+from exdbsql.cluster.replica.status import ReplicaStatus
+from exdbsql.cluster.state_machine import ExchangeStore, StateMachine
+from exdbsql.cluster.threads.request_queue import Request, Submission
+from exdbsql.cluster.threads.waits import Wait, cancelled
+from exdbsql.cluster.transport.wire import FRAME_LIMIT
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import (
+    ClusterError,
+    ClusterStoppedError,
+    CommitOutcomeUnknownError,
+    Error,
+    NoQuorumError,
+    OperationalError,
+)
+
+COMMAND_LIMIT: Final = FRAME_LIMIT // 4
+"""Bytes of the largest command: it must fit into a frame, with what goes around it."""
+
+SHORT_S: Final = 0.1
+"""Whoever has less time than this, in s, does not steer: it may take a while until somebody takes the helm over."""
+
+_RAISED: Final = (ClusterError, CommitOutcomeUnknownError)
+"""Results that are errors of the cluster itself."""
+
+
+class ClusterNode:
+    """One node of a cluster.
+
+    Args:
+        params: how it takes part.
+        state_machine: the replicated part of the database.
+        exchange_store: its DISTRIBUTED tables.
+        state_dir: folder for the marker (DESIGN.md, R8).
+        debug: check after every turn what must hold; where it does not, the node stops.
+        disk: where a durable node keeps its part of the log. What it holds is applied to `state_machine`, which is as it was
+            when the log began, before this returns. All nodes of a cluster have one, or none.
+        synchronised: called in the listener's thread whenever the node looks at its status and is a synchronised member of a quorum, the first
+            time before `wait_ready` returns. An Error that it raises ends the node.
+        first_command: gives a command that must be applied before the node is ready, or None once it has been.
+            Several nodes may propose theirs, so the state machine must reject all but the first.
+
+    Attributes:
+        node_id: its id.
+        exchange: scatter and gather.
+        operator: what an operator may tell the cluster.
+
+    Raises:
+        InvalidParameterError: a parameter does not fit this process: TLS material, the rank in an MPI job; or the dictionary is too long.
+        NotSupportedError: ``nwtype="MPI"`` where there is no MPI; says what to install.
+        ClusterError: the marker in `state_dir` cannot be used.
+        OperationalError: the disk refuses.
+    """
+
+    def __init__(
+        self,
+        params: ClusterParams,
+        state_machine: StateMachine,
+        exchange_store: ExchangeStore,
+        *,
+        state_dir: Path | str,
+        debug: bool = False,
+        disk: LogDisk | None = None,
+        synchronised: Callable[[], object] = lambda: None,
+        first_command: Callable[[], bytes | None] | None = None,
+    ) -> None:
+        params = usable(params)
+        self.node_id = params.nodeId
+        self._machine = CountedMachine(params.nodeId, state_machine, synchronised, first_command)
+        self._stays = Stays(
+            params, self._machine, exchange_store, MarkerFile(state_dir, params.nodeId), disk, debug=debug
+        )
+        first_state = list(self._machine.snapshot())
+        detached = bool(params.mode_mask & ModeMask.START_DETACHED)
+        self._listener = Listener(self.node_id, self._stays.begin, detached)
+        self._machine.committed = self._machine.rolled_back = 0  # what the disk held was counted in former lives
+        self._attachment = Attachment(self._listener, self._machine, self._stays, first_state)
+        self.exchange = ExchangeCalls(self._listener, self.wait_applied_everywhere)
+        self.operator = OperatorCalls(self._listener)
+        self._trace_if_told()
+
+    def _trace_if_told(self) -> None:
+        is_told = bool(self._stays.params.mode_mask & ModeMask.DEBUG_OUTPUT)
+        TRACING.ask(self, wanted=is_told and not self._listener.is_over)
+
+    @property
+    def _runtime(self) -> Runtime:
+        return self._listener.runtime
+
+    def begin_anew(self, before_replacing: Callable[[bool], None]) -> None:
+        """Before `listen()`: the database holds rows that are of no log, because the node was outside of its cluster when it ended. They stay
+        until the cluster brings others. `before_replacing`: see :meth:`attach`."""
+        self._attachment.begin_anew(before_replacing)
+
+    # ---- the listener ----
+
+    def listen(self) -> None:
+        """The node's main loop, in the calling thread, until the cluster stops or the node is closed.
+
+        Raises:
+            ClusterError: the node runs already, or did; its port is in use.
+            DuplicateNodeIdError: another process has this node's id.
+            SyncError: this node's dictionary differs from the cluster's; says what differs.
+        """
+        try:
+            self._listener.listen()
+        finally:
+            self._trace_if_told()
+
+    @property
+    def is_listening(self) -> bool:
+        """Whether `listen()` runs."""
+        return self._listener.is_listening
+
+    def descriptors(self) -> list[int]:
+        """What this node has open: sockets, and what it waits with."""
+        return self._listener.descriptors()
+
+    @property
+    def is_detached(self) -> bool:
+        """Whether this node has left its cluster and may be written to locally."""
+        return self._listener.is_detached
+
+    def refuse_in_callback(self, call: str) -> None:
+        """Raise ClusterError if the caller is a callback; `call` names what it wanted."""
+        self._listener.refuse_in_callback(call)
+
+    def refuse_when_over(self) -> None:
+        """Raise ClusterStoppedError if `listen()` has returned."""
+        self._listener.refuse_when_over()
+
+    # ---- the replicated log ----
+
+    def submit(
+        self, command: bytes, timeout: float | None = None, *, unheard: Callable[[object], object] | None = None
+    ) -> object:
+        """Put one command into the replicated log and wait until this node has applied it.
+
+        Args:
+            command: for the state machine.
+            timeout: seconds, or None: as long as there is a quorum (and a moment longer).
+            unheard: called with the result, an error as a value, where the caller was interrupted while it waited; in some
+                thread or other, and possibly twice.
+
+        Returns:
+            What `StateMachine.apply` returned on this node; an error of the database as a value.
+
+        Raises:
+            NoQuorumError: it is surely not in the log, and never will be.
+            CommitOutcomeUnknownError: it may be; carries the transaction's id.
+            ClusterStoppedError: the runtime has stopped; not in the log.
+            OperationalError: the command is too large, or too many are waiting.
+        """
+        self.refuse_in_callback("commit")
+        if len(command) > COMMAND_LIMIT:
+            raise OperationalError(
+                f"a transaction of {len(command)} bytes is larger than the limit of {COMMAND_LIMIT}",
+                sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED,
+                hint="Commit in smaller parts.",
+            )
+        submission = Submission(command, self._listener.alarm)
+        try:
+            if submission.of_fiber:
+                self._listener.leave(submission)
+            elif timeout is None or timeout > SHORT_S:
+                self._listener.carry_through(submission)
+            else:
+                self._listener.put(submission)
+            if not submission.wait(timeout):
+                self._give_up(submission, f"no answer within {timeout} s")
+                submission.wait()
+        except BaseException:
+            if unheard is not None:
+                submission.abandon(unheard)
+            raise
+        finally:
+            submission.leave()
+        result = submission.result
+        if result is not None and isinstance(result, _RAISED):  # errors of the database come back as values
+            raise result
+        return result
+
+    def _give_up(self, submission: Submission, why: str) -> None:
+        self._listener.put(Request(lambda request: self._runtime.proposals.give_up(submission, why)))
+
+    def ask(self, command: bytes) -> object:
+        """As `submit`, for a thread that an exception of another thread may hit meanwhile: it does not steer, and nobody's
+        being woken depends on it. Every error comes back as a value.
+
+        Raises:
+            ClusterError: the caller is a callback.
+        """
+        self.refuse_in_callback("a statement that needs the log")
+        submission = self.send_ahead(command)
+        submission.wait()
+        return submission.result
+
+    def send_ahead(self, command: bytes) -> Submission:
+        """Put one command into the replicated log without waiting: the caller may wait for what this returns."""
+        submission = Submission(command)
+        if len(command) > COMMAND_LIMIT:
+            submission.settle(OperationalError(f"a part of {len(command)} bytes is larger than {COMMAND_LIMIT}"))
+        else:
+            self._listener.put(submission)
+        return submission
+
+    def transaction_status(self, transaction_id: str) -> str:
+        """What became of a transaction: "committed", "void" or "unknown" (not seen here yet, or too long ago).
+
+        Raises:
+            ClusterError: the id is none of ours; the node is detached, and cannot know.
+        """
+        origin = read_transaction_id(transaction_id)
+
+        def look(request: Request) -> None:
+            request.settle(self._runtime.transaction_status(origin))
+
+        status = self._listener.call("transaction_status()", look)
+        if isinstance(status, Error):
+            raise status
+        return cast(str, status)
+
+    @property
+    def place(self) -> tuple[int, int]:
+        """This node's incarnation, and up to where it has applied the log."""
+        runtime = self._runtime
+        return runtime.incarnation, runtime.applied()
+
+    def require_quorum(self) -> None:
+        """Return if this node may write to replicated tables now. Cheap.
+
+        Raises:
+            NoQuorumError: it may not; says the sum.
+            ClusterStoppedError: the runtime has stopped.
+        """
+        if not self._runtime.status.has_quorum or self._listener.is_over:
+            self._listener.refuse_when_over()
+            if self._runtime.proposals.ended_by:
+                raise leaving_error(self._runtime.proposals.ended_by)
+            raise no_quorum_error(self.quorum_report())
+
+    def read_mark(self, timeout: float | None = None) -> None:
+        """Wait until this node has applied everything that was committed anywhere when this was called.
+
+        Raises:
+            NoQuorumError: that cannot be known now.
+        """
+
+        def propose(request: Request) -> None:
+            self._runtime.ask(self._runtime.replica.submit_read_mark, request.settle)
+
+        self._ask("a linearizable read", propose, timeout)
+
+    def wait_applied_everywhere(self, timeout: float | None = None) -> None:
+        """Wait until all active nodes have applied what this node has by now; one that is lost is not waited for."""
+
+        def wait(request: Request) -> None:
+            self._runtime.wait_applied_everywhere(request.settle)
+
+        self._listener.call("a commit on all nodes", wait, timeout)
+
+    def supports_level(self, level: int) -> bool:
+        """Whether every member is known to support a feature level. Does not wait."""
+        runtime = self._runtime
+        members = runtime.members()
+        return runtime.replica.feature_level >= level or (bool(members) and not runtime.levels.lacking(level, members))
+
+    def require_level(self, level: int, feature: str) -> None:
+        """Activate a feature level unless it is active. `feature` is the subject of the error message.
+
+        Raises:
+            NotSupportedError: a member is not known to support the level.
+            NoQuorumError: the activation cannot be committed.
+        """
+        runtime = self._runtime
+        if runtime.replica.feature_level >= level:
+            return
+        self.require_quorum()
+        runtime.levels.require(level, runtime.members(), feature)
+
+        def propose(request: Request) -> None:
+            self._runtime.ask(partial(self._runtime.replica.submit_feature_level, level), request.settle)
+
+        self._ask(feature, propose, None)
+
+    # ---- waiting for each other ----
+
+    def wait_ready(self, timeout: float | None = None) -> None:
+        """Wait until this node is a synchronised member of a quorum.
+
+        Raises:
+            NoQuorumError: not within `timeout` seconds; says what it waits for.
+            Error: why the node cannot take part (what `listen()` raised).
+        """
+        self.refuse_in_callback("wait_ready()")
+        listener = self._listener
+        listener.wait_until(lambda: listener.is_detached or self._runtime.status.ready, timeout)
+        if self._runtime.failure is not None:
+            raise self._runtime.failure
+        listener.refuse_when_over()
+        if listener.is_detached:
+            raise listener.detached_error(runs_again=True)  # whoever waits knows of an attach that is about to begin
+        status = self._runtime.status
+        if not status.ready:
+            reasons = "\n".join(list(self._runtime.admission.reasons.values()))
+            waits_for = status.waiting_for if listener.is_listening else "listen() to be called"
+            raise NoQuorumError(f"node {self.node_id} is not ready: it waits for {waits_for}", detail=reasons or None)
+
+    def barrier(self, timeout: float | None = None, wait: Wait | None = None) -> None:
+        """Return after all nodes have entered.
+
+        A call that fails was not there: the log says whether all had met before it gave up (then it returns like the
+        others') or not (then they go on waiting for this node's next call). Where the log cannot say so within a moment,
+        because there is no quorum, the node leaves as soon as there is one again; until then it may still be counted.
+
+        Args:
+            timeout: seconds to wait.
+            wait: cancels this call, from another thread.
+
+        Raises:
+            ClusterError: not all within `timeout` seconds.
+            NoQuorumError: the quorum was lost.
+        """
+        stay, wait = BarrierCall(self._listener), wait or Wait()
+
+        def enter(request: Request) -> None:
+            if wait.begins(request, lambda: request.settle(cancelled())):
+                stay.enter(request)
+
+        try:
+            self._ask("barrier()", enter, timeout)
+        except BaseException:  # an interrupt too
+            if not self._leave(stay):
+                raise
+
+    def cancel(self, wait: Wait) -> None:
+        """End a call that was given `wait`."""
+        wait.cancel(self._listener.put)
+
+    def _leave(self, stay: BarrierCall) -> bool:
+        """Give up a barrier. Whether all had met before; False also where that is not known within a moment."""
+        if self._listener.is_current_thread or not self._listener.is_listening:
+            return False
+        request = Request(stay.leave)
+        self._listener.put(request)
+        return request.wait(GRACE_S) and request.result is True
+
+    def _ask(self, call: str, action: Callable[[Request], None], timeout: float | None) -> None:
+        result = self._listener.call(call, action, timeout)
+        if isinstance(result, CommitOutcomeUnknownError):
+            ended_by = self._runtime.proposals.ended_by
+            if ended_by:
+                raise ClusterStoppedError(f"{call} was given up: {ended_by}")
+            raise NoQuorumError(f"{call} was given up: the quorum was lost, or the node stopped")
+        if isinstance(result, Error):
+            raise result
+
+    def stop(self, timeout: float | None = None, wait: Wait | None = None) -> None:
+        """End the cluster runtime together with all active nodes; returns after all have called it.
+
+        Args:
+            timeout: seconds to wait.
+            wait: cancels this call, from another thread; not what it has begun.
+
+        Raises:
+            ClusterError: not all have within `timeout` seconds. This node goes on waiting, and takes no more commits. Or nobody has
+                called `listen()`.
+            OperationalError: the call was cancelled (57014); the node goes on waiting likewise.
+        """
+        self.refuse_in_callback("stop()")
+        listener = self._listener
+        if listener.is_over:
+            return
+        listener.wait_heard("stop()", timeout)
+        wait = wait or Wait()
+
+        def begin(request: Request) -> None:
+            if wait.begins(request, give_up):
+                self._stop(request)
+
+        def give_up() -> None:
+            request.settle(self._stops_all_the_same())
+            listener.note_change()
+
+        request = Request(begin, detached_too=True)
+        listener.put(request)
+        listener.wait_until(lambda: request.done, timeout)
+        if listener.is_over:
+            return
+        if request.done and isinstance(request.result, Error):
+            raise request.result
+        raise ClusterError(f"not all active nodes have called stop() within {timeout} s", retryable=True)
+
+    def _stops_all_the_same(self) -> Error:
+        return OperationalError(
+            f"nobody waits for it any more, but node {self.node_id} stops: it takes no more commits, and ends when all active nodes have called stop()",
+            sqlstate=sqlstate.QUERY_CANCELED,
+            hint="SHOW CLUSTER says which have not. To have the node back, end its process and start it again.",
+        )
+
+    def _stop(self, request: Request) -> None:
+        if self.is_detached:
+            self._listener.go_on()
+        else:
+            self._runtime.departure.stop(request)
+
+    def detach(self, timeout: float = 2.0) -> None:
+        """Leave the cluster without waiting for the others; the database is free for local reads and writes.
+
+        The node's rank leaves the sum, where the cluster has a quorum to write that down within `timeout` seconds.
+        """
+        self.refuse_in_callback("detach()")
+        self._attachment.detach(timeout)
+
+    def attach(
+        self,
+        params: ClusterParams | None = None,
+        timeout: float | None = None,
+        before_replacing: Callable[[bool], None] = refuse_another_cluster,
+        *,
+        takes_another: bool = False,
+    ) -> None:
+        """Join the cluster again and wait until this node is synchronised; its replicated tables become the cluster's.
+
+        Args:
+            params: with what to join, by default as before; the node id stays.
+            timeout: seconds to wait.
+            before_replacing: called in the listener's thread just before the state that this node holds gives way to the
+                cluster's, with whether that is another cluster than the one it left. An Error that it raises is raised by
+                this call, and the node is detached as before. By default another cluster is refused.
+            takes_another: it does not refuse another one, so this node may found one with others that wait.
+
+        Raises:
+            InvalidParameterError: `params` are for another node id.
+            NoQuorumError: not synchronised within `timeout`; the node goes on trying.
+        """
+        if params is not None and params.nodeId != self.node_id:
+            raise wrong("nodeId", f"{params.nodeId} is not the id of this node, {self.node_id}")
+        former = self._stays.params
+        self._attachment.attach(params, timeout, before_replacing, takes_another=takes_another)
+        self._trace_if_told()
+        try:
+            self.wait_ready(timeout)
+        except Error:
+            if self.is_detached:  # it was refused with these, so they are not those "as before" of the next call
+                self._stays.params = former
+                self._trace_if_told()
+            raise
+
+    def close(self, timeout: float | None = 5.0) -> None:
+        """End this node alone: hand over leadership if it has it, close its connections, return from `listen()`."""
+        self.refuse_in_callback("close()")
+        if not self._listener.close_unheard():
+            self._listener.put(Request(self._close, detached_too=True))
+            self._listener.wait_until(lambda: False, timeout)
+        self._trace_if_told()
+
+    def _close(self, request: Request) -> None:
+        if self.is_detached:
+            self._listener.go_on()
+        else:
+            self._runtime.departure.close()
+        request.settle(None)
+
+    # ---- what can be asked, from anywhere ----
+
+    def status(self) -> ReplicaStatus:
+        """The replica's last status."""
+        return self._runtime.status
+
+    def info(self) -> ClusterInfo:
+        """Counters. May be called from callbacks."""
+        traffic = self._runtime.traffic
+        return ClusterInfo(
+            node_id=self.node_id,
+            n_active_nodes=len(self.active_nodes()),
+            rtrans_commit=self._machine.committed,
+            rtrans_rback=self._machine.rolled_back,
+            bytes_sent=traffic.sent,
+            bytes_recv=traffic.received,
+        )
+
+    def active_nodes(self) -> list[NodeInfo]:
+        """The members that are connected, this node included, in order of id. May be called from callbacks."""
+        if self._listener.is_over or self.is_detached:
+            own = self._stays.params.nodes[self.node_id]
+            return [NodeInfo(self.node_id, own.addr, own.qrank)] if self.is_detached else []
+        return [NodeInfo(m.node_id, m.addr, m.qrank) for m in self.members() if m.state == "active"]
+
+    def members(self) -> list[MemberInfo]:
+        """All members as this node sees them, in order of id."""
+        return members_of(self._runtime.status, self._runtime.silences)
+
+    def quorum_report(self) -> QuorumReport:
+        """Whether this node may write, and the sum behind it."""
+        runtime, for_ms = self._runtime, int((time.monotonic() - self._listener.since) * 1000)
+        report = report_of(runtime.status, for_ms, self._configured(), runtime.connected(), runtime.silences)
+        why = self._why_no_part()
+        if self.is_detached:  # it has no connections: who is offline, and who is not, it cannot see
+            members = tuple(replace(m, state="unknown") if m.state == "offline" else m for m in report.members)
+            report = replace(report, members=members)
+        return replace(report, has_quorum=False, reason=why) if why else report
+
+    def _why_no_part(self) -> str:
+        """Why this node has no part in a quorum, whatever the sum is; "" where it has."""
+        if self.is_detached and self._runtime.proposals.ended_by == TAKEN_OFF:
+            return f"this node takes no more commits: {TAKEN_OFF}; ALTER CLUSTER ATTACH brings it back"
+        if self._listener.is_over:
+            stays = "; it was detached, and what it changes stays here" if self.is_detached else ""
+            return f"the cluster runtime of this node has stopped{stays}"
+        if self.is_detached:
+            return "this node is detached: what it changes stays here, until attach() brings it back"
+        ended_by = self._runtime.proposals.ended_by
+        return f"this node takes no more commits: {ended_by}" if ended_by else ""
+
+    def _configured(self) -> list[Member]:
+        return [Member(node_id, node.addr, node.qrank) for node_id, node in enumerate(self._stays.params.nodes)]
+
+    def cluster_state(self) -> ClusterState:
+        """What this node is doing in its cluster."""
+        listener, runtime = self._listener, self._runtime
+        reasons = list(runtime.admission.reasons.values())  # in one step, as tuple() is not: the listener changes them
+        departure = runtime.departure
+        return state_of(
+            listener.state,
+            listener.state_since,
+            runtime.status,
+            (*reasons, *departure.wishes_of_others()),
+            listener.held_up_by,
+            departure.waits_for(),
+            runtime.replica.missing_in_barrier(),
+        )
+
+    @property
+    def window(self) -> ClusterWindow:
+        """The window's bounds. Setting them sends what the former ones have gathered, and counts from the next transaction on."""
+        self.refuse_in_callback("window")
+        return self._runtime.window.bounds
+
+    @window.setter
+    def window(self, bounds: ClusterWindow) -> None:
+        if not isinstance(bounds, ClusterWindow):
+            raise wrong("window", f"expected a ClusterWindow, got {type(bounds).__name__} {bounds!r}")
+        self.refuse_in_callback("window")
+        self._runtime.window.bounds = bounds
+        if self._listener.is_listening:  # those whose commits were gathered would wait for the former bounds
+            self._listener.put(Request(lambda request: self._runtime.window.flush()))

@@ -1,0 +1,117 @@
+"""What an operator may tell the cluster, for any thread: that nodes will not come back, and with which rank others count."""
+
+import logging
+import math
+import time
+from collections.abc import Callable
+from typing import Final, cast
+
+from exdbsql.cluster.host import membership_changes
+from exdbsql.cluster.host.listener import Listener
+from exdbsql.cluster.replica.replica import Replica
+from exdbsql.cluster.threads.request_queue import Request
+from exdbsql.schema.errors import ClusterError, Error
+
+log = logging.getLogger("exdbsql.cluster")
+
+LISTENER_S: Final = 5.0
+"""For so much longer than for the decision itself, in s, is waited for the listener's word about it: a callback may hold it up."""
+
+
+class OperatorCalls:
+    """Those at one node."""
+
+    def __init__(self, listener: Listener) -> None:
+        self._listener = listener
+
+    def force_go_on(self) -> str:
+        """An operator's explicit command (R8): go on from what this node has, when the other nodes are gone for good.
+
+        The cluster gets a new id; nodes of the old one are refused until what they keep of it is removed (marker, and disk).
+
+        Returns:
+            A sentence that says what may be lost.
+
+        Raises:
+            ClusterError: there is a quorum, so nothing needs to be forced; the node is detached.
+        """
+
+        def force(request: Request) -> None:
+            replica = self._listener.runtime.replica
+            if replica.status().ready:
+                why = "this node is ready, with a quorum and a leader, so there is nothing to recover from"
+                request.settle(ClusterError(why, hint="SHOW QUORUM tells the sum."))
+                return
+            try:
+                answer = replica.force_go_on()
+                log.warning("ALTER CLUSTER FORCE RECOVERY: %s", answer)
+                request.settle(answer)
+            except Error as error:  # this node has left, or was told to
+                request.settle(error)
+            self._listener.runtime.pump.schedule_pump()
+
+        result = self._listener.call("force_go_on()", force)
+        if isinstance(result, Error):
+            raise result
+        return cast(str, result)
+
+    def remove_node(self, node_id: int, timeout: float | None = 10.0) -> None:
+        """An operator's word that a member will not come back: take it off the list. Returns when that is decided.
+
+        Raises:
+            ClusterError: no such member; it is connected; it is this node; not decided within `timeout` seconds.
+            NoQuorumError: there is no quorum to decide it.
+        """
+        self._change_member(
+            "remove_node()",
+            node_id,
+            lambda r: membership_changes.remove(r, node_id),
+            lambda r: membership_changes.is_off(r, node_id),
+            timeout,
+        )
+
+    def set_rank(self, node_id: int, rank: int, timeout: float | None = 10.0) -> None:
+        """Give a member another rank, for all to count by. Returns when that is decided.
+
+        Raises:
+            InvalidParameterError: the rank is out of range.
+            ClusterError: no such member; there would be no quorum with it; not decided within `timeout` seconds.
+            NoQuorumError: there is no quorum to decide it.
+        """
+        self._change_member(
+            "set_rank()",
+            node_id,
+            lambda r: membership_changes.change_rank(r, node_id, rank),
+            lambda r: membership_changes.has_rank(r, node_id, rank),
+            timeout,
+        )
+
+    def _change_member(
+        self,
+        call: str,
+        node_id: int,
+        propose: Callable[[Replica], None],
+        done: Callable[[Replica], bool],
+        timeout: float | None,
+    ) -> None:
+        """What is not decided in time is taken back: nobody expects it any more, and it could undo what was decided since."""
+        runtime = self._listener.runtime
+        patience_s = math.inf if timeout is None else timeout
+        begun = time.monotonic()
+
+        def begin(request: Request) -> None:
+            def is_over() -> bool:
+                if not done(runtime.replica) and time.monotonic() >= begun + patience_s:
+                    request.settle(membership_changes.give_up(runtime.replica, node_id, patience_s))
+                return request.done or done(runtime.replica)
+
+            try:
+                propose(runtime.replica)
+            except Error as error:
+                request.settle(error)
+            else:
+                runtime.settle_when(is_over, request)
+
+        result = self._listener.call(call, begin, None if timeout is None else timeout + LISTENER_S)
+        if isinstance(result, Error):
+            raise result

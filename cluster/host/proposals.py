@@ -1,0 +1,161 @@
+"""What this node has proposed, and who waits for it: from a submission to the most definite outcome there is.
+
+An outcome comes from the replica. Where none comes, because the quorum is lost, the caller's time is up, or the node
+stops, the proposal is withdrawn: one that surely never left this node is a definite "no" (:class:`NoQuorumError`,
+:class:`ClusterStoppedError`), and any other is :class:`CommitOutcomeUnknownError` with the transaction's id.
+"""
+
+from collections.abc import Callable
+from typing import Final
+
+from exdbsql.cluster.replica.replica import Replica
+from exdbsql.cluster.state_machine import Origin, transaction_id
+from exdbsql.cluster.threads.request_queue import Submission
+from exdbsql.schema.errors import ClusterStoppedError, CommitOutcomeUnknownError, Error, NoQuorumError
+from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
+
+Settle = Callable[[object], None]
+
+STOP, DETACH, CLOSE = "stop() was called", "detach() was called", "close() was called"
+TAKEN_OFF: Final = "the others have taken it off the list of members"
+
+
+def leaving_error(ended_by: str) -> ClusterStoppedError:
+    """The error of a commit at a node whose stay in its cluster ends for this reason."""
+    if ended_by not in (DETACH, TAKEN_OFF):
+        return ClusterStoppedError(f"this node takes no more commits: {ended_by}")
+    return ClusterStoppedError(
+        f"this node takes no more commits: {ended_by}",
+        sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE,  # the usual one says that a node shuts down; this one goes on
+        retryable=True,
+        hint="Run the transaction again in a moment."
+        + (" Where that does not help, ALTER CLUSTER ATTACH brings the node back." if ended_by == TAKEN_OFF else ""),
+    )
+
+
+def _tell(waiter: Submission | Settle, result: object) -> None:
+    if isinstance(waiter, Submission):
+        waiter.settle(result)
+    else:
+        waiter(result)
+
+
+class Proposals:
+    """The proposals of one replica. All calls come from whoever has the helm.
+
+    Attributes:
+        ended_by: why this node's stay in its cluster ends, and nothing more is taken; "" before that.
+    """
+
+    def __init__(self, replica: Replica) -> None:
+        self.ended_by = ""
+        self._replica = replica
+        self._waiting: dict[int, Submission | Settle] = {}
+        self._asked: set[int] = set()  # numbers of what is no command
+        self._rounds: list[int] = []
+
+    def submit(self, submissions: list[Submission]) -> None:
+        """Give commands to the replica, or refuse them."""
+        refusal = self._refusal()
+        waiting = self._waiting
+        number = 0
+        for submission in submissions:
+            if submission.done:
+                continue
+            if refusal is not None:
+                submission.settle(refusal)
+                continue
+            try:
+                number = self._replica.submit(submission.command)
+            except Error as error:
+                submission.settle(error)
+                continue
+            submission.number = number
+            waiting[number] = submission
+        if number:
+            self._rounds.append(number)
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether nobody waits for an outcome."""
+        return not self._waiting
+
+    @property
+    def rounds(self) -> int:
+        """How many groups of submissions are on their way: those whose last one has no outcome."""
+        rounds = self._rounds
+        while rounds and rounds[0] not in self._waiting:
+            rounds.pop(0)
+        return len(rounds)
+
+    def _refusal(self) -> Error | None:
+        if self.ended_by:
+            return leaving_error(self.ended_by)
+        if not self._replica.has_quorum():
+            return NoQuorumError(f"no quorum: {self._replica.quorum_report().text}")
+        return None
+
+    def ask(self, propose: Callable[[], int], settle: Settle) -> None:
+        """Propose something that is no command; `settle` gets its outcome, or the error."""
+        try:
+            number = propose()
+        except Error as error:
+            settle(error)
+            return
+        self._waiting[number] = settle
+        self._asked.add(number)
+
+    def settle(self, outcomes: list[tuple[int, object]], *, away: bool = False) -> list[tuple[int, object]]:
+        """The replica has found these.
+
+        Args:
+            outcomes: by number.
+            away: this is not the listener's thread.
+
+        Returns:
+            Those that are to be settled there, and still wait: what is no command has its answer dealt with by the node.
+        """
+        ashore = []
+        for number, result in outcomes:
+            if self._asked and number in self._asked:
+                if away:
+                    ashore.append((number, result))
+                    continue
+                self._asked.discard(number)
+            waiter = self._waiting.get(number)
+            if waiter is not None:
+                del self._waiting[number]
+                _tell(waiter, result)
+        return ashore
+
+    def forget(self, number: int) -> bool:
+        """Nobody waits for this any longer, and it stays proposed. Whether somebody did."""
+        self._asked.discard(number)
+        return self._waiting.pop(number, None) is not None
+
+    def give_up(self, submission: Submission, why: str) -> None:
+        """A caller no longer waits."""
+        if submission.done:
+            return
+        self._waiting.pop(submission.number, None)
+        if submission.number == 0:  # still gathered by the window, which leaves out what is settled
+            submission.settle(NoQuorumError(f"{why}; nothing of it was sent to any node"))
+        else:
+            submission.settle(self._last_word(submission.number, why, NoQuorumError))
+
+    def give_up_all(self, why: str, definite: type[NoQuorumError] | type[ClusterStoppedError]) -> None:
+        """Nobody waits any longer; what never left this node gets the definite error."""
+        waiting, self._waiting = self._waiting, {}
+        self._asked.clear()
+        for number, waiter in waiting.items():
+            _tell(waiter, self._last_word(number, why, definite))
+
+    def _last_word(self, number: int, why: str, definite: type[NoQuorumError] | type[ClusterStoppedError]) -> Error:
+        if self._replica.withdraw(number):
+            return definite(f"{why}; nothing of it was sent to any node")
+        config = self._replica.config
+        return CommitOutcomeUnknownError(
+            f"whether the transaction was committed is not known: {why}",
+            transaction_id=transaction_id(Origin(config.node_id, config.incarnation, number)),
+            hint="Ask transaction_status(transaction_id) when the cluster answers again.",
+        )

@@ -1,0 +1,581 @@
+"""One node's life in its cluster: replica, transport and exchange desk, and what joins them.
+
+Commits go through the pump (``ready_loop.py``), in whatever thread has the helm. All else is here, in the listener's thread: the beginning
+and the end, time, what the application asks besides commits, what other nodes say. What is a subject of its own has a module, and is held here: see the
+attributes of :class:`Runtime`. `status`, `silences`, `failure` and `traffic` are read by other threads: they are replaced, never changed.
+"""
+
+import asyncio
+import logging
+import secrets
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Any, Final
+from zlib import crc32
+
+from exdbsql.cluster.core import ready as core_ready
+from exdbsql.cluster.core.configuration import Member
+from exdbsql.cluster.core.message_codec import from_wire
+from exdbsql.cluster.exchange.coordinator import ExchangeDesk
+from exdbsql.cluster.features import MemberLevels
+from exdbsql.cluster.host.admission import Admission
+from exdbsql.cluster.host.apply_wait import Everywhere
+from exdbsql.cluster.host.departure import Departure
+from exdbsql.cluster.host.leader_transfer import Succession
+from exdbsql.cluster.host.proposal_timeout import Patience
+from exdbsql.cluster.host.proposals import CLOSE, Proposals
+from exdbsql.cluster.host.reachability import Reach
+from exdbsql.cluster.host.ready_loop import TICK_S, Pump
+from exdbsql.cluster.information import NodeInfo
+from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
+from exdbsql.cluster.replica.disk import DiskKeeper, LogDisk
+from exdbsql.cluster.replica.machine import CountedMachine
+from exdbsql.cluster.replica.membership_file import MarkerFile
+from exdbsql.cluster.replica.replica import Replica, ReplicaConfig
+from exdbsql.cluster.replica.reports import why_no_leader
+from exdbsql.cluster.replica.status import ReplicaStatus
+from exdbsql.cluster.state_machine import ExchangeStore, Origin
+from exdbsql.cluster.threads import callbacks
+from exdbsql.cluster.threads.io_lock import Helm
+from exdbsql.cluster.threads.polled_connections import Lines
+from exdbsql.cluster.threads.request_queue import Alarm, Call, Mailbox, Request
+from exdbsql.cluster.transport.discover import ask_who_is_there
+from exdbsql.cluster.transport.frames import (
+    APPLIED,
+    ASK_APPLIED,
+    CONSENSUS,
+    EXCHANGE,
+    LATENESS,
+    MAX_BULK,
+    MEMBERS,
+    REACH,
+    STOP,
+)
+from exdbsql.cluster.transport.handshake import ANOTHER_CLUSTER
+from exdbsql.cluster.transport.link import Traffic
+from exdbsql.cluster.transport.mpi_job import this_job
+from exdbsql.cluster.transport.mpi_network import MpiNetwork
+from exdbsql.cluster.transport.tcp import TcpTransport
+from exdbsql.cluster.transport.wire import Frame
+from exdbsql.schema.errors import (
+    ClusterError,
+    ClusterStoppedError,
+    DuplicateNodeIdError,
+    Error,
+    InternalError,
+    NoQuorumError,
+    ProtocolError,
+    SyncError,
+)
+from exdbsql.schema.sqlstate import DISK_FULL
+
+log = logging.getLogger("exdbsql.cluster")
+
+LONG_ROWS: Final = 50_000
+"""From so many rows on, an exchange tells the others that it deals with them in one step."""
+
+ROW_MS: Final = 0.05
+"""What a row takes there at most, in ms; ten times what was measured."""
+
+FAR_S: Final = 0.0002
+"""Where the network takes longer than this to the nearest node and back, in s, it is most of what a commit takes. (Loopback has 10 µs.)"""
+
+INCARNATION_BITS: Final = 62
+"""Each entry of the log names an incarnation, and the compiled build keeps so many bits without an object for them."""
+
+FIRST_COMMAND_S: Final = 3.0
+"""Seconds after which a follower proposes the first command itself, because the leader may have none."""
+
+STATUS_TICKS: Final = 5
+"""The status that others read is renewed at events, and every so many ticks."""
+
+
+class Runtime:
+    """See the module. Made in any thread; `run` and everything after it belongs to the listener's.
+
+    Attributes:
+        status: the replica's last status.
+        silences: the nodes that are connected and did not answer then, with for how long, in s.
+        failure: why the runtime ended by itself, or None.
+        was_ready: it has been a synchronised member of a quorum.
+        goes_on: it goes on with a former stay, which the others had not seen off.
+        left_cluster: the cluster that the node left in a former stay or life; 0 where it left none, or is in one again.
+        pump: what carries commits.
+        proposals: what this node has proposed, and who waits for it.
+        levels: the feature levels that the nodes support.
+        admission: who is let in, and what others say against this node while it waits.
+        departure: how it ends when somebody wants it to.
+        patience: for how long proposals wait where nobody decides them.
+        succession: hands the leadership over where this process is busy.
+        reach: hands it over where another node reaches more members.
+    """
+
+    def __init__(
+        self,
+        params: ClusterParams,
+        machine: CountedMachine,
+        store: ExchangeStore,
+        marker_file: MarkerFile,
+        schema_text: str,
+        on_change: Callable[[], None],
+        resumed: "Runtime | None" = None,
+        debug: bool = False,
+        disk: LogDisk | None = None,
+        saved: core_ready.Saved | None = None,
+        founds: bool | None = None,
+    ) -> None:
+        """`disk`: a durable node's; `saved`: what it holds; `founds`: see `ReplicaConfig`, None: unless its disk has the rows of one that it left."""
+        self.params = params
+        self.node_id = params.nodeId
+        self.addr = params.nodes[params.nodeId].addr
+        self.rank = params.nodes[params.nodeId].qrank
+        self.incarnation: int = secrets.randbits(INCARNATION_BITS) | 1 if resumed is None else resumed.incarnation
+        self.failure: Error | None = None
+        self.was_ready = False
+        self.goes_on = resumed is not None
+        self.left_cluster = 0
+        if resumed is None:
+            config = self._replica_config(marker_file.read(), debug)
+            left, is_durable = marker_file.read_left(), disk is not None
+            if founds is None:
+                # A new cluster would begin without the rows that the disk still has.
+                founds = left is None or not is_durable
+            if left is not None:
+                config = replace(config, founds_after=self._to_be_asked(left.members))
+            self.replica = Replica(replace(config, durable=is_durable, saved=saved, founds=founds), machine)
+            if left is not None:
+                self.left_cluster = left.cluster
+                self._look_for_former_cluster(left.members)
+        else:
+            self.replica = resumed.replica
+            self.replica.come_back()
+        self.status: ReplicaStatus = self.replica.status()
+        self.silences: dict[int, float] = {}
+        self._why_no_leader = ""
+        self.proposals = Proposals(self.replica)
+        self.desk = ExchangeDesk(self.node_id, secrets.randbits(63), store, self)
+        self.everywhere = Everywhere(self, secrets.randbits(62))
+        plain = params.nwtype == "TCP" and params.tcp.ssl_params is None and params.quorumCallback is None
+        bounds = params.window or ClusterWindow()
+        self._keeper = None if disk is None else DiskKeeper(disk, self.replica)
+        self.pump = Pump(self.node_id, self.replica, self.proposals, marker_file, self, bounds, plain, self._keeper)
+        self.window = self.pump.window
+        levels_file = None if disk is None else marker_file.path.with_name(f"node-{self.node_id}.levels.json")
+        self.levels = MemberLevels(self.node_id, levels_file)
+        self.admission = Admission(self.replica, machine, schema_text, self.levels, self.finish, on_change)
+        self.departure = Departure(self)
+        self.patience = Patience(self.pump)
+        self.succession = Succession(self)
+        self.reach = Reach(self)
+        self._machine = machine
+        self._on_change = on_change
+        self._transport: TcpTransport | None = None
+        self._finished: asyncio.Event = asyncio.Event()
+        self._ticks = 0
+        self._first_due: int | None = None
+        self._is_proposing_first = False
+        self._is_passing_over = False
+        self._connected_to: set[int] = set()
+        self._there: dict[int, Member] = {}
+        """The nodes that the application was told have come, in this stay: that those of the former one are gone, it knows."""
+
+    def _replica_config(self, marker: core_ready.Marker | None, debug: bool) -> ReplicaConfig:
+        members = tuple(Member(i, node.addr, node.qrank) for i, node in enumerate(self.params.nodes))
+        callback = self.params.quorumCallback
+        return ReplicaConfig(
+            node_id=self.node_id,
+            addr=self.addr,
+            rank=self.rank,
+            incarnation=self.incarnation,
+            seed=secrets.randbits(63),
+            members=members,
+            marker=marker,
+            lazy=True,
+            debug=debug,
+            quorum_callback=None if callback is None else partial(callbacks.decide, callback),
+        )
+
+    def _to_be_asked(self, left: Iterable[Member]) -> frozenset[int]:
+        """Those of the cluster that this node has left without whom it founds none, where its list names nobody else: it could do that at once."""
+        if any(node.addr for i, node in enumerate(self.params.nodes) if i != self.node_id):
+            return frozenset()
+        return frozenset(member.node_id for member in left if member.addr) - {self.node_id}
+
+    def _look_for_former_cluster(self, members: Iterable[Member]) -> None:
+        """Ask after the cluster that this node has left where it was, too: the list of the configuration may be from before that grew."""
+        core = self.replica.core
+        if self.params.nwtype != "TCP":
+            return
+        for member in members:
+            known = core.known.get(member.node_id)
+            if member.addr and member.node_id != self.node_id and (known is None or not known.addr):
+                core.learn_peer(member)
+
+    # ---- life ----
+
+    async def run(self, mailbox: Mailbox, alarm: Alarm, helm: Helm, lines: Lines) -> None:
+        """Take part in the cluster until it stops, this node leaves, or `finish` is called.
+
+        Raises:
+            Error: why the node cannot take part.
+        """
+        loop = asyncio.get_running_loop()
+        params = self.params
+        pool = max(1, MAX_BULK * params.conn_pool_factor // 100)
+        pump = self.pump
+        pump.mailbox, pump.alarm, pump.helm, pump.lines = mailbox, alarm, helm, lines
+        if lines.bell is not None:
+            alarm.tell = lines.bell.ring
+        over_mpi = MpiNetwork(this_job(), params.clusterRecvBuf) if params.nwtype == "MPI" else None
+        self._transport = TcpTransport(
+            self.node_id,
+            self.addr,
+            params.tcp,
+            self,
+            self.admission,
+            params.clusterSendBuf,
+            params.clusterRecvBuf if over_mpi is None else 0,
+            pool,
+            (helm, lines),
+            over_mpi,
+        )
+        try:
+            await self._transport.start()
+        except ClusterError as error:
+            raise self._duplicate_or(error) from error
+        pump.transport = self._transport
+        try:
+            self._connect_to_peers()
+            self.patience.begin(loop.time())
+            self.desk.take_up()
+            lines.crew = pump
+            mailbox.attach(loop, self._open_letters)
+            self._tick()
+            await self._finished.wait()
+        finally:
+            lines.crew = None
+            pump.ended = True
+            self.proposals.ended_by = self.proposals.ended_by or CLOSE
+            mailbox.expecting = False
+            self.window.flush()
+            self.proposals.give_up_all(
+                "this node's cluster runtime stopped before the answer came", ClusterStoppedError
+            )
+            self.desk.close(leaves=self.departure.detached)
+            self.everywhere.close()
+            await self._transport.close()
+            self._close_disk()
+            self._refresh()
+        if self.failure is not None:
+            raise self.failure
+
+    def _close_disk(self) -> None:
+        """A durable node that ends in good order leaves nothing for the others to tell it."""
+        if self._keeper is not None and self.failure is None:
+            try:
+                self._keeper.end()
+            except Error as error:
+                self.failure = error
+
+    def _duplicate_or(self, error: ClusterError) -> ClusterError:
+        """Who has our address: a node with our id is told as such."""
+        try:
+            there = ask_who_is_there(self.addr, 1000, self.params.tcp.ssl_params)
+        except Error:
+            return error
+        if there.node_id != self.node_id:
+            return error
+        message = f"node id {self.node_id} is taken by the node that runs at {self.addr}"
+        return DuplicateNodeIdError(message, hint="Stop that process, or start this node with a free id and address.")
+
+    def finish(self, failure: Error | None = None) -> None:
+        """End `run` soon; with a failure, `run` raises it."""
+        if failure is not None and self.failure is None and not self.pump.ended:
+            self.failure = failure
+            if failure.sqlstate == DISK_FULL:  # the writer's own advice is for a commit
+                failure.hint = "Make room, and start the node again. The others go on, and have what it lacks then."
+            log.error("node %d stops: %s", self.node_id, failure)
+        self.pump.ended = True
+        if self.pump.helm.away:
+            self.pump.helm.later(self._finished.set)
+        else:
+            self._finished.set()
+
+    # ---- what application threads ask ----
+
+    def _open_letters(self) -> None:
+        """In the listener's thread: everything that is in the mailbox. At the end of this stay it is for whoever comes next."""
+        if self.pump.ended:
+            return
+        requests = self.pump.mailbox.take_requests()
+        self.pump.work([])
+        for request in requests:
+            carry_out(request)
+
+    def ask(self, propose: Callable[[], int], settle: Callable[[object], None]) -> None:
+        """Propose something to the replica; `settle` gets its outcome, or the error."""
+        self.proposals.ask(propose, settle)
+        self.pump.schedule_pump()
+
+    def settle_when(self, condition: Callable[[], bool], call: Call) -> None:
+        """Settle a call once a condition holds, which is asked with every tick, or this runtime ends."""
+        if condition():
+            call.settle(None)
+        elif self._finished.is_set():
+            call.settle(ClusterStoppedError("this node's cluster runtime stopped before the answer came"))
+        else:
+            self.pump.schedule_pump()
+            asyncio.get_running_loop().call_later(TICK_S, self.settle_when, condition, call)
+
+    def propose_verdict(self, operation: str, commit: bool, done: Callable[[object], None]) -> None:
+        """A scatter's verdict, for the exchange desk."""
+        if not self.replica.has_quorum():
+            done(NoQuorumError(f"no quorum: {self.replica.quorum_report().text}"))
+            return
+        self.ask(lambda: self.replica.submit_verdict(operation, commit), done)
+
+    def transaction_status(self, origin: Origin) -> str:
+        """What became of a transaction. Of one that this node has given up, and the log does not have, that shows with the
+        node's next entry, which says what will not be proposed again; so one is made."""
+        replica = self.replica
+        if replica.can_be_passed_over(origin) and not self._is_passing_over and replica.has_quorum():
+            self._is_passing_over = True
+            self.ask(replica.submit_read_mark, self._passed_over)
+        return replica.transaction_status(origin)
+
+    def _passed_over(self, result: object) -> None:
+        del result
+        self._is_passing_over = False
+
+    # ---- the loop ----
+
+    def _tick(self) -> None:
+        if self.pump.ended:
+            return
+        loop = asyncio.get_running_loop()
+        loop.call_later(TICK_S, self._tick)
+        self.replica.tick(int(loop.time() * 1000))
+        self._ticks += 1
+        self.pump.alarm.ring()
+        self.pump.mailbox.expecting = False
+        if self._ticks % STATUS_TICKS == 0:
+            self._refresh()
+            self.pump.is_far = self._transport is not None and self._transport.round_trip_s() > FAR_S
+            self.desk.settle_orphans()
+            self.everywhere.ask_again()
+            self.departure.stop_without_quorum()
+            self.patience.look(self.status.leader, loop.time(), self._why_no_leader)
+            self.reach.look(loop.time())
+        self.succession.look(loop.time())
+        self.pump.tend_disk()
+        if self.replica.has_ready():
+            self.pump.pump()
+
+    def take_events(self, events: Sequence[core_ready.Event]) -> None:
+        for event in events:
+            if isinstance(event, core_ready.VerdictReached):  # before anybody hears that the node is ready
+                self.desk.verdict(event.operation, event.commit)
+        self._refresh()
+        for event in events:
+            self._take_event(event)
+
+    def _refresh(self) -> None:
+        status = self.replica.status()
+        if status.ready:
+            self.admission.reasons.clear()
+            try:
+                command = self._machine.settle()  # each time: a node that lagged may have got another's state since
+            except Error as error:
+                self.finish(error)
+                return
+            if command is not None:
+                self._propose_first(command, leads=status.leader == self.node_id)
+                status = replace(status, ready=False, waiting_for="the seed rows to be committed")
+        if status.ready:
+            if not self.was_ready:
+                self._compare_rank(status)
+            self.was_ready = True
+        self.silences = {} if self._transport is None else self._transport.silences()
+        self._why_no_leader = why_no_leader(status, self.silences)
+        if self._why_no_leader and status.waiting_for:
+            status = replace(status, waiting_for=f"{status.waiting_for}; {self._why_no_leader}")
+        self.status = status
+        self._on_change()
+
+    def _compare_rank(self, status: ReplicaStatus) -> None:
+        """Whoever has changed the configuration and started the node again waits for the new rank in vain."""
+        counted = next((member.rank for member in status.members if member.node_id == self.node_id), self.rank)
+        if counted != self.rank:
+            log.warning(
+                "node %d counts with rank %d, and not with %d as its configuration says: members get another rank by ALTER CLUSTER NODE %d RANK",
+                *(self.node_id, counted, self.rank, self.node_id),
+            )
+
+    def _propose_first(self, command: bytes, *, leads: bool) -> None:
+        """Propose the first command of a new cluster. A follower waits for the leader's, as the command may be large."""
+        if self._first_due is None:
+            self._first_due = self._ticks + int(FIRST_COMMAND_S / TICK_S)
+        if (leads or self._ticks >= self._first_due) and not (self._is_proposing_first or self.pump.ended):
+            self._is_proposing_first = True
+            self.ask(partial(self.replica.submit, command), self._first_settled)
+
+    def _first_settled(self, result: object) -> None:
+        log.debug("node %d: outcome of its first command: %s", self.node_id, result)
+        self._is_proposing_first = False
+
+    def _take_event(self, event: core_ready.Event) -> None:
+        log.debug("node %d: %s", self.node_id, event)
+        match event:
+            case core_ready.MembersChanged():
+                self._connect_to_peers()
+            case core_ready.PresenceChanged(member, present):
+                if present:
+                    self._there[member.node_id] = member
+                    self._notify(0, member)
+                elif self._there.pop(member.node_id, None) is not None:
+                    self._notify(1, member)
+            case core_ready.QuorumChanged(has_quorum):
+                self.patience.quorum_changed(has_quorum)
+            case core_ready.Refused(reason, text):
+                self.finish(_refused(reason, text))
+            case core_ready.Diverged(text):
+                self.finish(ClusterError(text, hint="This node keeps its data; its history is not the cluster's."))
+            case core_ready.Stopped():
+                self.finish()
+            case core_ready.Left():
+                self.departure.taken_off()
+
+    def _notify(self, code: int, node: Member) -> None:
+        callback = self.params.notifyCallback
+        if callback is not None:
+            callbacks.notify(callback, code, NodeInfo(node.node_id, node.addr, node.rank))
+
+    def part_from_all(self) -> None:
+        """The stay is over, and the node lives on: the application hears that it is connected with nobody any more."""
+        there, self._there = self._there, {}
+        members = {member.node_id: member for member in self.status.members}  # some have another rank by now
+        for node_id, member in sorted(there.items()):
+            self._notify(1, members.get(node_id, member))
+
+    def _connect_to_peers(self) -> None:
+        assert self._transport is not None
+        peers = self.replica.peers()
+        for node_id, member in peers.items():
+            self._transport.connect_to(node_id, member.addr)
+        for node_id in self._connected_to - peers.keys():
+            self._transport.forget(node_id)
+        self._connected_to = set(peers)
+
+    # ---- what the transport tells ----
+
+    def peer_up(self, node_id: int, incarnation: int) -> None:
+        """Frames to and from a node go through."""
+        log.debug("node %d: node %d is connected", self.node_id, node_id)
+        self.replica.peer_connected(node_id, incarnation)
+        self.departure.tell(node_id)
+        self.pump.schedule_pump()
+
+    def peer_down(self, node_id: int) -> None:
+        """Frames to and from a node no longer go through."""
+        log.debug("node %d: node %d is disconnected", self.node_id, node_id)
+        self.departure.forget(node_id)
+        self.succession.lateness.forget(node_id)
+        self.replica.peer_disconnected(node_id)
+        self.desk.peer_lost(node_id)
+        self.everywhere.peer_lost(node_id)
+        self.pump.schedule_pump()
+
+    def bulk_down(self, node_id: int) -> None:
+        """Frames of an exchange may be lost."""
+        self.desk.peer_lost(node_id)
+
+    def received(self, node_id: int, frame: Frame) -> None:
+        """A frame of a peer. Raises ProtocolError for garbage."""
+        if self.pump.ended:
+            return
+        kind: int = frame[0]
+        if kind == CONSENSUS and len(frame) == 2:
+            self.replica.step(node_id, from_wire(frame[1]))
+            self.pump.schedule_pump()
+        elif kind == STOP:
+            self.departure.hear(node_id)
+        elif kind == LATENESS:
+            self.succession.received(node_id, frame)
+        elif kind == REACH:
+            self.reach.received(node_id, frame)
+        elif kind == EXCHANGE:
+            self.desk.received(node_id, frame)
+        elif kind in (ASK_APPLIED, APPLIED):
+            self.pump.tell_now()
+            self.everywhere.received(node_id, frame)
+        else:
+            raise ProtocolError(f"unknown kind of frame {kind}")
+
+    def members_frame(self) -> Frame:
+        """The answer to a discovery."""
+        status = self.replica.status()
+        members: list[Any] = [list(member) for member in status.members]
+        return [MEMBERS, self.node_id, status.cluster, members]
+
+    # ---- what the exchange desk, and waiting for all nodes, need ----
+
+    def send_control(self, node_id: int, frame: Frame) -> bool:
+        """Send over the control connection."""
+        return self._transport is not None and self._transport.send(node_id, frame)
+
+    def applied(self) -> int:
+        """The log position up to which this node has applied."""
+        return self.replica.core.applied
+
+    def wait_applied_everywhere(self, settle: Callable[[object], None]) -> None:
+        """`settle` is called when all active members have applied what this node has by now."""
+        core = self.replica.core
+        self.pump.tell_now()
+        self.everywhere.wait(sorted(core.configuration.ids().intersection(core.present)), settle)
+
+    def send_bulk(self, node_id: int, frame: Frame) -> bool:
+        """Send over a bulk connection: what belongs to one operation over one, beside that of snapshots if there are more."""
+        if self._transport is None:
+            return False
+        lane = 1 + crc32(str(frame[2]).encode()) % max(1, self._transport.pool - 1)
+        return self._transport.send(node_id, frame, lane)
+
+    def expect_silence(self, rows: int) -> None:
+        """The exchange desk is about to deal with so many rows in one step."""
+        if rows >= LONG_ROWS and self._transport is not None:
+            self._transport.announce_silence(int(rows * ROW_MS))
+
+    def connected(self) -> list[int]:
+        """The other nodes that are connected."""
+        return [] if self._transport is None else self._transport.up_peers()
+
+    def members(self) -> frozenset[int]:
+        """All members of the cluster."""
+        return self.replica.core.configuration.ids()
+
+    def waits_for(self) -> str:
+        """What this node waits for before it is ready; "" where it is."""
+        return self.status.waiting_for
+
+    @property
+    def traffic(self) -> Traffic:
+        """Bytes sent and received."""
+        return Traffic() if self._transport is None else self._transport.traffic
+
+
+def carry_out(request: Request) -> None:
+    """Do what an application thread has asked for. What that raises is a bug, and is told: nobody waits for ever, and the node goes on."""
+    try:
+        request.action(request)
+    except Exception as problem:
+        log.exception("a request to this node failed")
+        request.settle(InternalError(f"a bug of exdbsql: {type(problem).__name__}: {problem}"))
+
+
+def _refused(reason: str, text: str) -> ClusterError:
+    if reason == "duplicate":
+        return DuplicateNodeIdError(text, hint="Start the node with a free node id.")
+    if reason == "snapshot":
+        return SyncError(text)
+    return ClusterError(text, hint=ANOTHER_CLUSTER if reason == "cluster" else None)

@@ -1,0 +1,149 @@
+"""The marker: what a node that keeps nothing else remembers of its cluster (DESIGN.md, R8).
+
+A node whose data lives in memory comes back with nothing after a crash. If it then founded a cluster, it would be a
+second one, and the first one's rows would be lost without a word. So from the moment it is a member, every node keeps
+a small file in its state folder: the cluster's id and where it comes from, its own id, and the members with the place of their list in
+the log. A node with a marker and no log is recovering, never a founder. An orderly stop by all members removes the marker, where they keep
+nothing else.
+
+The file is JSON, for people: it may have to be read, and removed, by hand. It is replaced atomically (written aside,
+synced, renamed), so a crash leaves the old one or the new one, never half of one. A file that cannot be understood is
+an error that names it; guessing here would risk what the marker protects.
+
+Who leaves a cluster is bound to it no more, and the marker says so. It still tells where the others were: the node's own list may name nobody but
+itself, as that of the first node of a cluster that grew, and without the others it would begin a second cluster.
+"""
+
+import json
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any, Final
+
+from exdbsql.cluster.core.configuration import Member
+from exdbsql.cluster.core.ready import Marker
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.disk_sync import sync_file, sync_folder
+from exdbsql.schema.errors import ClusterError
+
+FORMAT: Final = 2
+FORMER: Final = 1
+"""Still read: without the term of the list, the list before it, the cluster's lineage, and whether nothing has been done yet."""
+
+
+class MarkerFile:
+    """The marker of one node in its state folder; the folder is made when the first marker is written.
+
+    Raises:
+        ClusterError: from any call, when the file system refuses or the content makes no sense; names the file.
+    """
+
+    def __init__(self, state_dir: Path | str, node_id: int) -> None:
+        self.node_id = node_id
+        self.path = Path(state_dir) / f"node-{node_id}.marker.json"
+
+    def read(self) -> Marker | None:
+        """The marker, or None where there is none, or where the node has left that cluster."""
+        marker, has_left = self._read()
+        return None if has_left else marker
+
+    def read_left(self) -> Marker | None:
+        """The marker of the cluster that this node has left, if it has left one."""
+        marker, has_left = self._read()
+        return marker if has_left else None
+
+    def _read(self) -> tuple[Marker | None, bool]:
+        try:
+            text = self.path.read_text(encoding="utf-8")
+        except FileNotFoundError:
+            return None, False
+        except (OSError, UnicodeDecodeError) as error:
+            raise self._unusable(str(error)) from error
+        try:
+            content = json.loads(text)
+            node_id, marker = _decode(content)
+        except (ValueError, TypeError, KeyError) as error:
+            raise self._unusable(f"its content makes no sense ({error})") from error
+        if node_id != self.node_id:
+            raise self._unusable(f"it belongs to node {node_id}, and this is node {self.node_id}")
+        return marker, content.get("left") is True
+
+    def leave(self) -> None:
+        """The node has left its cluster: it remembers where that was, and no more."""
+        marker = self.read()
+        if marker is not None:
+            self.write(marker, has_left=True)
+
+    def write(self, marker: Marker, *, has_left: bool = False) -> None:
+        """Replace the marker, atomically and durably."""
+        aside = self.path.with_suffix(".new")
+        content = {
+            "format": FORMAT,
+            "cluster": f"{marker.cluster:016x}",
+            "node_id": self.node_id,
+            "left": has_left,
+            "founding": marker.founding,
+            "lineage": [f"{number:016x}" for number in marker.lineage],
+            "term": marker.term,
+            "log_index": marker.log_index,
+            "members": [list(member) for member in marker.members],
+            "outgoing": None if marker.outgoing is None else [list(member) for member in marker.outgoing],
+        }
+        try:
+            self.path.parent.mkdir(parents=True, exist_ok=True)
+            with aside.open("w", encoding="utf-8") as file:
+                json.dump(content, file, indent=2)
+                file.write("\n")
+                file.flush()
+                sync_file(file.fileno())
+            aside.replace(self.path)
+            sync_folder(self.path.parent)
+        except OSError as error:
+            hint = (
+                "The node keeps it in its state_dir, which has to be a folder that the user of this process may change."
+            )
+            raise self._unusable(str(error), hint) from error
+
+    def remove(self) -> None:
+        """Forget the cluster; nothing happens where there is no marker."""
+        try:
+            self.path.unlink(missing_ok=True)
+            if self.path.parent.exists():
+                sync_folder(self.path.parent)
+        except OSError as error:
+            raise self._unusable(str(error)) from error
+
+    def _unusable(
+        self,
+        why: str,
+        hint: str = "Restore the file, or remove it if this node's part in the cluster may be forgotten.",
+    ) -> ClusterError:
+        return ClusterError(
+            f"the cluster marker {self.path} cannot be used: {why}", sqlstate=sqlstate.IO_ERROR, hint=hint
+        )
+
+
+def _decode(content: object) -> tuple[int, Marker]:
+    if not isinstance(content, dict) or content.get("format") not in (FORMER, FORMAT):
+        raise ValueError(f"expected an object of format {FORMAT}")
+    node_id, log_index = content["node_id"], content["log_index"]
+    cluster = int(content["cluster"], 16)
+    if type(node_id) is not int or type(log_index) is not int or not 0 < cluster < 2**64:
+        raise ValueError("wrong cluster, node_id or log_index")
+    marker = Marker(cluster, _members(content["members"]), log_index)
+    if content["format"] == FORMER:
+        return node_id, marker
+    term, founding, outgoing = content["term"], content["founding"], content["outgoing"]
+    lineage = tuple(int(number, 16) for number in content["lineage"])
+    if type(term) is not int or type(founding) is not bool or not all(0 <= number < 2**64 for number in lineage):
+        raise ValueError("wrong term, founding or lineage")
+    before = None if outgoing is None else _members(outgoing)
+    return node_id, marker._replace(term=term, outgoing=before, lineage=lineage, founding=founding)
+
+
+def _members(content: Iterable[Any]) -> tuple[Member, ...]:
+    members = []
+    for member_id, addr, rank in content:
+        if type(member_id) is not int or not isinstance(addr, str) or type(rank) is not int or rank < 0:
+            raise ValueError("wrong member")
+        members.append(Member(member_id, addr, rank))
+    return tuple(members)

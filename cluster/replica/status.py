@@ -1,0 +1,163 @@
+"""What a replica says of itself, as numbers and in words: whom it waits for, and how the ranks add up. It changes nothing."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from exdbsql.cluster.core.configuration import Member
+from exdbsql.cluster.core.phases import ASKING, ENDED, FOUNDED, IN_CLUSTER, NORMAL, WAITING
+from exdbsql.cluster.core.raft import Core
+
+
+@dataclass(frozen=True, slots=True)
+class ReplicaStatus:
+    """One moment of a replica, for people, callers and tests.
+
+    Attributes:
+        phase: waiting, founded, asking, recovering, normal, left, halted or stopped.
+        role: follower, pre-candidate, candidate, confirming or leader.
+        leader: the leader's id, this node's own if it leads, or None.
+        members: the list in force.
+        outgoing: the list before, while a change is under way, else None.
+        present: ids of members connected, this node included.
+        without_memory: those of them that do not count, because they came back without memory and nobody leads.
+        forgotten: in words, how the lack of a quorum comes of what nodes have forgotten; else "".
+        asks_application: its callback says whether there is a quorum, and not the ranks.
+        ready: a member, synchronised, with a leader and a quorum: what wait_ready() waits for.
+        waiting_for: while it is not ready: what it waits for, in words, with the nodes named; else "".
+    """
+
+    node_id: int
+    incarnation: int
+    cluster: int
+    phase: str
+    role: str
+    term: int
+    leader: int | None
+    commit: int
+    applied: int
+    last_index: int
+    members: tuple[Member, ...]
+    outgoing: tuple[Member, ...] | None
+    present: frozenset[int]
+    without_memory: frozenset[int]
+    forgotten: str
+    present_rank: int
+    total_rank: int
+    has_quorum: bool
+    asks_application: bool
+    ready: bool
+    waiting_for: str
+
+
+@dataclass(frozen=True, slots=True)
+class QuorumCount:
+    """The quorum arithmetic of this moment; text is one sentence for NoQuorumError.
+
+    Attributes:
+        present, missing: members by whether this node is connected to them (itself is present).
+        without_memory, forgotten: as in :class:`ReplicaStatus`.
+    """
+
+    has_quorum: bool
+    present: tuple[Member, ...]
+    missing: tuple[Member, ...]
+    without_memory: tuple[Member, ...]
+    forgotten: str
+    present_rank: int
+    total_rank: int
+    text: str
+
+
+def status_of(core: Core, caught_up: bool, may_propose: bool) -> ReplicaStatus:
+    """This moment.
+
+    Args:
+        core: of the replica.
+        caught_up: an entry of the term that is going on has been applied here.
+        may_propose: the log that is applied here says that this incarnation of the node has begun.
+    """
+    count = count_of(core)
+    waiting_for = _waiting_for(core, caught_up, may_propose, count)
+    return ReplicaStatus(
+        node_id=core.id,
+        incarnation=core.incarnation,
+        cluster=core.cluster,
+        phase=core.phase,
+        role=core.role,
+        term=core.term,
+        leader=core.leader,
+        commit=core.commit,
+        applied=core.applied,
+        last_index=core.log.last_index,
+        members=core.configuration.members,
+        outgoing=core.configuration.outgoing,
+        present=frozenset({core.id, *core.present}) & core.configuration.ids(),
+        without_memory=frozenset(m.node_id for m in count.without_memory),
+        forgotten=count.forgotten,
+        present_rank=count.present_rank,
+        total_rank=count.total_rank,
+        has_quorum=count.has_quorum,
+        asks_application=core.rule.callback is not None,
+        ready=not waiting_for,
+        waiting_for=waiting_for,
+    )
+
+
+def _waiting_for(core: Core, caught_up: bool, may_propose: bool, count: QuorumCount) -> str:
+    if core.phase in ENDED:
+        return f"its next start: it is {core.phase}"
+    if core.phase in (WAITING, FOUNDED, ASKING):
+        return core.founding.waiting_text()
+    if not count.has_quorum:
+        return f"a quorum: {count.text}"
+    if core.leader is None:
+        return "the end of an election"
+    if core.phase != NORMAL:
+        return f"its state, which comes from node {core.leader}"
+    if core.id not in core.configuration.ids():
+        return f"node {core.leader} to put it on the list of members"
+    if not caught_up:
+        return f"the rest of the log from node {core.leader}: {core.commit} of {core.log.last_index} entries are committed here"
+    if not may_propose:
+        return f"node {core.leader} to put this start of the node into the log"
+    return ""
+
+
+def count_of(core: Core) -> QuorumCount:
+    """The arithmetic of this moment."""
+    here, counting = {core.id, *core.present}, core.counting()
+    members = core.configuration.members
+    present = tuple(m for m in members if m.node_id in here)
+    missing = tuple(m for m in members if m.node_id not in here)
+    without_memory = tuple(m for m in present if m.node_id not in counting)
+    present_rank = sum(m.rank for m in members if m.node_id in counting)
+    total_rank = sum(m.rank for m in members)
+    has = core.has_quorum()
+    if core.phase not in IN_CLUSTER:
+        text = f"this node is {core.phase}: it is not in a running cluster"
+    elif core.rule.callback is not None:
+        text = f"quorumCallback says {'yes' if has else 'no'}"
+    else:
+        text = f"ranks present {present_rank} of {total_rank}, more than {total_rank / 2:g} needed"
+    if missing:
+        text += f"; missing: {_named(missing)}"
+    forgotten = "" if has else _forgotten(core, without_memory, 2 * present_rank > total_rank)
+    if forgotten:
+        text += f"; {forgotten}"
+    return QuorumCount(has, present, missing, without_memory, forgotten, present_rank, total_rank, text)
+
+
+def _forgotten(core: Core, without_memory: Sequence[Member], enough_ranks: bool) -> str:
+    """What nodes that came back without memory have to do with the lack of a quorum, in words."""
+    if without_memory:
+        return f"without memory, and not counted before enough others remember: {_named(without_memory)}"
+    if not enough_ranks or core.phase not in IN_CLUSTER or core.rule.callback is not None:
+        return ""
+    members = core.configuration.members
+    sound = sum(m.rank for m in members if m.node_id in core.remembering())
+    half = sum(m.rank for m in members) / 2
+    return f"of these ranks {sound} have not forgotten their state, and an election needs {half:g}"
+
+
+def _named(members: Sequence[Member]) -> str:
+    return ", ".join(f"node {m.node_id} (rank {m.rank})" for m in members)

@@ -1,0 +1,351 @@
+"""Fibers: code that waits, in the thread of an event loop, which must not.
+
+The database waits in few places, for the cluster above all (:class:`~exdbsql.cluster.threads.request_queue.Call`). In a thread, that puts the thread to
+sleep. In a fiber, the loop's thread goes on with something else, and the fiber goes on in that thread when what it waits for is there. So
+one commit serves both, and a hundred commits that wait in one loop cost no change of threads, which is most of what a commit costs otherwise.
+
+A fiber is a greenlet (https://greenlet.readthedocs.io): a second stack in the same thread. Making one costs some microseconds, so they are
+kept for the next use. Rules for what runs in one:
+
+1. It must not wait by other means than a `Call` and :func:`sleep`, nor run for long: the loop stands still for that time.
+2. It must not hold a lock while it waits: another fiber of the thread would get a reentrant one too.
+3. A cancellation, or the end of the loop, arrives where it waits, as an exception that is no `Exception`; as Ctrl-C does in a thread.
+
+It knows two ways to be run: by a coroutine, which waits with it (:meth:`Fibers.run`), and by itself, with a function that is called in the end
+(:meth:`Fibers.begin`).
+"""
+
+import asyncio
+import logging
+import threading
+import time
+from collections import deque
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from functools import partial
+from typing import Any, Final, Protocol, TypeVar, cast
+
+from greenlet import GreenletExit, getcurrent, greenlet
+
+from exdbsql.cluster.threads.self_pipe import Bell
+
+log = logging.getLogger("exdbsql.cluster")
+
+T = TypeVar("T")
+
+LOOK_S: Final = 1.0
+"""Every so often it is looked whether what a fiber waits for is there: whoever was about to say so may have been hit by Ctrl-C."""
+
+MAX_IDLE: Final = 256
+"""So many fibers are kept for the next use."""
+
+
+class Awaited(Protocol):
+    """What a fiber waits for."""
+
+    watcher: Callable[[], object] | None
+
+    @property
+    def done(self) -> bool:
+        """Whether it is there. Whoever sets that calls the watcher afterwards."""
+        ...
+
+
+class Fiber(greenlet):
+    """One stack. For the thread of its loop alone."""
+
+    def __init__(self, fibers: "Fibers") -> None:
+        super().__init__(self._live)
+        self.fibers = fibers
+        self._wake = partial(fibers.wake, self)
+        self.work: Callable[[], Any] | None = None
+        self.is_done = True
+        self.value: Any = None
+        self.problem: BaseException | None = None
+        self.waits_for: Awaited | None = None
+        self.demand: Awaitable[Any] | None = None
+        self.finished: Callable[[Any, BaseException | None], None] | None = None
+        self.future: asyncio.Future[None] | None = None
+
+    def _live(self) -> None:
+        """One work after another; without one that is the end."""
+        while self.work is not None:
+            try:
+                self.value = self.work()
+            except GreenletExit:
+                raise
+            except BaseException as error:  # noqa: BLE001  it is raised where the fiber was begun
+                self.problem = error
+            self.work, self.is_done = None, True
+            self._leave()
+
+    def _leave(self) -> Any:
+        """Go back to who began or resumed this; what `go_on` or `throw` then brings."""
+        assert self.parent is not None
+        return self.parent.switch()
+
+    def go_on(self, value: object = None) -> None:
+        """Run until it waits, or has done its work."""
+        self.parent = getcurrent()
+        if self:
+            self.switch(value)
+        else:  # for the first time
+            self.switch()
+
+    def interrupt(self, error: BaseException) -> None:
+        """Raise this where it waits."""
+        self.parent = getcurrent()
+        self.throw(error)
+
+    def end(self) -> None:
+        """Let go of the stack; what waits there is interrupted."""
+        self.parent = getcurrent()
+        self.throw(GreenletExit)
+
+    def wait_for(self, awaited: Awaited, timeout_s: float | None = None) -> bool:
+        """In the fiber: until it is there; False when `timeout_s` has passed before."""
+        fibers = self.fibers
+        awaited.watcher = self._wake  # before `done` is read: whoever sets that calls it afterwards
+        self.waits_for = awaited
+        fibers.waiting.add(self)
+        timer = end = None
+        if timeout_s is not None:
+            end = time.monotonic() + timeout_s
+            timer = fibers.loop.call_later(timeout_s, self._wake)
+        try:
+            while not awaited.done and (end is None or time.monotonic() < end):
+                self._wait()
+        finally:
+            self.waits_for = awaited.watcher = None
+            fibers.waiting.discard(self)
+            if timer is not None:
+                timer.cancel()
+        return awaited.done
+
+    def _wait(self) -> None:
+        if self.finished is None:
+            self.future = self.fibers.loop.create_future()
+            self.demand = self.future
+        self._leave()
+
+    def ask(self, awaitable: Awaitable[T]) -> T:
+        """In the fiber of a coroutine: have that await this."""
+        self.demand = awaitable
+        return cast(T, self._leave())
+
+    def wake(self) -> None:
+        """In the loop's thread: what it waits for may be there."""
+        future, self.future = self.future, None
+        if self.finished is not None:
+            self.fibers.go_on(self)
+        elif future is not None and not future.done():
+            future.set_result(None)
+
+
+class Fibers:
+    """Those of one event loop. But for `wake`, everything is for the loop's thread.
+
+    Attributes:
+        loop: the loop.
+        waiting: the fibers that wait for a call.
+    """
+
+    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+        self.loop = loop
+        self.waiting: set[Fiber] = set()
+        self._idle: list[Fiber] = []
+        self._woken: deque[Fiber] = deque()
+        self._is_signalled = False
+        self._look: asyncio.TimerHandle | None = None
+        self._thread = 0
+        self._bell = _bell_in(loop, self._heard)
+
+    def begin(self, work: Callable[[], T], finished: Callable[[T | None, BaseException | None], None]) -> None:
+        """Run `work` in a fiber; `finished` is called with its value or its error, now or later."""
+        fiber = self._take(work)
+        fiber.finished = finished
+        self.go_on(fiber)
+
+    def go_on(self, fiber: Fiber) -> None:
+        """Run a fiber that was begun, and deal with its end."""
+        fiber.go_on()
+        if fiber.is_done:
+            finished, value, error = fiber.finished, fiber.value, fiber.problem
+            self._put_back(fiber)
+            assert finished is not None
+            finished(value, error)
+        else:
+            self._look_later()
+
+    async def run(self, work: Callable[[], T]) -> T:
+        """Run `work` in a fiber; what it waits for, the task that awaits this waits for.
+
+        A cancellation of the task arrives in `work`, where it waits.
+
+        Raises:
+            BaseException: what `work` raised.
+        """
+        fiber = self._take(work)
+        fiber.gr_context = getcurrent().gr_context  # what the task has set, `work` finds; and the other way round
+        try:
+            fiber.go_on()
+            while not fiber.is_done:
+                demand = fiber.demand
+                assert demand is not None
+                if self._look is None:
+                    self._look_later()
+                try:
+                    value = await demand
+                except BaseException as error:  # noqa: BLE001  it is for the fiber
+                    fiber.interrupt(error)
+                else:
+                    fiber.go_on(value)
+            if fiber.problem is not None:
+                raise fiber.problem
+            return cast(T, fiber.value)
+        finally:
+            fiber.gr_context = None
+            self._put_back(fiber)
+
+    def _take(self, work: Callable[[], Any]) -> Fiber:
+        fiber = self._idle.pop() if self._idle else self._new()
+        fiber.work, fiber.is_done = work, False
+        return fiber
+
+    def _new(self) -> Fiber:
+        self._thread = threading.get_ident()
+        return Fiber(self)
+
+    def _put_back(self, fiber: Fiber) -> None:
+        fiber.value = fiber.problem = fiber.finished = fiber.demand = None
+        if len(self._idle) < MAX_IDLE and fiber.is_done:
+            self._idle.append(fiber)
+        else:
+            fiber.end()
+
+    def wake(self, fiber: Fiber) -> None:
+        """From any thread: what this fiber waits for is there, or time is up."""
+        self._woken.append(fiber)
+        if not self._is_signalled:
+            self._is_signalled = True
+            bell = self._bell
+            if bell is not None:
+                bell.ring()
+                return
+            with suppress(RuntimeError):  # the loop is closed, and nobody goes on in it
+                self.loop.call_soon_threadsafe(self._wake_all)
+
+    def _heard(self) -> None:
+        assert self._bell is not None
+        self._bell.hear()
+        self._wake_all()
+
+    def _wake_all(self) -> None:
+        self._is_signalled = False
+        woken = self._woken
+        for _ in range(len(woken)):
+            fiber = woken.popleft()
+            if fiber.waits_for is not None:  # else it does not wait any more
+                try:
+                    fiber.wake()
+                except Exception:
+                    log.exception("a fiber's end: a bug")
+
+    def _look_later(self) -> None:
+        if self._look is None and self.waiting:
+            self._look = self.loop.call_later(LOOK_S, self._look_up)
+
+    def _look_up(self) -> None:
+        """Here, without the bell: whoever was about to ring may have been hit by Ctrl-C too."""
+        self._look = None
+        for fiber in list(self.waiting):
+            if fiber.waits_for is not None and fiber.waits_for.done:
+                self._woken.append(fiber)
+        self._wake_all()
+        self._look_later()
+
+    def descriptors(self) -> list[int]:
+        """What is open."""
+        return [] if self._bell is None else self._bell.descriptors()
+
+    def close(self) -> None:
+        """Nothing is begun any more: let go of the stacks. A fiber that was begun, and waits, is interrupted, and `finished` not called."""
+        if self._thread == threading.get_ident():
+            for fiber in [fiber for fiber in self.waiting if fiber.finished is not None]:
+                fiber.end()
+            while self._idle:
+                self._idle.pop().end()
+        self._idle.clear()  # in another thread, that of the loop has ended, or is about to let go of them
+        if self._look is not None:
+            self._look.cancel()
+        bell, self._bell = self._bell, None
+        if bell is not None:
+            with suppress(RuntimeError):  # the loop is closed, and has let go of it
+                self.loop.remove_reader(bell.fileno())
+            bell.close()
+
+
+def _bell_in(loop: asyncio.AbstractEventLoop, heard: Callable[[], None]) -> Bell | None:
+    """One that the loop hears; None where the loop waits for no descriptors."""
+    bell = Bell()
+    try:
+        loop.add_reader(bell.fileno(), heard)
+    except NotImplementedError:  # asyncio's loop on Windows, by default
+        bell.close()
+        return None
+    return bell
+
+
+_borrowed: Final[dict[asyncio.AbstractEventLoop, list[Any]]] = {}
+"""For each loop its fibers, and how many use them. Of different loops in different threads: each touches its own."""
+
+
+def borrow(loop: asyncio.AbstractEventLoop) -> Fibers:
+    """The fibers of a loop, for as long as `give_back` is not called; in its thread."""
+    entry = _borrowed.setdefault(loop, [None, 0])
+    if entry[0] is None:
+        entry[0] = Fibers(loop)
+    entry[1] += 1
+    fibers: Fibers = entry[0]
+    return fibers
+
+
+def give_back(fibers: Fibers) -> None:
+    """One user less; the last one closes them."""
+    entry = _borrowed[fibers.loop]
+    entry[1] -= 1
+    if not entry[1]:
+        del _borrowed[fibers.loop]
+        fibers.close()
+
+
+def current() -> Fiber | None:
+    """The fiber that the caller runs in, if it does."""
+    fiber = getcurrent()
+    return fiber if type(fiber) is Fiber else None
+
+
+class _Pause:
+    """Something that is there after a while."""
+
+    watcher: Callable[[], object] | None = None
+    done = False
+
+    def end(self) -> None:
+        self.done = True
+        if self.watcher is not None:
+            self.watcher()
+
+
+def sleep(seconds: float) -> None:
+    """As `time.sleep`; in a fiber, the loop goes on meanwhile."""
+    fiber = current()
+    if fiber is None:
+        time.sleep(seconds)
+        return
+    pause = _Pause()
+    timer = fiber.fibers.loop.call_later(seconds, pause.end)
+    try:
+        fiber.wait_for(pause)
+    finally:
+        timer.cancel()

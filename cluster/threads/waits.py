@@ -1,0 +1,45 @@
+"""Calls that wait for other nodes, and that another thread may end."""
+
+from collections.abc import Callable
+
+from exdbsql.cluster.threads.request_queue import Request
+from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.sqlstate import QUERY_CANCELED
+
+
+class Wait:
+    """By what another thread knows one such call. Belongs to the listener's thread, where the call is carried out."""
+
+    __slots__ = ("_give_up", "_is_cancelled")
+
+    def __init__(self) -> None:
+        self._give_up: Callable[[], object] | None = None
+        self._is_cancelled = False
+
+    def begins(self, request: Request, give_up: Callable[[], object]) -> bool:
+        """The call is to begin now; `give_up` ends it from then on. False where it was cancelled before: `request` has the error."""
+        if self._is_cancelled:
+            request.settle(cancelled())
+            return False
+        self._give_up = give_up
+        return True
+
+    def cancel(self, put: Callable[[Request], object]) -> None:
+        """End the call with an OperationalError (57014); nothing happens where it is too late. From any thread.
+
+        Args:
+            put: gives the listener something to do.
+        """
+
+        def end(request: Request) -> None:
+            self._is_cancelled = True
+            if self._give_up is not None:
+                self._give_up()
+            request.settle(None)
+
+        put(Request(end))
+
+
+def cancelled() -> OperationalError:
+    """The end of a call for which somebody did not want to wait."""
+    return OperationalError("the statement was cancelled", sqlstate=QUERY_CANCELED)

@@ -1,0 +1,41 @@
+"""Which connection a message of the replica takes: the control connection, or lane 0 of the bulk ones (``frames.py``).
+
+What is large takes the latter, so that heartbeats never wait behind it. But a small Append must not overtake a large one then: the follower
+would refuse it, and the leader send everything again. So Appends keep to the bulk connection until all that took it is acknowledged.
+That is for speed alone; the core is safe whatever order messages come in.
+"""
+
+from typing import Final
+
+from exdbsql.cluster.core.entries import Append
+from exdbsql.cluster.core.leader import Leading
+from exdbsql.cluster.core.messages import Message, SnapshotChunk
+from exdbsql.cluster.transport.tcp import BULK_FROM
+
+MOST_BEHIND: Final = 1000
+"""Small Appends that follow a large one, at most: where commits never pause, some are always unacknowledged."""
+
+
+class Lanes:
+    """See the module."""
+
+    def __init__(self, leading: Leading) -> None:
+        self._leading = leading
+        self._in_bulk: dict[int, tuple[int, int, int]] = {}
+        """Follower -> term and last index of the latest Append, where that took the bulk connection, and how many more may follow."""
+
+    def choose(self, to: int, message: Message, size_bytes: int) -> int | None:
+        """The lane of a message that is sent now, as the transport takes it."""
+        if not isinstance(message, Append):
+            return 0 if type(message) is SnapshotChunk else None
+        left = MOST_BEHIND
+        if size_bytes < BULK_FROM:
+            if to not in self._in_bulk:
+                return None
+            term, last, left = self._in_bulk.pop(to)
+            progress = self._leading.progress.get(to)
+            if not left or term != message.term or progress is None or progress.match >= last:
+                return None
+            left -= 1
+        self._in_bulk[to] = message.term, message.prev_index + len(message.entries), left
+        return 0

@@ -1,0 +1,307 @@
+"""Commits of transactions that have executed DDL: definitions and rows take effect together, or not at all.
+
+The statements are run again over the definitions that are in force at the commit, here or at its place in the log; then the rows are
+checked against the tables that this makes, which nobody sees yet; and only when nothing can fail any more all of it is published.
+
+Rows name their table by its id. An id that the transaction's own statements gave means the same at the commit only where
+the statements run over the dictionary that they were run over before. So a transaction with rows is void if another one
+has changed the definitions meanwhile; one that has nothing but DDL is not, if its statements still fit.
+"""
+
+import contextlib
+import hashlib
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from exdbsql.engine.ddl.definitions import Adoption, finish_definitions, put_in_force, work_out
+from exdbsql.engine.ddl.private_catalog import PrivateCatalog
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.version_vectors import StoreDots, new_dots
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn import commits, constraints
+from exdbsql.engine.txn.certification import CertificationMemory, certify, resolve
+from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
+from exdbsql.engine.txn.foreign_key_checks import links_to_recheck
+from exdbsql.engine.txn.foreign_keys import NO_LINKS, Links, links_of
+from exdbsql.engine.txn.read_set import ReadSet, TableReads
+from exdbsql.engine.txn.rebuilds import rebuilt, same_key
+from exdbsql.engine.txn.serializable import SerializableTransaction, check_pending, check_reads, local_part
+from exdbsql.engine.txn.serialized_read_set import TableGuard, check_guard, guards_of
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.write_set import WriteSet, write_set_of
+from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.errors import ConflictError, Error
+from exdbsql.schema.model.ddl_statements import DdlStatement
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import Table
+
+if TYPE_CHECKING:
+    from exdbsql.engine.database import Database
+
+
+def fingerprint(dictionary: Dictionary) -> str:
+    """Equal where the same statements make the same of two dictionaries, ids included."""
+    ids = sorted([(table.id, table.name) for table in dictionary.tables.values()])
+    ids += sorted([(sequence.id, sequence.name) for sequence in dictionary.sequences.values()])
+    return hashlib.sha256(repr((dictionary.digest(), dictionary.next_table_id, ids)).encode()).hexdigest()
+
+
+def commit_with_ddl(database: "Database", transaction: Transaction, catalog: PrivateCatalog) -> None:
+    """Commit without the log; called under no lock.
+
+    Raises:
+        ConflictError: another transaction changed the same rows or definitions first.
+        IntegrityError, ProgrammingError: what others committed meanwhile does not fit.
+    """
+    changes = commits.changes_of(transaction)
+    with database.commit_lock:
+        adoption = _checked(database, transaction, catalog, changes, transaction)
+        placed = _placed(changes, adoption)
+        dots = new_dots(database.origin, placed)
+        adoption.restarted.update(catalog.moved_sequences)
+        texts = [step.text for step in catalog.steps]
+        redo, version = database.redo, -1
+        is_written = redo is None
+        try:
+            is_written = is_written or redo.definitions(texts, catalog.moved_sequences, placed, dots)  # type: ignore[union-attr]
+            put_in_force(database, adoption)
+            version = database.head[0]
+            database.publish(placed, database.head[1], dots, is_written=True)
+        except BaseException:
+            if is_written:
+                _finish(database, adoption, placed, dots, version)
+            raise
+
+
+def _finish(database: "Database", adoption: Adoption, placed: Changes, dots: list[StoreDots], version: int) -> None:
+    """An interrupt came between what belongs together; `version` is that of the definitions, or -1 where they are not in force."""
+    finish_definitions(database, adoption)
+    while version in (-1, database.head[0]):
+        version = database.head[0]
+        with contextlib.suppress(KeyboardInterrupt, SystemExit):  # further ones only start this again
+            database.publish(placed, database.head[1], dots, is_written=True)
+
+
+def prepare_with_ddl(
+    database: "Database",
+    transaction: Transaction,
+    catalog: PrivateCatalog,
+    announce: Callable[[PreparedCommit], None] | None,
+) -> PreparedCommit:
+    """The first of two steps of a commit through the log; as ``Database.prepare_commit``, under no lock."""
+    changes = commits.changes_of(transaction)
+    replicated, local = commits.split_by_kind(changes)
+    reads = public_reads(catalog, transaction.reads) if isinstance(transaction, SerializableTransaction) else {}
+    base = fingerprint(catalog.base) if changes or catalog.moved_sequences else ""
+    prepared = PreparedCommit(
+        write_set_of(replicated, transaction.position, guards_of(reads)),
+        local,
+        local_part(reads) or None,
+        definitions=DefinitionChange(
+            base, tuple(step.text for step in catalog.steps), catalog.moved_sequences, catalog.dictionary
+        ),
+    )
+    if announce is not None:
+        announce(prepared)
+    with database.commit_lock:
+        if transaction.snapshot < database.state_replaced_at:
+            raise constraints.replaced_state_conflict()
+        _checked(database, transaction, catalog, changes, prepared)
+        prepared.reserved_in = commits.set_aside(local, prepared, catalog.links)
+        if prepared.local_reads:
+            database.pending_reads[prepared] = prepared.local_reads
+    return prepared
+
+
+def prepare_with_ddl_again(
+    database: "Database", texts: Sequence[str], written: Mapping[int, Mapping[Key, Row | None]]
+) -> PreparedCommit | None:
+    """What `prepare_with_ddl` has set aside, in the next life of a durable node; called under the commit lock.
+
+    The statements are not run, for whether rows fit them is the log's to say. So the tables that they change stand here without their rows,
+    as the place for those that the transaction has written.
+
+    Args:
+        database: where the verdict is still to come.
+        texts: the statements.
+        written: by the id of a table, what the transaction has changed of own tables.
+
+    Returns:
+        None where the statements do not fit the dictionary: it is another one since, and the commit is void.
+    """
+    made = database.dictionary
+    try:
+        for statement in parse_ddl("\n;\n".join(texts), made.types):
+            made = made.with_ddl(statement)
+    except Error:
+        return None
+    if any(made.table_by_id(table_id) is None for table_id in written):
+        return None
+    tables = {name: _without_rows(database, made, table) for name, table in made.tables.items()}
+    by_id = {store.definition.id: store for store in tables.values()}
+    local: Changes = [(by_id[table_id], writes) for table_id, writes in written.items()]
+    prepared = PreparedCommit(WriteSet(0, ()), local, definitions=DefinitionChange("", tuple(texts), {}, made))
+    prepared.reserved_in = commits.set_aside(local, prepared, links_of(made, tables))
+    return prepared
+
+
+def _without_rows(database: "Database", made: Dictionary, table: Table) -> TableStore:
+    """A table of the dictionary `made`: the database's own where it is the same."""
+    store = database.tables_by_id.get(table.id)
+    if store is None:
+        store = TableStore(table, 0)
+    elif store.definition == table and database.dictionary.indexes_of(store.name) == made.indexes_of(table.name):
+        return store
+    return rebuilt(store, table, made, {}, 0)
+
+
+def _checked(
+    database: "Database", transaction: Transaction, catalog: PrivateCatalog, changes: Changes, holder: object
+) -> Adoption:
+    """What the commit would put into force, once all checks against the newest state are passed."""
+    if (changes or catalog.moved_sequences) and database.dictionary is not catalog.base:
+        raise definitions_conflict()
+    statements = [step.statement for step in catalog.steps]
+    written = {store.definition.id: writes for store, writes in changes}
+    adoption = work_out(database, statements, written=written, in_log=database.in_cluster)
+    for store, writes in changes:
+        _check_origin(store, writes, catalog, transaction.snapshot)
+        if store.reserved.keys:
+            constraints.check_reservations(store, writes, holder)
+    placed = _placed(changes, adoption)
+    for store, writes in placed:
+        violation = constraints.newest_violation(store, writes)
+        if violation is not None:
+            raise violation
+    links = links_to_recheck(
+        adoption.links,
+        database.tables_by_id,
+        lambda store: store.changed_at > transaction.snapshot or bool(store.reserved),
+    )
+    commits.check_references(links, placed, None, holder)
+    database.check_rewrite(database.tables.values(), adoption.stores.values(), changes)
+    if isinstance(transaction, SerializableTransaction):
+        transaction.reads = public_reads(catalog, transaction.reads)
+        check_reads(database, transaction)
+        check_pending(database.pending_reads.values(), changes, local_part(transaction.reads), holder)
+    return adoption
+
+
+def _put_in_force(database: "Database", adoption: Adoption, sequences: Mapping[int, int]) -> None:
+    adoption.restarted.update(sequences)
+    put_in_force(database, adoption)
+
+
+def _check_origin(store: TableStore, writes: Mapping[object, object], catalog: PrivateCatalog, snapshot: int) -> None:
+    """First committer wins, on the table of the database that the transaction's own one was made from."""
+    origin = catalog.copied.get(store, store)
+    if origin.dropped:
+        raise constraints.missing_table_conflict(origin.name)
+    if origin.changed_at <= snapshot:
+        return
+    if same_key(origin.definition, store.definition):
+        commits.check_first_committer(origin, writes, snapshot)  # type: ignore[arg-type]  # only the keys are read
+    else:
+        raise constraints.missing_table_conflict(origin.name)
+
+
+def _placed(changes: Changes, adoption: Adoption) -> Changes:
+    """The changes, in the tables that are there after the adoption; temporary tables are none of its."""
+    return [
+        (adoption.stores.get(store.definition.id, store), writes)
+        for store, writes in changes
+        if store.definition.is_temporary or store.definition.id in adoption.stores
+    ]
+
+
+def definitions_conflict() -> ConflictError:
+    """Another transaction has changed definitions meanwhile."""
+    return ConflictError("another transaction changed the definitions first", hint="Run the transaction again.")
+
+
+def public_reads(catalog: PrivateCatalog, reads: ReadSet) -> ReadSet:
+    """What was read, of tables that others know: reading a copy is reading the whole table that it was made from."""
+    public: ReadSet = {}
+    for store, read in reads.items():
+        origin = catalog.copied.get(store)
+        if origin is not None:
+            whole = public[origin] = TableReads()
+            whole.read_all()
+        elif store.changed_at > 0 and store not in public:
+            public[store] = read
+    return public
+
+
+@dataclass(slots=True)
+class _WorkedOut:
+    """What certification looks at: the tables as they would be."""
+
+    tables_by_id: dict[int, TableStore]
+    certification: CertificationMemory
+    links: Links
+
+
+def apply_with_ddl(
+    database: "Database",
+    position: int,
+    origin_node: int,
+    base: str,
+    statements: Iterable[DdlStatement],
+    sequences: Mapping[int, int],
+    write_set: WriteSet,
+    prepared: PreparedCommit | None,
+) -> Error | None:
+    """Certify and apply an entry of definitions and rows; called under the commit lock (R2).
+
+    Returns:
+        None where it committed; else the error, the same on every node.
+    """
+    verdict, adoption = _verdict(database, position, base, statements, write_set)
+    changes: Changes = []
+    if verdict is None:
+        assert adoption is not None
+        _put_in_force(database, adoption, sequences)
+        changes = resolve(database, write_set)
+        database.certification.remember(position, origin_node, changes)
+        if prepared is not None and prepared.is_open:
+            changes = changes + _placed(prepared.local_changes, adoption)
+    if prepared is not None:
+        database.close_prepared(prepared)
+    database.publish(changes, position)
+    return verdict
+
+
+def _verdict(
+    database: "Database", position: int, base: str, statements: Iterable[DdlStatement], write_set: WriteSet
+) -> tuple[Error | None, Adoption | None]:
+    if base and fingerprint(database.dictionary) != base:
+        return definitions_conflict(), None
+    conflict = _check_guards(database, write_set.guards, write_set.snapshot_position)
+    if conflict is not None:
+        return conflict, None
+    try:
+        written = {table.table_id: table.rows for table in write_set.tables}
+        adoption = work_out(database, statements, written=written, in_log=True)
+    except Error as error:
+        return error, None
+    rows = WriteSet(write_set.snapshot_position, write_set.tables)
+    # The first command of a log meets the state that its origin checked it against, so its foreign keys are not checked
+    # again. Seed rows rely on this: they may be older than a NOT VALID foreign key.
+    links = adoption.links if database.applied_position else NO_LINKS
+    links = links_to_recheck(
+        links,
+        database.tables_by_id,
+        lambda store: any(changed_at > rows.snapshot_position for changed_at, _ in store.touched.values()),
+    )
+    worked_out = _WorkedOut(adoption.stores, database.certification, links)
+    return certify(worked_out, position, rows), adoption
+
+
+def _check_guards(database: "Database", guards: Sequence[TableGuard], snapshot_position: int) -> ConflictError | None:
+    """What was read, against the tables before the statements: as these were it was read."""
+    for guard in guards:
+        conflict = check_guard(guard, database.tables_by_id, database.certification, snapshot_position)
+        if conflict is not None:
+            return conflict
+    return None

@@ -1,0 +1,164 @@
+"""ALTER TABLE that gives rows values of their own: ADD COLUMN with a default that is another one each time (``gen_random_uuid()``, ``nextval``,
+an identity column), and TYPE ... USING where it computes such values, or leaves the type as it is and is an UPDATE in truth.
+
+The transaction computes the values, once, and they are writes of its own from
+then on: they go to the commit, in a cluster to the log, as rows and not as a statement, so they are the same everywhere (R2). So such a
+statement is as large as the table; and one that meets rows which others have added meanwhile runs again.
+
+Rows of LOCAL and DISTRIBUTED tables are different on each node of a cluster, and nobody has them all: there it is refused.
+"""
+
+import re
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.foreign_key_actions import check_parents
+from exdbsql.engine.txn.overlay import Overlay
+from exdbsql.engine.txn.rebuilds import RowChange
+from exdbsql.schema.errors import ConflictError, DdlNotSupportedError, NotSupportedError
+from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, AlterAction, SetType, ValidateConstraint
+from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import Check, Table
+
+if TYPE_CHECKING:
+    from exdbsql.engine.ddl.private_catalog import PrivateCatalog
+    from exdbsql.engine.txn.transaction import Transaction
+
+
+def volatile_column(statement: DdlStatement, made: Dictionary, new: Table) -> int | None:
+    """The position of a column that one step of ALTER TABLE adds, with a default that may be another one each time; else None."""
+    if not isinstance(statement, AlterTable) or statement.name != new.name:
+        return None
+    action = statement.actions[0]
+    if not isinstance(action, AddColumn) or not new.has_column(action.column.name):
+        return None
+    from exdbsql.engine.query.definitions.expression_checks import default_is_volatile
+
+    position = new.column_index(action.column.name)
+    return position if default_is_volatile(made, new, position) else None
+
+
+def computes_values(statement: DdlStatement, before: Dictionary, old: Table) -> bool:
+    """Whether one step of ALTER TABLE computes a column of `old` anew, by USING, as only a transaction can."""
+    if not isinstance(statement, AlterTable) or statement.name != old.name:
+        return False
+    action = statement.actions[0]
+    if not isinstance(action, SetType) or action.using is None:
+        return False
+    from exdbsql.engine.query.definitions.expression_checks import change_is_volatile
+
+    return old.column(action.name).type == action.type or change_is_volatile(before, old, action.using)
+
+
+def needs_transaction(statement: DdlStatement, dictionary: Dictionary) -> bool:
+    """Whether a statement may have to run as a transaction, alone too: it gives rows values of their own, or has a CHECK that asks the clock."""
+    if not isinstance(statement, AlterTable):
+        return False
+    table = dictionary.tables.get(statement.name)
+    return any(_needs_transaction(action, table) for action in statement.actions)
+
+
+def _needs_transaction(action: AlterAction, table: Table | None) -> bool:
+    if isinstance(action, SetType):
+        is_same = table is not None and table.has_column(action.name) and table.column(action.name).type == action.type
+        return action.using is not None and (is_same or _names_a_function(action.using))
+    if isinstance(action, ValidateConstraint):
+        return table is not None and any(
+            c.name == action.name and _names_a_function(c.expression) for c in table.checks
+        )
+    if isinstance(action, AddColumn):
+        has_value = action.sequence is not None or _names_a_function(action.column.default or "")
+        return has_value or any(_needs_transaction(constraint, table) for constraint in action.constraints)
+    return (
+        isinstance(action, AddConstraint)
+        and isinstance(action.constraint, Check)
+        and _names_a_function(action.constraint.expression)
+    )
+
+
+def _names_a_function(expression: str) -> bool:
+    return re.search(r"\(|\bCURRENT_|\bLOCALTIME", expression, re.IGNORECASE) is not None
+
+
+def refuse_at_commit(table: Table, *, rows_differ: bool, has_rows: bool) -> None:
+    """At its commit such a statement meets no rows but those that the transaction has given values.
+
+    Args:
+        table: with the new column.
+        rows_differ: whether other nodes have other rows of it.
+        has_rows: whether there are rows without a value.
+
+    Raises:
+        DdlNotSupportedError: the rows are different on each node.
+        ConflictError: others have added rows meanwhile.
+    """
+    if rows_differ:
+        raise DdlNotSupportedError(
+            f"new values for a column of {table.kind.value} table {table.name} cannot be computed in a cluster: each node has other rows",
+            hint="Add the column without a default, UPDATE the rows on each node, then SET DEFAULT.",
+        )
+    if has_rows:
+        raise ConflictError(
+            f"another transaction added rows to table {table.name}, whose value in the column is not computed",
+            hint="Run the transaction again.",
+            table=table.name,
+        )
+
+
+def without_value(old: Table, new: Table, position: int) -> RowChange:
+    """The function that makes a new row of an old one, with nothing in the new column yet."""
+    assert position == len(old.columns), "a new column is the last"
+    return lambda row: (*row, None)
+
+
+def refuse_computed_key(statement: DdlStatement, old: Table) -> None:
+    """What is computed as by an UPDATE cannot be the key by which the rows are known meanwhile; NotSupportedError."""
+    assert isinstance(statement, AlterTable)
+    action = statement.actions[0]
+    assert isinstance(action, SetType)
+    if old.primary_key is not None and action.name in old.primary_key.columns:
+        raise NotSupportedError(
+            f"USING that computes new values for column {action.name} in the primary key of table {old.name} is not supported",
+            hint="UPDATE the column.",
+        )
+
+
+def refuse_other_key(table: Table) -> None:
+    """The new column cannot be the key by which rows are known: their values have to be written under it."""
+    raise NotSupportedError(
+        f"adding a column with a default that gives another value each time as the primary key of table {table.name}, which has rows, "
+        "is not supported",
+        hint="Add the column first, then the primary key, each in a transaction of its own.",
+    )
+
+
+def fill(transaction: "Transaction", catalog: "PrivateCatalog", store: TableStore, position: int) -> None:
+    """Give each row that the transaction has written to `store` a value in the new column.
+
+    Raises:
+        IntegrityError: the values do not fit.
+    """
+    from exdbsql.engine.query.definitions.expression_checks import default_is_clock_alone
+    from exdbsql.engine.query.definitions.row_functions import accepted_function, default_function
+
+    before, transaction.catalog = transaction.catalog, catalog
+    try:
+        value = default_function(store.definition, catalog, position)
+        if default_is_clock_alone(catalog.dictionary, store.definition, position):
+            moment = value(transaction)
+            value = lambda _: moment  # one moment for all rows of the statement
+        valid = tuple(check for check in store.definition.checks if check.is_valid)
+        accepted = accepted_function(replace(store.definition, checks=valid), catalog)
+        overlay: Overlay = transaction.by_table[store]
+        for key, row in list(overlay.writes.items()):
+            if row is not None:
+                overlay.put(key, accepted((*row[:position], value(transaction), *row[position + 1 :]), transaction))
+        constraints.check_statement(overlay, list(overlay.writes), transaction.snapshot)
+        for reference in catalog.links.outgoing.get(store, ()):
+            if reference.key.is_valid:
+                check_parents(transaction, reference, [row for row in overlay.writes.values() if row is not None])
+    finally:
+        transaction.catalog = before

@@ -1,0 +1,128 @@
+"""The rows of LOCAL and DISTRIBUTED tables where a node takes over another's definitions.
+
+A node that was away so long that it gets a state in place of the log has missed ALTER TABLEs, and has rows that no other node has. It
+knows both definitions, not the statements between them. Columns are taken for the same by their names: added ones begin with their
+default, dropped ones go, as they did on the nodes that were there. That is certain unless a column that is gone and one that
+is new have the same type: one may be the other under a new name, whose values have to be kept. There, and where the key is another, the
+rows are given up, as if this process had begun anew: the others have what was shipped to them, and a file in the node's folder has them all
+(:class:`~exdbsql.replication.detachment.KeptTables`). Rows that refer to others go where these go.
+
+Tables are the same by their names; by their numbers only where the name is gone, because another cluster may have given them otherwise. But a DISTRIBUTED
+table with a number that had not been given yet was made since, and its changes are numbered from 1 again: who took it for the one that had its name
+would miss rows in every exchange (R10).
+
+Who gives up rows of a DISTRIBUTED table must not number its changes as before: others have seen those numbers, and would
+take new changes for old ones (R10). So the node gets another origin.
+"""
+
+import hashlib
+import logging
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from exdbsql.engine.ddl.alterations import change_by_names, with_types_of
+from exdbsql.engine.ddl.definition_changes import needs_rebuild, refuse_by_rows
+from exdbsql.engine.mvcc.version_vectors import NODE_BITS, node_of
+from exdbsql.engine.txn.rebuilds import RowChange, changed_rows, rebuilt, same_key
+from exdbsql.schema.errors import Error
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import Table, TableKind
+
+if TYPE_CHECKING:
+    from exdbsql.engine.mvcc.table import TableStore
+    from exdbsql.engine.txn.commits import Changes, PreparedCommit
+
+log = logging.getLogger("exdbsql.engine")
+
+
+def followed(
+    store: "TableStore", before: Dictionary, table: Table, made: Dictionary, version: int
+) -> "tuple[TableStore, RowChange | None] | None":
+    """A table of the new definition with the rows of `store`, and how they were changed; None where they cannot be kept.
+
+    It is `store` itself where the rows stay as they are.
+    """
+    old = store.definition
+    try:
+        if not _can_follow(old, before, table, made, set()):
+            return None
+        if not needs_rebuild(old, table):
+            return store, None
+        change = change_by_names(before, old, made, table)
+        return rebuilt(store, table, made, store.rows, version, change, may_fail=False), change
+    except Error:
+        return None
+
+
+def _can_follow(old: Table, before: Dictionary, table: Table, made: Dictionary, asked: set[str]) -> bool:
+    """Whether the rows of a table can, as the definitions tell, and those that they refer to; but for tables that were `asked` already.
+
+    Raises:
+        DdlNotSupportedError: they might not fit.
+    """
+    now = with_types_of(table, replace(old, id=table.id, name=table.name))
+    if now != table:
+        indexes = [replace(index, table=table.name) for index in before.indexes_of(old.name)]
+        refuse_by_rows(now, table, indexes, made.indexes_of(table.name))
+        if not same_key(now, table) or _may_be_renamed(now, table):
+            return False
+    asked.add(table.name)
+    for parent in (made.tables[key.parent] for key in table.foreign_keys):
+        if parent.name not in asked:
+            former = former_table(before, parent, made)
+            if former is None or not _can_follow(former, before, parent, made, asked):
+                return False
+    return True
+
+
+def former_table(before: Dictionary, table: Table, made: Dictionary) -> Table | None:
+    """What a table of another node's definitions `made` was here."""
+    if _is_newer(table, before):
+        return None
+    if table.name in before.tables:
+        return before.tables[table.name]
+    renamed = before.table_by_id(table.id)
+    if renamed is not None and renamed.name in made.tables and not _is_newer(made.tables[renamed.name], before):
+        return None
+    return renamed
+
+
+def _is_newer(table: Table, before: Dictionary) -> bool:
+    """Whether it is another table than any before, for all that others say of its rows."""
+    return table.kind is TableKind.DISTRIBUTED and table.id >= before.next_table_id
+
+
+def own_part(prepared: "PreparedCommit", made: Dictionary, tables: Mapping[int, "TableStore"]) -> "Changes":
+    """What a commit has changed of these tables, where its replicated part came with another node's state, its DDL among it.
+
+    Args:
+        prepared: the commit. After DDL of its own it has written to tables that nobody else has seen.
+        made: the definitions now.
+        tables: theirs, by id.
+    """
+    changes: Changes = []
+    for store, writes in prepared.local_changes:
+        there = tables.get(store.definition.id)
+        if there is store or store.definition.is_temporary:
+            changes.append((store, writes))
+        elif there is not None and prepared.definitions is not None:
+            found = followed(store, prepared.definitions.made, there.definition, made, 0)
+            if found is not None:
+                changes.append((there, changed_rows(writes, found[1])))
+            else:
+                log.warning("table %s was altered since: %d changes of a commit are given up", there.name, len(writes))
+    return changes
+
+
+def _may_be_renamed(old: Table, new: Table) -> bool:
+    gone = {str(column.type) for column in old.columns if not new.has_column(column.name)}
+    return any(str(column.type) in gone for column in new.columns if not old.has_column(column.name))
+
+
+def another_origin(store: "TableStore", origin: int) -> int:
+    """Who numbers the changes of `store` anew must not be `origin`, if that has changed it already."""
+    if store.distributed is None or not store.distributed.vector.get(origin):
+        return origin
+    digest = hashlib.blake2b(repr((origin, store.name, store.distributed.vector[origin])).encode(), digest_size=6)
+    return int.from_bytes(digest.digest(), "big") << NODE_BITS | node_of(origin)

@@ -1,0 +1,159 @@
+"""All tables of a database in chunks, for a checkpoint: taken while others go on, and read by a start.
+
+::
+
+    ["head", format, position, dictionary]                           the dictionary only where the image is of all tables
+    ["rows", table id, keys or None where rows tell them, rows]      any number
+    ["dots", table id, [[key, origin, counter], ...]]                of DISTRIBUTED tables, any number
+    ["vector", table id, vector, floor]                              of DISTRIBUTED tables
+    ["sequences", [[id, next value], ...]]
+    ["end", number of rows]
+
+A node of a cluster keeps its replicated tables, definitions and sequences as the cluster's state (:mod:`exdbsql.engine.replication.replicated_state`), and
+here the rows of the rest.
+"""
+
+from collections.abc import Callable, Collection, Generator, Iterable, Mapping
+from itertools import islice
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.engine.ddl.definitions import adopt
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.version_vectors import Dot
+from exdbsql.engine.mvcc.versions import Key
+from exdbsql.engine.replication.replicated_state import table_chunks
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.write_set import key_from_wire
+from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.model.dictionary import dictionary_from_wire, dictionary_to_wire
+from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.sqlstate import DATA_CORRUPTED
+from exdbsql.schema.types.codec import pack, unpack, unpack_tuples
+
+if TYPE_CHECKING:
+    from exdbsql.engine.database import Database
+
+FORMAT: Final = 1
+ROWS: Final = 2000
+"""Of one chunk: a millisecond of work, so that whoever writes a checkpoint beside commits does little at once."""
+BYTES: Final = 1 << 20
+ALL: Final = frozenset(TableKind)
+OWN: Final = frozenset({TableKind.LOCAL, TableKind.DISTRIBUTED})
+
+_Numbered = tuple[TableStore, dict[Key, Dot], dict[int, int], dict[int, int]]
+
+
+def image(database: "Database", kinds: Collection[TableKind] = ALL) -> Generator[bytes, None, None]:
+    """The tables of these kinds as they are now; call it under the commit lock, and take the chunks when you like."""
+    transaction = database.begin(read_only=True)
+    stores = [store for store in database.tables.values() if store.kind in kinds]
+    numbered = [
+        (store, dict(dots.by_key), dict(dots.vector), dict(dots.floor))
+        for store in stores
+        if (dots := store.distributed) is not None
+    ]
+    definitions = dictionary_to_wire(database.dictionary) if kinds == ALL else None
+    head = pack(["head", FORMAT, transaction.position, definitions])
+    sequences = database.sequences.as_kept() if kinds == ALL else []
+    chunks = _chunks(transaction, head, stores, numbered, sequences)
+    next(chunks)  # starts the generator, so that dropping it in whatever state ends the transaction
+    return chunks
+
+
+def _chunks(
+    transaction: Transaction,
+    head: bytes,
+    stores: Iterable[TableStore],
+    numbered: Iterable[_Numbered],
+    sequences: list[tuple[int, int]],
+) -> Generator[bytes, None, None]:
+    try:
+        yield b""
+        yield head
+        sent = 0
+        for store in stores:
+            rows = store.rows_at(transaction.snapshot)
+            sent += len(rows)
+            yield from table_chunks(store, rows, ROWS, BYTES)
+        for store, by_key, vector, floor in numbered:
+            table_id = store.definition.id
+            keyed = iter(sorted(by_key.items(), key=lambda one: one[1]))
+            while some := [[key, *dot] for key, dot in islice(keyed, ROWS)]:
+                yield pack(["dots", table_id, some])
+            yield pack(["vector", table_id, list(vector.items()), list(floor.items())])
+        if sequences:
+            yield pack(["sequences", sequences])
+        yield pack(["end", sent])
+    finally:
+        transaction.end()
+
+
+def load(database: "Database", chunks: Iterable[bytes]) -> None:
+    """Take in an image, in a database that has none of its rows and that nobody uses yet; stops behind the end of the image.
+
+    Raises:
+        OperationalError: XX001, the chunks are no image.
+    """
+    count = 0
+    try:
+        for chunk in chunks:
+            kind, *parts = unpack_tuples(chunk)
+            if kind == "head":
+                parts = unpack(chunk)[1:]
+            if kind == "end":
+                if count != parts[0]:
+                    raise ValueError(f"it has {count} rows in place of {parts[0]}")
+                return
+            if kind == "rows":
+                count += _load_rows(database, *parts)
+            else:
+                _LOADERS[kind](database, *parts)
+        raise ValueError("its end is missing")
+    except (KeyError, TypeError, ValueError, IndexError, AttributeError) as problem:
+        raise OperationalError(
+            f"a checkpoint cannot be read: {problem or type(problem).__name__}", sqlstate=DATA_CORRUPTED
+        ) from problem
+
+
+def _load_head(database: "Database", made_as: int, position: int, definitions: Any) -> None:
+    if made_as != FORMAT:
+        raise ValueError(f"it has format {made_as}, this version reads {FORMAT}")
+    if definitions is not None:
+        with database.commit_lock:
+            adopt(database, dictionary_from_wire(definitions))
+            database.head = (database.head[0], position)
+
+
+def _load_rows(database: "Database", table_id: int, keys: Any, rows: Any) -> int:
+    store = database.tables_by_id[table_id]
+    if keys is None:
+        assert store.key_of is not None
+        keys = map(store.key_of, rows)
+    with database.commit_lock:
+        database.publish([(store, dict(zip(keys, rows, strict=True)))], database.head[1], ())
+        database.prune_locked()
+    return len(rows)
+
+
+def _load_dots(database: "Database", table_id: int, keyed: Any) -> None:
+    dots = database.tables_by_id[table_id].distributed
+    assert dots is not None
+    dots.record([(key_from_wire(key), (origin, counter)) for key, origin, counter in keyed])
+
+
+def _load_vector(database: "Database", table_id: int, vector: Any, floor: Any) -> None:
+    dots = database.tables_by_id[table_id].distributed
+    assert dots is not None
+    dots.vector, dots.floor = dict(vector), dict(floor)
+
+
+def _load_sequences(database: "Database", upcoming: Any) -> None:
+    database.sequences.replace(dict(upcoming))
+
+
+_LOADERS: Final[Mapping[str, Callable[..., None]]] = {
+    "head": _load_head,
+    "dots": _load_dots,
+    "vector": _load_vector,
+    "sequences": _load_sequences,
+}

@@ -1,0 +1,66 @@
+"""Seed data: the rows and sequence positions that a new database starts with."""
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from typing import Self
+
+from exdbsql.engine.database import Database
+from exdbsql.engine.durability.image import ALL
+from exdbsql.engine.txn.commits import Changes
+from exdbsql.engine.txn.write_set import rows_by_key
+from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.types.codec import pack, unpack_tuples
+
+
+@dataclass(frozen=True, slots=True)
+class Seed:
+    """The contents of a database by name, so that they fit any database with the same definitions.
+
+    Attributes:
+        tables: the packed keys and rows of each table that has rows.
+        sequences: the next value of each sequence that was used or set.
+    """
+
+    tables: Mapping[str, bytes]
+    sequences: Mapping[str, int]
+
+    @classmethod
+    def of(cls, database: Database) -> Self | None:
+        """The contents of an idle database, or None if it has none."""
+        tables = {
+            name: pack([list(store.rows), list(store.rows.values())])
+            for name, store in database.tables.items()
+            if store.rows
+        }
+        upcoming = database.sequences.upcoming
+        sequences = {
+            name: upcoming[one.id] for name, one in database.dictionary.sequences.items() if one.id in upcoming
+        }
+        return cls(tables, sequences) if tables or sequences else None
+
+    def changes(self, database: Database, kinds: Collection[TableKind]) -> Changes:
+        """The rows for the tables of these kinds. Raises OperationalError (53200) if they exceed the memory limit."""
+        changes: Changes = [
+            (store, rows_by_key(*unpack_tuples(packed)))
+            for name, packed in self.tables.items()
+            if (store := database.tables[name]).kind in kinds
+        ]
+        if database.memory_limit is not None:
+            database.check_growth(changes, database.memory_limit + 1)  # no bound is known, so every row is measured
+        return changes
+
+    def sequences_by_id(self, database: Database) -> dict[int, int]:
+        """The next values, by the ids that the sequences have in `database`."""
+        return {database.dictionary.sequences[name].id: upcoming for name, upcoming in self.sequences.items()}
+
+    def load_rows(self, database: Database, kinds: Collection[TableKind]) -> None:
+        """Fill the tables of these kinds in a new database."""
+        with database.commit_lock:
+            database.publish(self.changes(database, kinds), database.applied_position)
+            database.prune_locked()
+        database.row_ids.follow(database.tables.values())
+
+    def load(self, database: Database) -> None:
+        """Fill all tables and set the sequences of a new database that is in no cluster."""
+        self.load_rows(database, ALL)
+        database.sequences.replace(self.sequences_by_id(database))

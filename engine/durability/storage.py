@@ -1,0 +1,181 @@
+"""A database that outlives its process: engine, write-ahead log and checkpoints joined.
+
+A start reads the newest checkpoint and does again what the log holds behind it. From then on every change is written before it is
+visible (:mod:`exdbsql.engine.log.redo`), and `settle` returns when it is on the disk. When the log has grown, a checkpoint is written beside the commits
+(:mod:`exdbsql.engine.durability.checkpoints`).
+"""
+
+import contextlib
+from pathlib import Path
+from typing import Self
+
+from exdbsql.engine.database import Database
+from exdbsql.engine.durability.checkpoints import Checkpoints, Content
+from exdbsql.engine.durability.image import image, load
+from exdbsql.engine.durability.seed import Seed
+from exdbsql.engine.log.redo import Redo, Replay, read
+from exdbsql.engine.log.wal import WriteAheadLog
+from exdbsql.schema.errors import Error, ProgrammingError
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.difference import Sides
+from exdbsql.schema.sqlstate import INVALID_SCHEMA_DEFINITION
+from exdbsql.schema.types.codec import pack, unpack
+
+
+class Storage:
+    """Where one database is kept. Made by `open`; any thread may call it.
+
+    Attributes:
+        engine: the database.
+    """
+
+    def __init__(self, folder: Path, memory_limit: int | None = None, debug: bool = False) -> None:
+        """Take possession of the folder. Errors are those of :class:`~exdbsql.engine.log.wal.WriteAheadLog`."""
+        self.engine = Database(Dictionary(), memory_limit=memory_limit, debug=debug)
+        self._log = WriteAheadLog(folder)
+        self._checkpoints = Checkpoints(self._log)
+        self._schema = ""
+
+    @classmethod
+    def open(
+        cls,
+        folder: Path,
+        schema: Dictionary | None = None,
+        memory_limit: int | None = None,
+        debug: bool = False,
+        seed: Seed | None = None,
+    ) -> Self:
+        """Open the database in a folder, or make one there.
+
+        Args:
+            folder: where it is kept.
+            schema: what the program believes that the definitions are; None: whatever they are.
+            memory_limit, debug: as of the engine.
+            seed: the contents of a new database; they are part of its first checkpoint.
+
+        Raises:
+            ProgrammingError: 42P15, the database was made from another schema, and has others now; names what differs.
+            OperationalError: 55006, another process has it open; XX001, its files are damaged; 53100, 58030.
+        """
+        storage = cls(folder, memory_limit, debug)
+        try:
+            if storage._log.is_new:
+                storage._found(schema or Dictionary(), seed)
+            else:
+                storage._restore(schema)
+        except BaseException:
+            storage._log.let_go()
+            raise
+        return storage
+
+    # ---- starting ----
+
+    def _found(self, schema: Dictionary, seed: Seed | None) -> None:
+        self._schema = schema.to_sql()
+        self.engine = Database(schema, memory_limit=self.engine.memory_limit, debug=self.engine.is_debug)
+        if seed is not None:
+            seed.load(self.engine)
+        self._log.begin_first_segment()
+        self._attach()
+        self.write_checkpoint()
+
+    def _restore(self, schema: Dictionary | None) -> None:
+        chunks = self._log.checkpoint()
+        (self._schema,) = unpack(next(chunks, b"\x91\xa0"))
+        load(self.engine, chunks)
+        replay = Replay(self.engine)
+        for record in self._log.records():
+            replay.play(read(record))
+        self.engine.row_ids.follow(self.engine.tables.values())
+        if schema is not None:
+            compare_schema(self._schema, self.engine.dictionary, schema, self._log.folder)
+        self._attach()
+
+    def _attach(self) -> None:
+        """From now on changes are written."""
+        engine = self.engine
+        for store in engine.tables.values():
+            store.commit_row = None
+        engine.redo = Redo(engine, self._log)
+        engine.sequences.keep = self._keep_sequence
+
+    def _keep_sequence(self, sequence_id: int, upcoming: int) -> None:
+        engine = self.engine
+        with engine.commit_lock:
+            if engine.redo is not None and engine.sequences.is_promised(sequence_id, upcoming):
+                engine.redo.sequence(sequence_id, upcoming)
+
+    def settle_sequences(self) -> None:
+        """After a statement that may have taken values of sequences, and is followed by no commit: return when a start would not give
+        them again. Errors as of `settle`.
+        """
+        redo = self.engine.redo
+        if redo is not None:
+            self._log.sync(redo.sequences_end)
+
+    # ---- commits ----
+
+    def settle(self, *, wait: bool = True) -> None:
+        """After a commit, under no lock: return when all that is committed is on the disk, and go on with a checkpoint where one is due.
+
+        Args:
+            wait: otherwise what is committed survives the process at once, and the machine a moment later.
+
+        Raises:
+            OperationalError: 58030, the disk refuses: see :mod:`exdbsql.engine.log.wal`, rule 3.
+        """
+        if wait and self.engine.redo is not None:
+            self._log.sync(self.engine.redo.written)
+        if self._checkpoints.is_due:
+            self._checkpoints.begin(self._content)
+        if self._checkpoints.is_under_way:
+            self._checkpoints.go_on()
+
+    def write_checkpoint(self) -> None:
+        """Write a whole checkpoint now.
+
+        Raises:
+            OperationalError: 53100, 58030; the database goes on from the former one.
+        """
+        self._checkpoints.write_whole(self._content)
+
+    def _content(self) -> Content:
+        with self.engine.commit_lock:
+            file = self._log.begin_segment()
+            records = image(self.engine)
+        return file, pack([self._schema]), records
+
+    # ---- the end ----
+
+    def close(self) -> None:
+        """Write what is not written yet, and let the folder go. Closing twice is no error."""
+        self._checkpoints.abandon()
+        with contextlib.suppress(Error):  # a log that takes no more
+            self.engine.sequences.keep_exactly()
+        with self.engine.commit_lock:
+            # `redo` stays: a commit that comes too late is refused, and not told that it is on the disk.
+            self._log.close()
+
+    def after_fork(self) -> None:
+        """In a forked process: the files are the parent's."""
+        self.engine.redo = None
+        self._log.let_go()
+
+
+def compare_schema(made_from: str, there: Dictionary, schema: Dictionary, folder: Path) -> None:
+    """A program's schema is the one that the database was made from, and DDL may have changed it since; or the one in force; or empty, which
+    says nothing of it.
+
+    Raises:
+        ProgrammingError: 42P15, it is neither; names what differs.
+    """
+    if schema.to_sql() in ("", made_from) or not (
+        lines := there.difference(schema, Sides("in the database", "in the schema"))
+    ):
+        return
+    raise ProgrammingError(
+        f"the database in {folder} has other definitions than the schema that it is opened with",
+        sqlstate=INVALID_SCHEMA_DEFINITION,
+        detail="\n".join(lines),
+        hint="Open it with the schema that it was made from, or with an empty one, and bring it up to date with ALTER TABLE.",
+    )

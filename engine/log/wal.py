@@ -1,0 +1,570 @@
+"""The write-ahead log of a durable database: numbered segments of records in a folder, and checkpoints beside them.
+
+::
+
+    lock                          held by the process that has the database open
+    000000000007.checkpoint       the whole state as it was when segment 7 began
+    000000000007.wal              what happened since
+    000000000008.wal              …
+
+Rules:
+
+1. A record is in the file before what it tells is visible to anybody in this process (`append`), and on the disk before whoever
+   caused it is told that it succeeded (`sync`). Threads that commit at the same time share one sync: the one that comes first
+   takes along what the others have appended ("group commit"; DeWitt et al., "Implementation Techniques for Main Memory Database
+   Systems", 1984).
+2. A record is there whole or not at all: its checksum covers its bytes and their number. What a crash has torn can only lie behind the
+   last sync, in the last segment; it is cut off when the log is opened. Anywhere else it is damage, and the log is not opened. To tell one from
+   the other each record says how much of its segment had been synced before it.
+3. A write that the file system refuses leaves nothing behind, and the database goes on. A sync that it refuses is the end of the log:
+   the system may have dropped what it could not write, and show it all the same until the machine starts anew (Rebello et al., "Can
+   Applications Recover from fsync Failures?", 2020). So what had not been synced is cut off, and the log takes no more until the database
+   has been opened again. So it is where somebody has removed the file: what is written to it would be gone with this process.
+4. A checkpoint counts from the moment it has its name, which it gets when it is whole and synced. Only then what lies before it goes.
+
+What the records mean is not known here: :mod:`exdbsql.engine.log.redo`.
+"""
+
+import contextlib
+import errno
+import logging
+import os
+import re
+import sys
+import zlib
+from collections.abc import Iterator
+from pathlib import Path
+from struct import Struct
+from typing import Final
+
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.disk_sync import sync_data, sync_file, sync_folder
+from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.errors import OperationalError
+
+if sys.platform == "win32":
+    import msvcrt
+else:
+    import fcntl
+
+log = logging.getLogger("exdbsql.engine")
+
+MAGIC: Final = b"exdbsql\n"
+FORMAT: Final = 1
+"""In the header of each file: what its records are."""
+NODE_FORMAT: Final = 3
+"""The same of a node of a cluster, which has other records (:mod:`exdbsql.replication.node_storage`); they were of formats 1 and 2 formerly."""
+_HEADER: Final = Struct(">8sI")
+_FRAME: Final = Struct(">4sIQ")
+"""Before a record: a mark to find it by behind a damage, its length, and up to where its segment had been synced when it was written."""
+_CHECKSUM: Final = Struct(">I")
+"""Between the two: of both."""
+_MARK: Final = b"\xd7rec"
+_AHEAD: Final = _FRAME.size + _CHECKSUM.size
+MAX_RECORD: Final = 2**32 - 1
+_SEGMENT: Final = ".wal"
+_CHECKPOINT: Final = ".checkpoint"
+_UNFINISHED: Final = ".new"
+_OPEN_FLAGS: Final = os.O_RDWR | os.O_CREAT | getattr(os, "O_BINARY", 0)
+_sync_file: Final = sync_data
+
+
+def framed(record: bytes, synced: int = 0) -> bytes:
+    """A record as it lies in a file of which the first `synced` bytes are surely on the disk.
+
+    Raises:
+        OperationalError: 54000, it has 4 GiB or more.
+    """
+    if len(record) > MAX_RECORD:
+        raise OperationalError(
+            f"a transaction of {len(record)} bytes is too large for the log, which takes less than 4 GiB at once",
+            sqlstate=states.PROGRAM_LIMIT_EXCEEDED,
+            hint="Commit more often.",
+        )
+    frame = _FRAME.pack(_MARK, len(record), synced)
+    return frame + _CHECKSUM.pack(zlib.crc32(record, zlib.crc32(frame))) + record
+
+
+def io_error(path: Path, problem: OSError, hint: str | None = None) -> OperationalError:
+    """What the file system said, as an error of ours: 53100 where it is full, else 58030."""
+    is_full = problem.errno in (errno.ENOSPC, errno.EDQUOT)
+    state = states.DISK_FULL if is_full else states.IO_ERROR
+    return OperationalError(f"{path}: {problem.strerror or problem}", sqlstate=state, hint=hint)
+
+
+class WriteAheadLog:
+    """The log of one database. One thread appends at a time (the caller sees to that); any may sync.
+
+    Attributes:
+        folder: where it lies.
+        made_as: the format of its records.
+        end: bytes that were ever appended in this life; grows only.
+        size: bytes in the segments that a start would read.
+        checkpoint_size: bytes of the newest checkpoint.
+    """
+
+    def __init__(self, folder: Path, made_as: int = FORMAT) -> None:
+        """Take possession of the folder, which is made where there is none; then `checkpoint` and `records` read it.
+
+        Args:
+            folder: of this database alone.
+            made_as: the format of its records; files of another one are refused.
+
+        Raises:
+            OperationalError: 55006, another process has it; 58030, the file system refuses.
+        """
+        self.folder = folder
+        self.made_as = made_as
+        self.end = self.size = self.checkpoint_size = 0
+        self._synced = 0
+        self._file = -1
+        self._number = self._number_read = 0
+        self._length = 0
+        self._syncing = new_lock()
+        self._failure: OperationalError | None = None
+        self._lock = -1
+        try:
+            _make_folder(folder)
+            self._lock = _locked(folder / "lock")
+            for unfinished in folder.glob(f"*{_UNFINISHED}"):
+                unfinished.unlink()
+        except OSError as problem:
+            raise _unusable(folder, problem) from problem
+
+    # ---- what a start reads ----
+
+    @property
+    def is_new(self) -> bool:
+        """Whether nothing was ever kept here. (A first start may have been cut short before its checkpoint was whole.)"""
+        if self._numbers(_CHECKPOINT):
+            return False
+        return all(self._path(n, _SEGMENT).stat().st_size <= _HEADER.size for n in self._numbers(_SEGMENT))
+
+    def checkpoint(self) -> Iterator[bytes]:
+        """The records of the newest checkpoint.
+
+        Raises:
+            OperationalError: XX001, there is none, or it is damaged; 58030.
+        """
+        numbers = self._numbers(_CHECKPOINT)
+        if not numbers:
+            raise self._damaged(self.folder, "there are segments of a log, and no checkpoint that they begin from")
+        self._number = self._number_read = numbers[-1]
+        path = self._path(self._number, _CHECKPOINT)
+        self.checkpoint_size = path.stat().st_size
+        for record, end in _records(path, self.made_as):
+            if record is None:
+                raise self._damaged(path, f"its record at byte {end} is not what was written")
+            yield record
+
+    def records(self) -> Iterator[bytes]:
+        """After `checkpoint`: the records since, in order. When all are read, the log takes new ones.
+
+        Raises:
+            OperationalError: XX001, a segment is missing or damaged; 58030.
+        """
+        newest = max([self._number, *self._numbers(_SEGMENT)])
+        for number in range(self._number, newest + 1):
+            path = self._path(number, _SEGMENT)
+            if not path.exists():
+                raise self._damaged(path, "this segment of the log is missing")
+            for record, end in _records(path, self.made_as):
+                if record is not None:
+                    yield record
+                elif number == newest and not _was_synced(path, end):
+                    self._cut_off(path, end)
+                else:
+                    raise self._damaged(path, f"its record at byte {end} is not what was written")
+            self.size += path.stat().st_size
+        self._continue(newest)
+        try:
+            _sync_file(self._file)  # a crash of the process alone leaves what was never synced
+            self.forget_before(self._number_read)
+        except OSError as problem:
+            raise io_error(self.folder, problem) from problem
+
+    def _cut_off(self, path: Path, length: int) -> None:
+        """Drop what a crash has left unfinished. Nobody was told that it had succeeded."""
+        try:
+            torn = path.stat().st_size - length
+            log.warning("%s: its last %d bytes were not written to the end, and are dropped", path, torn)
+            os.truncate(path, length)
+        except OSError as problem:
+            raise io_error(path, problem) from problem
+
+    def _damaged(self, path: Path, what: str) -> OperationalError:
+        # A copy of a member's folder lacks what the node has promised the others since.
+        way = (
+            "Restore the folder from a copy."
+            if self.made_as == FORMAT
+            else "Start the node with an empty folder, not with an older copy: it gets the rows from the others."
+        )
+        return OperationalError(f"{path}: {what}", sqlstate=states.DATA_CORRUPTED, hint=f"Nothing was changed. {way}")
+
+    def begin_first_segment(self) -> None:
+        """In place of reading, where nothing was ever kept here; a checkpoint has to follow before anything else does."""
+        self._continue(max(self._numbers(_SEGMENT), default=1))
+
+    # ---- what commits do ----
+
+    def append(self, record: bytes) -> None:
+        """Put a record at the end. Others see it in the file at once; it survives the process, and after `sync` the machine.
+
+        An interrupt within this call leaves nothing in the log. (The interpreter looks for interrupts at calls: none comes between the last
+        write and the caller's next call.)
+
+        Raises:
+            OperationalError: 53100, 58030: the file system refuses; nothing has been written. The log has failed before, or is closed.
+        """
+        self._refuse_where_over()
+        length = self._length
+        data = framed(record, max(length - (self.end - self._synced), 0))
+        grown = length + len(data), self.size + len(data), self.end + len(data)
+        try:
+            status = os.fstat(self._file)
+            if status.st_nlink == 0:
+                self._refuse_where_removed(status)
+            if status.st_size != length:  # an earlier call was refused half-way
+                os.ftruncate(self._file, length)
+            self._write(data, length)
+            self._length, self.size, self.end = grown
+        except BaseException as problem:
+            self._take_back(length)
+            if isinstance(problem, OSError):
+                hint = "Nothing was committed. Make room, and run the transaction again."
+                raise io_error(self._path(self._number, _SEGMENT), problem, hint) from problem
+            raise
+
+    def _refuse_where_over(self) -> None:
+        if self._failure is not None:
+            raise self._failure
+        if self._file < 0:
+            raise OperationalError(
+                f"the database in {self.folder} has been closed", sqlstate=states.CONNECTION_DOES_NOT_EXIST
+            )
+
+    def _refuse_where_removed(self, status: os.stat_result) -> None:
+        """The segment has no name, as far as the file system counts them, which some do not."""
+        path = self._path(self._number, _SEGMENT)
+        if path.exists() and os.path.samestat(path.stat(), status):
+            return
+        way = (
+            "All rows are in the memory of this process still: before it ends, write out what you need with COPY ... TO."
+            if self.made_as == FORMAT
+            else "Start the node again: it gets the rows from the others."
+        )
+        self._failure = OperationalError(
+            f"{path} was removed while the database is open, which takes no more changes",
+            sqlstate=states.IO_ERROR,
+            hint=way,
+        )
+        raise self._failure
+
+    def _write(self, data: bytes, place: int) -> None:
+        written = _write_at(self._file, data, place)
+        while written < len(data):
+            written += _write_at(self._file, memoryview(data)[written:], place + written)
+
+    def _take_back(self, length: int) -> None:
+        """Shorten the segment; further interrupts meanwhile only start this again."""
+        while True:
+            try:
+                os.ftruncate(self._file, length)
+                return
+            except OSError:  # the next record tries again
+                return
+            except (KeyboardInterrupt, SystemExit):
+                continue
+
+    def sync(self, end: int | None = None) -> None:
+        """Return when everything up to `end` is on the disk; by default all that was appended.
+
+        Raises:
+            OperationalError: 58030, the disk refuses: rule 3.
+        """
+        wanted = self.end if end is None else end
+        if wanted <= self._synced:
+            return
+        with self._syncing:
+            if wanted <= self._synced:
+                return
+            if self._failure is not None:
+                raise self._failure
+            self._sync()
+
+    def _sync(self) -> None:
+        """The caller has `_syncing`."""
+        reached = self.end
+        kept = self._length - (reached - self._synced)
+        try:
+            _sync_file(self._file)
+        except OSError as problem:
+            hint = "Close the database and open it again: it goes on from what is on the disk."
+            self._failure = io_error(self._path(self._number, _SEGMENT), problem, hint)
+            self._take_back(max(kept, _HEADER.size))
+            raise self._failure from problem
+        self._synced = reached
+
+    def close(self) -> None:
+        """Sync, and let the folder go; the caller keeps others from appending, who are refused from then on. Closing twice is no error; a log
+        that has failed is closed without a word."""
+        if self._file >= 0 and self._failure is None:
+            with contextlib.suppress(OperationalError, OSError):
+                if os.fstat(self._file).st_size != self._length:  # as in `append`
+                    os.ftruncate(self._file, self._length)
+                self.sync()
+        self.let_go()
+
+    def let_go(self) -> None:
+        """Close the files as they are: in a forked process, to which they do not belong."""
+        file, self._file = self._file, -1
+        lock, self._lock = self._lock, -1
+        for descriptor in (file, lock):
+            if descriptor >= 0:
+                os.close(descriptor)
+
+    # ---- checkpoints ----
+
+    def begin_segment(self) -> "CheckpointFile":
+        """Go on in a new segment, and begin the checkpoint that it follows; the caller keeps others from appending.
+
+        Raises:
+            OperationalError: as `append` and `sync`; then the log goes on where it was.
+        """
+        with self._syncing:
+            self._refuse_where_over()
+            self._sync()
+            former = self._file
+            self._continue(self._number + 1)
+            os.close(former)
+        return CheckpointFile(self, self._number)
+
+    def _continue(self, number: int) -> None:
+        path = self._path(number, _SEGMENT)
+        file, is_new = -1, not path.exists()
+        try:
+            file = os.open(path, _OPEN_FLAGS, 0o600)
+            length = os.fstat(file).st_size
+            if length < _HEADER.size:
+                os.ftruncate(file, 0)
+                if _write_at(file, _HEADER.pack(MAGIC, self.made_as), 0) < _HEADER.size:
+                    raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+                length = _HEADER.size
+                sync_file(file)
+                sync_folder(self.folder)
+            self._file, self._number, self._length = file, number, length
+        except BaseException as problem:
+            if file >= 0:
+                os.close(file)
+            if is_new:  # the former segment goes on, and only the last one may end in a torn record
+                with contextlib.suppress(OSError):
+                    path.unlink(missing_ok=True)
+            if isinstance(problem, OSError):
+                raise io_error(path, problem) from problem
+            raise
+
+    def forget_before(self, number: int) -> None:
+        """A checkpoint is whole: what lies before it goes."""
+        self.size = sum(self._path(n, _SEGMENT).stat().st_size for n in self._numbers(_SEGMENT) if n >= number)
+        self.checkpoint_size = self._path(number, _CHECKPOINT).stat().st_size
+        for suffix in (_SEGMENT, _CHECKPOINT, _CHECKPOINT + _UNFINISHED):
+            for former in self._numbers(suffix):
+                if former < number:
+                    self._path(former, suffix).unlink(missing_ok=True)
+
+    def _numbers(self, suffix: str) -> list[int]:
+        names = (re.fullmatch(rf"(\d+){re.escape(suffix)}", path.name) for path in self.folder.iterdir())
+        return sorted(int(found[1]) for found in names if found)
+
+    def _path(self, number: int, suffix: str) -> Path:
+        return self.folder / f"{number:012}{suffix}"
+
+
+class CheckpointFile:
+    """A checkpoint that is being written, little by little; see rule 4."""
+
+    def __init__(self, owner: WriteAheadLog, number: int) -> None:
+        self._owner = owner
+        self._number = number
+        self._path = owner._path(number, _CHECKPOINT)
+        self._aside = self._path.with_suffix(_CHECKPOINT + _UNFINISHED)
+        try:
+            # Without a buffer: a forked process would write its copy of that, too, when it ends.
+            self._file = open(  # noqa: SIM115
+                self._aside, "wb", buffering=0, opener=lambda path, flags: os.open(path, flags, 0o600)
+            )
+            self._write(_HEADER.pack(MAGIC, owner.made_as))
+        except OSError as problem:
+            raise io_error(self._aside, problem) from problem
+
+    def _write(self, data: bytes) -> None:
+        written = self._file.write(data)
+        while written < len(data):
+            written += self._file.write(memoryview(data)[written:])
+
+    def write(self, record: bytes) -> None:
+        """One more record.
+
+        Raises:
+            OperationalError: 53100, 58030.
+        """
+        try:
+            self._write(framed(record))
+        except OSError as problem:
+            raise io_error(self._aside, problem) from problem
+
+    def finish(self) -> None:
+        """It is whole: let it count.
+
+        Raises:
+            OperationalError: 53100, 58030.
+        """
+        try:
+            sync_file(self._file.fileno())
+            self._file.close()
+            self._aside.rename(self._path)
+            sync_folder(self._path.parent)
+            self._owner.forget_before(self._number)
+        except OSError as problem:
+            raise io_error(self._path, problem) from problem
+
+    def abandon(self) -> None:
+        """It will not be finished."""
+        with contextlib.suppress(OSError):
+            self._file.close()
+            self._aside.unlink(missing_ok=True)
+
+
+def is_free(folder: Path) -> bool:
+    """Whether a durable database may be kept in a folder: it is kept there already, or was about to be, or nothing else is there."""
+    names = {path.name for path in folder.iterdir()} - {"lock", "lost+found"}
+    return not names or any(re.fullmatch(r"\d+\.(wal|checkpoint)(\.new)?", name) for name in names)
+
+
+def is_left(folder: Path) -> bool:
+    """Whether a database is kept in a folder whose process has ended, as far as can be seen without its lock, which would be in the way of
+    one that opens it now."""
+    if sys.platform == "win32":  # Signal 0 is Ctrl-C there.
+        return False
+    try:
+        os.kill(int((folder / "lock").read_text()), 0)
+    except ProcessLookupError:
+        return any(folder.glob(f"*{_CHECKPOINT}"))
+    except (ValueError, OverflowError, OSError):
+        pass  # it is about to say who it is; or is another user's, or was never there
+    return False
+
+
+def _write_at(descriptor: int, data: bytes | memoryview, offset: int) -> int:
+    """``os.pwrite``, also on systems without it. One thread writes to a file at a time."""
+    if hasattr(os, "pwrite"):
+        return os.pwrite(descriptor, data, offset)
+    os.lseek(descriptor, offset, os.SEEK_SET)
+    return os.write(descriptor, data)
+
+
+def _make_folder(folder: Path) -> None:
+    """Make it where there is none, and have its name survive a crash of the machine."""
+    if not folder.is_dir():
+        _make_folder(folder.parent)
+        try:
+            folder.mkdir(exist_ok=True)
+        except FileExistsError:
+            raise NotADirectoryError(errno.ENOTDIR, "this is no folder", str(folder)) from None
+        sync_folder(folder.parent)
+
+
+def _unusable(folder: Path, problem: OSError) -> OperationalError:
+    """The folder cannot be had: what stands in the way, which may be one above it."""
+    hint = (
+        f"The database is kept in {folder}, which has to be a folder that the user of this process may read and change."
+    )
+    return io_error(Path(problem.filename or folder), problem, hint)
+
+
+def _try_lock(descriptor: int) -> bool:
+    """Lock a file until it is closed. Return False if it is locked already."""
+    try:
+        if sys.platform == "win32":
+            os.lseek(descriptor, 1024, os.SEEK_SET)  # The lock blocks readers, so it must not cover the process ID.
+            msvcrt.locking(descriptor, msvcrt.LK_NBLCK, 1)
+        else:
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except (BlockingIOError, PermissionError):
+        os.lseek(descriptor, 0, os.SEEK_SET)
+        return False
+    return True
+
+
+def _locked(path: Path) -> int:
+    """The lock of a folder; raises OperationalError where another process has it."""
+    descriptor = os.open(path, _OPEN_FLAGS, 0o600)
+    if not _try_lock(descriptor):
+        owner = os.read(descriptor, 20).decode("ascii", "replace").strip()
+        os.close(descriptor)
+        raise OperationalError(
+            f"the database in {path.parent} is open already" + (f", in process {owner}" if owner else ""),
+            sqlstate=states.OBJECT_IN_USE,
+            hint="One process opens a durable database; others reach it over the network: exdbsql serve.",
+        )
+    os.ftruncate(descriptor, 0)
+    _write_at(descriptor, f"{os.getpid()}\n".encode(), 0)
+    return descriptor
+
+
+def _records(path: Path, wanted: int) -> Iterator[tuple[bytes | None, int]]:
+    """The records of a file, each with where it ends; (None, where it begins) for the first that is not whole, and no more."""
+    try:
+        with path.open("rb") as file:
+            head = file.read(_HEADER.size)
+            if len(head) < _HEADER.size:
+                yield from [(None, 0)] if head else []
+                return
+            magic, made_as = _HEADER.unpack(head)
+            if magic != MAGIC or made_as != wanted:
+                raise OperationalError(
+                    f"{path}: this is no file of format {wanted} of exdbsql"
+                    + (f", but of format {made_as}" if magic == MAGIC else ""),
+                    sqlstate=states.DATA_CORRUPTED,
+                    hint="Another version of exdbsql has written it, or a node of a cluster, or a database outside of one: open it with that."
+                    if magic == MAGIC
+                    else None,
+                )
+            place, size = _HEADER.size, os.fstat(file.fileno()).st_size
+            while frame := file.read(_AHEAD):
+                length = _length_of(frame)
+                record = file.read(length) if 0 <= length <= size - place - _AHEAD else b""
+                if len(record) != length or not _is_whole(frame, record):
+                    yield None, place
+                    return
+                place += _AHEAD + length
+                yield record, place
+    except OSError as problem:
+        raise io_error(path, problem) from problem
+
+
+def _length_of(frame: bytes) -> int:
+    """Of the record behind it; -1 where this is none."""
+    return int.from_bytes(frame[4:8], "big") if len(frame) == _AHEAD and frame.startswith(_MARK) else -1
+
+
+def _is_whole(frame: bytes, record: bytes | memoryview) -> bool:
+    return _CHECKSUM.pack(zlib.crc32(record, zlib.crc32(frame[: _FRAME.size]))) == frame[_FRAME.size :]
+
+
+def _was_synced(path: Path, place: int) -> bool:
+    """Whether what began at `place` of a segment had been on the disk, as whole records behind it can tell."""
+    with path.open("rb") as file:
+        file.seek(place)
+        rest = file.read()
+    found = rest.find(_MARK, 1)
+    while found >= 0:
+        frame, behind = rest[found : found + _AHEAD], found + _AHEAD
+        length = _length_of(frame)
+        if 0 <= length <= len(rest) - behind and _is_whole(frame, memoryview(rest)[behind : behind + length]):
+            _, _, synced = _FRAME.unpack_from(frame)
+            if synced > place:
+                return True
+            found = behind + length - 1
+        found = rest.find(_MARK, found + 1)
+    return False

@@ -1,0 +1,4 @@
+"""Multi-version storage: tables, indexes, row versions and snapshots.
+
+This package may import `schema`.
+"""

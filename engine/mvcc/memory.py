@@ -1,0 +1,60 @@
+"""Rough accounting of memory: what a row costs, so that a database can refuse to grow past its limit.
+
+The estimate is a constant per table (tuple, dictionary entry, values of fixed size, index entries) plus the lengths of
+text and bytes and the contents of documents, arrays and long numerics. A delete subtracts what the insert of the same
+row added, so that the total does not drift.
+"""
+
+from collections.abc import Callable
+from typing import Final
+
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.schema.base.size_limits import byte_length
+from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.model.table import Table
+from exdbsql.schema.sqlstate import OUT_OF_MEMORY
+from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.value_size import memory_size
+
+ROW_BYTES: Final = 56 + 72
+"""A tuple with its header for the collector, and its share of the table's dictionary."""
+
+COLUMN_BYTES: Final = 8 + 28
+TEXT_BYTES: Final = 24
+_SHORT_NUMERIC_DIGITS: Final = 76
+KEY_ENTRY_BYTES: Final = 80
+"""An entry of the index of one unique constraint."""
+
+
+def row_size_function(table: Table) -> Callable[[Row], int]:
+    """A function that estimates the bytes that a row of `table` takes."""
+    long = [at for at, column in enumerate(table.columns) if column.type.is_text or column.type.name == "bytea"]
+    fixed = ROW_BYTES + COLUMN_BYTES * len(table.columns) + TEXT_BYTES * len(long)
+    fixed += KEY_ENTRY_BYTES * len(table.uniques)
+    measured = [at for at, column in enumerate(table.columns) if _is_measured(column.type)]
+    if measured:
+        return lambda row: (
+            fixed + sum(byte_length(row[at] or "") for at in long) + sum(memory_size(row[at]) for at in measured)
+        )
+    if not long:
+        return lambda row: fixed
+    if len(long) == 1:
+        (at,) = long
+        return lambda row: fixed + byte_length(row[at] or "")
+    return lambda row: fixed + sum(byte_length(row[at] or "") for at in long)
+
+
+def _is_measured(column_type: SqlType) -> bool:
+    if column_type.name == "numeric":
+        return column_type.precision is None or column_type.precision > _SHORT_NUMERIC_DIGITS
+    return column_type.is_array or column_type.is_json
+
+
+def refuse_growth(limit: int, used: int, wanted: int) -> OperationalError:
+    """The error for a write that would pass the limit."""
+    return OperationalError(
+        f"out of memory: the database holds about {used} bytes and this transaction needs about {wanted} more, "
+        f"which passes the limit of {limit}",
+        sqlstate=OUT_OF_MEMORY,
+        hint="Delete rows, or open the database with a larger db_segment_size.",
+    )

@@ -1,0 +1,101 @@
+"""Rewrites the date and time literals of a DDL statement to ISO 8601.
+
+Definitions are stored and replicated as text, and each node and session binds that text again. A literal such as
+``'3/4/2025'`` must keep the meaning that it had under the DateStyle of its author. Only binding tells which strings are
+dates, so the statement is bound once on trial under a style that records what it reads.
+"""
+
+from contextlib import suppress
+from dataclasses import replace
+
+from exdbsql.engine.ddl.alterations import single_steps
+from exdbsql.engine.mvcc.catalog import Definitions
+from exdbsql.engine.query.definitions.expression_checks import check_definitions
+from exdbsql.engine.query.definitions.row_functions import change_function
+from exdbsql.engine.query.definitions.view_checks import check_view
+from exdbsql.engine.query.parser.nesting import deeply
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.tokens import Token, TokenKind, scan
+from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.errors import DataError, Error
+from exdbsql.schema.model.ddl_actions import SetType
+from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.types.datetime_types import ISO_ONLY_HINT
+from exdbsql.schema.types.sql_types import TIME, TIMESTAMP
+from exdbsql.schema.values import date_style
+
+
+def with_iso_dates(text: str, dictionary: Dictionary) -> str:
+    """`text`, a DDL statement over `dictionary`, with its dates read under the DateStyle in force.
+
+    Raises:
+        DataError: a literal is not valid under that style. Other errors are left to the execution of the statement.
+    """
+    trial: dict[Token, str] = {}
+    taken: set[str] = set()
+    for token in scan(text):
+        if token.kind is TokenKind.STRING and _may_be_date(token.value):
+            value = token.value
+            while value in taken:  # trailing spaces tell equal strings apart: one may be a date and another a text
+                value += " "
+            taken.add(value)
+            trial[token] = value
+    if not trial:
+        return text
+    spellings: dict[str, str] = {}
+    style = replace(date_style.current.get(), spellings=spellings)
+    try:
+        deeply(lambda: style.run(_bind, _with_strings(text, trial), dictionary))
+    except Error as error:
+        if error.sqlstate in (sqlstate.INVALID_DATETIME_FORMAT, sqlstate.DATETIME_FIELD_OVERFLOW):
+            raise
+    return _with_strings(text, {token: spellings[value] for token, value in trial.items() if value in spellings})
+
+
+def converting_in_session(text: str, statement: DdlStatement, error: DataError) -> str | None:
+    """Another text for an ``ALTER ... TYPE ... USING`` that failed on rows with non-ISO dates; None for anything else.
+
+    Its expression mentions the clock. The session therefore computes the new values, under its own DateStyle, and
+    they are replicated as rows (:mod:`exdbsql.engine.ddl.new_columns`).
+    """
+    match statement:
+        case AlterTable(actions=(SetType(using=str(using)),)) if error.hint == ISO_ONLY_HINT:
+            end = next(token.end for token in scan(text) if token.is_word("using"))
+            return f"{text[:end]} CASE WHEN now() IS NOT NULL THEN {using} END"
+    return None
+
+
+def may_have_styled_dates(text: str) -> bool:
+    """Whether `with_iso_dates` might change a statement of this script."""
+    return any(token.kind is TokenKind.STRING and _may_be_date(token.value) for token in scan(text))
+
+
+def _may_be_date(value: str) -> bool:
+    """Whether a string is a date or time in some order, but not in ISO 8601."""
+    spellings: dict[str, str] = {}
+    for order in {"MDY", date_style.current.get().order}:
+        for kind in (TIMESTAMP, TIME):
+            with suppress(DataError):
+                date_style.DateStyle("ISO", order, spellings).run(kind.parse, value)
+    return bool(spellings)
+
+
+def _with_strings(text: str, values: dict[Token, str]) -> str:
+    for token, value in reversed(values.items()):
+        quoted = value.replace("'", "''")
+        text = f"{text[: token.start]}'{quoted}'{text[token.end :]}"
+    return text
+
+
+def _bind(text: str, before: Dictionary) -> None:
+    for statement in parse_ddl(text, before.types):
+        for step, made in list(single_steps(before, statement)):
+            check_definitions(before, made)
+            for name, view in made.views.items():
+                if before.views.get(name) != view:
+                    check_view(view, made)
+            if isinstance(step, AlterTable) and isinstance(action := step.actions[0], SetType) and action.using:
+                parts = [(action.using, action.type)]
+                change_function(before.tables[step.name], Definitions(before, {}), parts, [action.name])
+            before = made

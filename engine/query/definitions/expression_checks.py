@@ -1,0 +1,168 @@
+"""The expressions of definitions, bound when they are made: what is wrong in one is said by CREATE and ALTER, not by the first INSERT.
+
+Defaults, CHECK constraints, generated columns, and the expressions and conditions of indexes. What is computed once and kept (a generated
+column, an index) must come out the same each time and on every node, so nothing volatile may be in it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final
+
+from exdbsql.engine.query.catalog.relations import SETTINGS
+from exdbsql.engine.query.definitions.index_functions import bound_condition, bound_expression, index_function
+from exdbsql.engine.query.definitions.row_functions import (
+    IMMUTABLE_PLACES,
+    bound_check,
+    bound_default,
+    bound_generated,
+    new_expression,
+    own_expression,
+)
+from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
+from exdbsql.engine.query.ir.plan import walk
+from exdbsql.engine.query.ir.volatility import VOLATILE
+from exdbsql.schema.errors import Error, ProgrammingError
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import Check, IndexDef, Table
+from exdbsql.schema.sqlstate import INVALID_OBJECT_DEFINITION
+
+_ROW: Final = 1
+_VOLATILE: Final = frozenset(
+    {
+        *VOLATILE,
+        *("nextval", "currval", "setval", "lastval"),
+        *("current_database", "current_schema", "version", "table_digest", "pg_backend_pid"),
+    }
+)
+"""Functions that depend on more than their arguments; besides them there are the clock of the statement and its user."""
+
+
+def check_definitions(before: Dictionary, made: Dictionary) -> None:
+    """Bind the expressions of what is in `made` and is not so in `before`.
+
+    Raises:
+        ProgrammingError: 42883, 42703, 42804 and what else binding finds; 42P17, volatile where it must not be.
+        NotSupportedError: what exdbsql lacks.
+    """
+    _check_new_expressions(before, made)
+    for name, table in made.tables.items():
+        if before.tables.get(name) is not table:
+            _check_table(table, made)
+    for name, index in made.indexes.items():
+        own = made.tables.get(
+            index.table
+        )  # None where only the name counts: an index beside a session's temporary tables
+        is_old = before.indexes.get(name) is index and before.tables.get(index.table) is own
+        if not index.is_plain and not is_old and own is not None:
+            _check_index(index, made)
+
+
+def _check_new_expressions(before: Dictionary, made: Dictionary) -> None:
+    """Bind the added expressions without the allowances that stored ones have."""
+    stored = {(place, text) for _, place, text in _changed_expressions(before, made)}
+    for table, place, text in _changed_expressions(made, before):
+        old = before.tables.get(table.name, table)
+        renames_column = len(old.columns) == len(table.columns) and old.column_names != table.column_names
+        if (place, text) not in stored and not renames_column:
+            with _placed(text):
+                _, _, value = new_expression(text, made, table, _ROW, place)
+            if place in IMMUTABLE_PLACES:
+                _require_immutable(value, text, place)
+
+
+def _changed_expressions(dictionary: Dictionary, other: Dictionary) -> list[tuple[Table, str, str]]:
+    """The table, place and text of each expression in the tables and indexes that differ in `other`."""
+    found: list[tuple[Table, str, str | None]] = []
+    for name, table in dictionary.tables.items():
+        if other.tables.get(name) is not table:
+            for column in table.columns:
+                found += [(table, "DEFAULT", column.default), (table, "GENERATED", column.generated)]
+            found += [(table, "CHECK", check.expression) for check in table.checks]
+    for name, index in dictionary.indexes.items():
+        if other.indexes.get(name) is not index and index.table in dictionary.tables:
+            table = dictionary.tables[index.table]
+            found += [(table, "an index expression", part.expression) for part in index.columns]
+            found.append((table, "an index predicate", index.where))
+    return [(table, place, text) for table, place, text in found if text is not None]
+
+
+def _check_table(table: Table, dictionary: Dictionary) -> None:
+    for position, column in enumerate(table.columns):
+        if column.default is not None:
+            with _placed(column.default):
+                bound_default(dictionary, table, position)
+        if column.generated is not None:
+            with _placed(column.generated):
+                _, _, value = own_expression(column.generated, dictionary, table, _ROW, "GENERATED")
+                _require_immutable(value, column.generated, "GENERATED")
+                bound_generated(dictionary, table, position, _ROW)
+    for check in table.checks:
+        with _placed(check.expression):
+            bound_check(dictionary, table, check.expression)
+
+
+def _check_index(index: IndexDef, dictionary: Dictionary) -> None:
+    table = dictionary.tables[index.table]
+    for part in index.columns:
+        if part.expression is not None:
+            with _placed(part.expression):
+                value = bound_expression(table, part.expression, dictionary, _ROW)
+            _require_immutable(value, part.expression, "an index expression")
+    if index.where is not None:
+        with _placed(index.where):
+            value = bound_condition(table, index.where, dictionary, _ROW)
+        _require_immutable(value, index.where, "an index predicate")
+    index_function(table, index, dictionary)
+
+
+@contextmanager
+def _placed(text: str) -> Iterator[None]:
+    """Positions in errors are those in the expression; it was bound behind the word SELECT."""
+    try:
+        yield
+    except Error as error:
+        if error.position is not None:
+            error.position = max(0, error.position - len("SELECT "))
+        error.statement = text
+        raise
+
+
+def is_volatile(value: Expr) -> bool:
+    """Whether an expression may give another value each time, or on each node."""
+    return any(isinstance(part, Clock) or _is_volatile_call(part) for part in walk(value))
+
+
+def _is_volatile_call(part: object) -> bool:
+    if isinstance(part, Call) and part.name == "current_setting" and "txn" in part.template:
+        # Stored indexes and generated columns may read the preset options, which have a value without a session.
+        name = part.args[0]
+        return not (isinstance(name, Const) and str(name.value).lower() in SETTINGS)
+    return isinstance(part, Call) and (part.name.lower() in _VOLATILE or "txn." in part.template)
+
+
+def _require_immutable(value: Expr, text: str, place: str) -> None:
+    if is_volatile(value):
+        message = IMMUTABLE_PLACES[place]
+        raise ProgrammingError(message, sqlstate=INVALID_OBJECT_DEFINITION, detail=f"The expression is {text}.")
+
+
+def check_is_volatile(dictionary: Dictionary, table: Table, check: Check) -> bool:
+    """Whether a row that a CHECK has let in may break it later, or on another node."""
+    return is_volatile(bound_check(dictionary, table, check.expression))
+
+
+def change_is_volatile(dictionary: Dictionary, table: Table, using: str) -> bool:
+    """Whether what USING computes over a row of `table` may be another value each time."""
+    return is_volatile(new_expression(using, dictionary, table, _ROW, "ALTER TABLE")[2])
+
+
+def default_is_volatile(dictionary: Dictionary, table: Table, position: int) -> bool:
+    """Whether the default of a column may be another one each time."""
+    return is_volatile(bound_default(dictionary, table, position))
+
+
+def default_is_clock_alone(dictionary: Dictionary, table: Table, position: int) -> bool:
+    """Whether nothing but the time of the statement makes a default another one each time: it is the same for all its rows."""
+    return not any(map(_is_volatile_call, walk(bound_default(dictionary, table, position))))

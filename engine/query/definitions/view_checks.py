@@ -1,0 +1,68 @@
+"""Whether the queries of views can be bound: what CREATE VIEW asks, and every statement that may take something from under one."""
+
+from exdbsql.engine.query.binder.query import QueryBinder, settle
+from exdbsql.engine.query.ir.plan import output_columns
+from exdbsql.engine.query.parser.parse import parse_statement
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.schema.base.coercion_rules import bind_stored
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import Table, View
+from exdbsql.schema.sqlstate import DUPLICATE_COLUMN, INVALID_TABLE_DEFINITION, UNDEFINED_COLUMN
+
+
+def check_views(before: Dictionary, made: Dictionary) -> None:
+    """Bind each view that a change can affect.
+
+    A temporary view was bound when it was made, and may read tables that are not its session's.
+
+    Raises:
+        ProgrammingError: unknown names, wrong types, or two columns of one name (42701), more names than columns (42P16).
+        NotSupportedError: what exdbsql lacks.
+    """
+    unaffected = set(before.views) if _keeps_views_valid(before, made) else set()
+    if made.comments is not before.comments:
+        unaffected -= {key.name for key in made.comments.keys() - before.comments.keys()}
+    for view in made.views.values():
+        if view.is_temporary or view.name in unaffected:
+            continue
+        if before.views.get(view.name) == view or before.tables != made.tables:
+            bind_stored(check_view, view, made)
+        else:
+            check_view(view, made)
+
+
+def _keeps_views_valid(before: Dictionary, made: Dictionary) -> bool:
+    """Whether all types, views, columns and keys are still there, as after nearly every statement of a dump."""
+    return (
+        before.types.items() <= made.types.items()
+        and before.views.items() <= made.views.items()
+        and all(name in made.tables and _extends(made.tables[name], old) for name, old in before.tables.items())
+    )
+
+
+def _extends(new: Table, old: Table) -> bool:
+    def columns(table: Table) -> list[object]:
+        return [(column.name, column.type, column.not_null) for column in table.columns]
+
+    return new is old or (columns(new) == columns(old) and set(old.unique_keys) <= set(new.unique_keys))
+
+
+def check_view(view: View, dictionary: Dictionary) -> list[str]:
+    """Bind the query of one view and return its column names; raises what `check_views` raises."""
+    parsed = parse_statement(view.query, types=dictionary.types)
+    context = StatementContext.of(parsed, dictionary, ())
+    names = [column.name for column in output_columns(settle(context, QueryBinder(context).bind(parsed.tree, None)))]
+    if len(view.columns) > len(names):
+        raise ProgrammingError(
+            "CREATE VIEW specifies more column names than columns", sqlstate=INVALID_TABLE_DEFINITION
+        )
+    names[: len(view.columns)] = view.columns
+    for name in names:
+        if names.count(name) > 1:
+            raise ProgrammingError(f'column "{name}" specified more than once', sqlstate=DUPLICATE_COLUMN)
+    for key in dictionary.comments:
+        if key.kind == "COLUMN" and key.name == view.name and key.part not in names:
+            message = f'column "{key.part}" of relation "{view.name}" does not exist'
+            raise ProgrammingError(message, sqlstate=UNDEFINED_COLUMN, detail="A comment refers to this column.")
+    return names

@@ -1,0 +1,126 @@
+"""Functions that tools call beside the catalog, and that answer the same whatever the dictionary is."""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any, Final
+
+from exdbsql.engine.query.catalog.relations import OWNER_NAME, SETTINGS
+from exdbsql.engine.query.functions.signatures import Function
+from exdbsql.engine.query.ir.expressions import Call, Expr
+from exdbsql.engine.query.ir.plan import rewrite
+from exdbsql.engine.txn.session_sequences import SessionSettings
+from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, TEXT, SqlType, array_of
+from exdbsql.schema.values.array import Array
+
+
+def _session_settings(transaction: Any) -> SessionSettings | None:
+    return None if transaction is None else transaction.given_values.settings
+
+
+def _setting(transaction: Any, name: str, missing_ok: bool = False) -> str | None:
+    settings, key = _session_settings(transaction), name.lower()
+    if settings is not None and key != "server_version":  # tools expect PostgreSQL's version here
+        with suppress(ProgrammingError):
+            return settings.get(key)
+    if key not in SETTINGS and not missing_ok:
+        raise ProgrammingError(f'unrecognized configuration parameter "{name}"', sqlstate="42704")
+    return SETTINGS.get(key)
+
+
+def without_session(template: str) -> str:
+    """The template of a ``current_setting`` call that sees only the preset options."""
+    return template.replace("(txn,", "(None,")
+
+
+def preset_option(call: Expr) -> Expr | None:
+    """For `rewrite`: make a ``current_setting`` call independent of the session."""
+    if not isinstance(call, Call) or call.name != "current_setting":
+        return None
+    return replace(call, template=without_session(call.template), args=rewrite(call.args, preset_option))
+
+
+def _set_config(transaction: Any, name: str | None, value: str | None, local: bool | None) -> str:
+    settings = _session_settings(transaction)
+    if name is None:
+        raise DataError("SET requires parameter name", sqlstate="22004")
+    if settings is None:
+        raise NotSupportedError("set_config outside a session is not supported")
+    settings.set(name.lower(), value, bool(local))
+    return settings.get(name.lower())
+
+
+def _search_path(implicit: bool) -> Array:
+    return Array.of_elements(("pg_catalog", "public") if implicit else ("public",))
+
+
+def _function(name: str, args: tuple[SqlType, ...], result: SqlType, template: str, **more: Any) -> Function:
+    return Function(name, args, result, template, **more)
+
+
+def _functions() -> list[Function]:
+    made = [
+        _function(name, (BIGINT,), BOOLEAN, "({0} is not None)")
+        for name in (
+            *("pg_table_is_visible", "pg_type_is_visible", "pg_function_is_visible", "pg_collation_is_visible"),
+            "pg_opclass_is_visible",
+        )
+    ]
+    for name in ("has_table_privilege", "has_schema_privilege", "has_database_privilege", "has_sequence_privilege"):
+        for args in ((TEXT, TEXT), (BIGINT, TEXT), (TEXT, TEXT, TEXT)):
+            made.append(_function(name, args, BOOLEAN, "({0} is not None)"))
+    for more in ((), (BOOLEAN,)):
+        made.append(_function("pg_get_expr", (TEXT, BIGINT, *more), TEXT, "{0}"))
+        made.append(
+            _function(
+                "current_setting",
+                (TEXT, *more),
+                TEXT,
+                f"setting(txn, {{0}}{', {1}' if more else ''})",
+                nullable=bool(more),
+                names=(("setting", _setting),),
+            )
+        )
+        made.append(_function("pg_get_triggerdef", (BIGINT, *more), TEXT, "None", nullable=True))
+    for name in ("pg_get_function_result", "pg_get_function_arguments", "pg_get_function_identity_arguments"):
+        made.append(_function(name, (BIGINT,), TEXT, "None", nullable=True))
+    made += [
+        _function(
+            "set_config",
+            (TEXT, TEXT, BOOLEAN),
+            TEXT,
+            "set_config(txn, {0}, {1}, {2})",
+            strict=False,
+            names=(("set_config", _set_config),),
+        ),
+        _function("pg_get_userbyid", (BIGINT,), TEXT, f"({{0}} and {OWNER_NAME!r})"),
+        _function("pg_encoding_to_char", (INTEGER,), TEXT, "({0} is not None and 'UTF8')"),
+        _function("pg_is_in_recovery", (), BOOLEAN, "False"),
+        _function("pg_backend_pid", (), INTEGER, "getpid()", names=(("getpid", os.getpid),)),
+        _function("pg_relation_is_publishable", (BIGINT,), BOOLEAN, "({0} is None)"),
+        _function("pg_get_statisticsobjdef_columns", (BIGINT,), TEXT, "None", nullable=True),
+        _function("shobj_description", (BIGINT, TEXT), TEXT, "None", nullable=True),
+        _function(
+            "current_schemas",
+            (BOOLEAN,),
+            array_of(TEXT),
+            "search_path({0})",
+            names=(("search_path", _search_path),),
+        ),
+        _function("pg_partition_ancestors", (BIGINT,), BIGINT, "[]", rows=(("relid", BIGINT),)),
+    ]
+    return made
+
+
+FUNCTIONS: Final = _functions()
+TYPE_ALIASES: Final = {
+    "OID": BIGINT,
+    "NAME": TEXT,
+    "REGPROC": BIGINT,
+    "REGROLE": BIGINT,
+    "INT2VECTOR": array_of(INTEGER),
+}
+"""Types of the catalog, and what they are here."""

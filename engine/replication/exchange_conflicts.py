@@ -1,0 +1,54 @@
+"""Rows that an exchange of DISTRIBUTED tables finds changed on both sides, and the one error that tells of all of them.
+
+Whoever says ON CONFLICT KEEP decides about every such row of the operation, so the error says how many there are, and not only the first.
+"""
+
+from dataclasses import dataclass, field
+from typing import Final
+
+from exdbsql.engine.mvcc.version_vectors import Dot, node_of
+from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE
+from exdbsql.schema.errors import ConflictError
+
+NAMED: Final = 10
+"""So many rows are named."""
+
+
+@dataclass(slots=True)
+class Conflicts:
+    """Those of one operation.
+
+    Attributes:
+        node_id: the node that receives.
+        count: how many there are.
+    """
+
+    node_id: int
+    count: int = 0
+    _named: list[tuple[str, str, int, Dot, Dot]] = field(default_factory=list)
+
+    def add(self, table: str, key: str, source: int, mine: Dot, theirs: Dot) -> None:
+        """A row was changed here (`mine`) and at `source`, or where that has it from (`theirs`)."""
+        self.count += 1
+        if self.count <= NAMED:
+            self._named.append((table, key, source, mine, theirs))
+
+    def to_error(self) -> ConflictError:
+        """What the operation is refused with."""
+        table, key, source, mine, theirs = self._named[0]
+        by = "in this operation" if mine == SETTLED_HERE else f"by node {node_of(mine[0])}"
+        others = ", ".join(f"{key} of table {table}" for table, key, *_ in self._named[1:])
+        more = self.count - len(self._named)
+        return ConflictError(
+            f"{key} of table {table} was changed both here ({by}) "
+            f"and on node {source} (by node {node_of(theirs[0])}) since the two last met",
+            detail=f"{self.count} rows conflict; the others: {others}{f', and {more} more' if more else ''}."
+            if others
+            else None,
+            hint=f"Say which to keep, in all rows that conflict: ON CONFLICT KEEP SOURCE keeps what node {source} has, KEEP TARGET what node"
+            f" {self.node_id} has.",
+            table=table,
+            key=key,
+            winner=source,
+            retryable=False,
+        )

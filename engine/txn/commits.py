@@ -1,0 +1,201 @@
+"""Commits: the last checks against the newest rows, and the publication of a new version.
+
+All functions here run under the database's commit lock. First committer wins: a key that another commit changed after the
+transaction's snapshot is a conflict. Unique values are checked once more, since rows that the snapshot does not see may
+have claimed them.
+
+A commit that also needs the cluster's log is prepared first: its checks are made, and its keys in LOCAL and DISTRIBUTED
+tables are set aside, because only this node knows of them and the verdict, which comes from the log, must not find them changed (R1).
+"""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.foreign_key_checks import reference_violation, relied_on
+from exdbsql.engine.txn.foreign_keys import Links
+from exdbsql.engine.txn.read_set import ReadSet
+from exdbsql.engine.txn.rebuilds import RowChange, changed_rows
+from exdbsql.engine.txn.transaction import READ_COMMITTED, REPEATABLE_READ, Transaction
+from exdbsql.engine.txn.write_set import WriteSet
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import TableKind
+
+Changes = list[tuple[TableStore, Mapping[Key, Row | None]]]
+"""Per table, the new row of each key, or None where it goes."""
+
+
+@dataclass(frozen=True, slots=True)
+class DefinitionChange:
+    """The DDL of a transaction, for the log.
+
+    Attributes:
+        base: of the dictionary that it was run over (:func:`exdbsql.engine.ddl.ddl_commits.fingerprint`), or "" where any
+            dictionary that the statements fit will do.
+        texts: the statements, in order.
+        sequences: by id, where sequences that the transaction made or restarted go on.
+        made: what the statements make of the dictionary: the changes of own tables are of tables as they are there.
+    """
+
+    base: str
+    texts: tuple[str, ...]
+    sequences: Mapping[int, int]
+    made: Dictionary
+
+
+class PreparedCommit:
+    """A commit between its preparation and its verdict.
+
+    Attributes:
+        write_set: its part in replicated tables, to propose.
+        local_changes: its part in LOCAL and DISTRIBUTED tables, set aside until the verdict.
+        local_reads: what a SERIALIZABLE one has read of those tables; nobody may change it until the verdict.
+        is_open: whether the verdict is still to come.
+        reserved_in: the tables where it has set something aside.
+        definitions: its DDL, or None.
+        packed: what `to_bytes` gave, for `is_in`.
+    """
+
+    # No dataclass: mypyc would leave its __init__ to the interpreter, and one is made for each commit.
+    __slots__ = ("definitions", "is_open", "local_changes", "local_reads", "packed", "reserved_in", "write_set")
+
+    def __init__(
+        self,
+        write_set: WriteSet,
+        local_changes: Changes | None = None,
+        local_reads: ReadSet | None = None,
+        definitions: DefinitionChange | None = None,
+    ) -> None:
+        self.write_set = write_set
+        self.local_changes: Changes = [] if local_changes is None else local_changes
+        self.local_reads = local_reads
+        self.is_open = True
+        self.reserved_in: list[TableStore] = []
+        self.definitions = definitions
+        self.packed = b""
+
+    @property
+    def kept_changes(self) -> Changes:
+        """Of the local ones those that a durable node keeps: not what was in temporary tables."""
+        return [change for change in self.local_changes if not (change[0].dropped or change[0].definition.is_temporary)]
+
+    def move(self, old: TableStore, anew: TableStore, change: RowChange | None) -> None:
+        """A table of its local changes was altered, and `anew` takes its place; `change` makes its rows of the former ones."""
+        self.local_changes = [
+            (anew, changed_rows(writes, change)) if store is old else (store, writes)
+            for store, writes in self.local_changes
+        ]
+
+    def to_bytes(self) -> bytes:
+        """What to propose to the log."""
+        self.packed = self.write_set.to_bytes()
+        return self.packed
+
+    def is_in(self, command: bytes, behind: int) -> bool:
+        """Whether an entry of the log holds just the bytes of this, from a place on: then they need not be read again."""
+        packed = self.packed
+        return len(packed) == len(command) - behind and command.endswith(packed)
+
+
+def check_commit(
+    changes: Changes, snapshot: int, holder: object, links: Links, isolation: str = REPEATABLE_READ
+) -> None:
+    """The checks of a transaction that read `snapshot`, against the newest rows.
+
+    Under READ COMMITTED that is the snapshot of the last statement; what the others wrote refers to rows that were there in former ones.
+
+    Raises:
+        ConflictError: a key was changed since, is set aside by another holder, or its table is gone.
+        IntegrityError: another row has one of the unique values; a foreign key would be broken.
+    """
+    for store, writes in changes:
+        if store.dropped:
+            raise constraints.missing_table_conflict(store.name)
+        if store.changed_at > snapshot:
+            check_first_committer(store, writes, snapshot)
+        if store.changed_at > snapshot or store.deferrable_keys:
+            violation = constraints.newest_violation(store, writes)
+            if violation is not None:
+                raise violation
+        if store.reserved.keys:
+            constraints.check_reservations(store, writes, holder)
+    if links:  # after the conflicts, as in a certification: who runs again may meet no violation
+        check_references(links, changes, None if isolation == READ_COMMITTED else snapshot, holder)
+
+
+def check_references(
+    links: Links, changes: Changes, snapshot: int | None, holder: object, *, runs_again: bool = True
+) -> None:
+    """The foreign keys, against the newest rows and what other holders have set aside. `runs_again`: see `reference_violation`.
+
+    Raises:
+        ConflictError, IntegrityError: as `check_commit`.
+    """
+    for store, key in relied_on(links, changes):
+        if store.reserved.keys and store.reserved.key_taken(key, holder):
+            raise constraints.pending_conflict(store, constraints.key_text(store, key))
+    for store, writes in changes:
+        for key in store.reserved.relied:
+            if key in writes and store.reserved.is_relied_on(key, holder):
+                raise constraints.pending_conflict(store, constraints.key_text(store, key))
+    violation = reference_violation(links, changes, snapshot, runs_again=runs_again)
+    if violation is not None:
+        raise violation
+
+
+def check_first_committer(store: TableStore, writes: Mapping[Key, Row | None], snapshot: int) -> None:
+    """Raise ConflictError where another commit after `snapshot` changed one of the keys."""
+    if not store.chains:
+        return
+    for key in writes:
+        if store.changed_since(key, snapshot):
+            raise constraints.write_conflict(store, key, store.winner_of(key))
+
+
+def changes_of(transaction: Transaction) -> Changes:
+    """What a transaction has written, by table; after DDL of its own, in the tables that it leaves behind."""
+    written: Changes = [(store, overlay.writes) for store, overlay in transaction.by_table.items() if overlay.writes]
+    catalog, temporary = transaction.catalog, transaction.temporary
+    if catalog is None and temporary is None:
+        return written
+    own = set() if temporary is None else set(temporary.tables.values())
+    kept = None if catalog is None else set(catalog.tables.values())
+    return [
+        change
+        for change in written
+        if (change[0] in own if change[0].definition.is_temporary else kept is None or change[0] in kept)
+    ]
+
+
+def split_by_kind(changes: Changes) -> tuple[Changes, Changes]:
+    """(changes of replicated tables, changes of LOCAL and DISTRIBUTED ones)."""
+    replicated = [change for change in changes if change[0].kind is TableKind.REPLICATED]
+    return replicated, [change for change in changes if change[0].kind is not TableKind.REPLICATED]
+
+
+def set_aside(changes: Changes, holder: object, links: Links) -> list[TableStore]:
+    """Reserve the keys and the unique values of `changes`, which passed `check_commit`, and the rows that they refer to.
+
+    Returns:
+        The tables where something is reserved, for `release`.
+    """
+    relied = relied_on(links, changes) if links else []
+    stores = [store for store, _ in (*changes, *relied)]
+    try:
+        for store, key in relied:
+            store.reserved.rely(holder, key)
+        for store, writes in changes:
+            rows = [row for row in writes.values() if row is not None]
+            store.reserved.take(holder, writes, constraints.claimed_values(store, rows))
+    except BaseException:  # an interrupt: the caller does not know yet what to give back
+        release(stores, holder)
+        raise
+    return stores
+
+
+def release(stores: Iterable[TableStore], holder: object) -> None:
+    """Give back what `set_aside` reserved."""
+    for store in stores:
+        store.reserved.release(holder)

@@ -1,0 +1,270 @@
+"""The values of sequences.
+
+A sequence's definition is in the dictionary; what it gives next is here. Values are given at once and for ever: a ROLLBACK does not give
+one back, as in PostgreSQL, and no two transactions meet over them.
+
+In a cluster every node must give other values without asking for each. So a node takes *blocks*: an entry of the log says "this node
+takes the next n values", and applying it moves the sequence on every node alike (R2). While one node writes, its blocks follow one
+another and its values are dense; where several write, each has blocks of its own, and what is left of a block when a node
+ends is never given. A block has `BLOCK` values to begin with, and twice as many each time one is used up, up to `LARGEST_BLOCK`; or
+as many as CACHE says. ``setval`` and RESTART are entries of the log too, and end the blocks that nodes hold.
+
+A durable database writes ahead too: where a start would go on, for `AHEAD` values at a time.
+
+A sequence that a transaction has made itself is its own until it commits; where it has got to goes with the commit.
+"""
+
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Final, Protocol
+
+from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.changes.alter_identity import identity_sequence
+from exdbsql.schema.errors import DataError, OperationalError
+from exdbsql.schema.model.ddl_actions import SetIdentity
+from exdbsql.schema.model.ddl_statements import AlterSequence, AlterTable, DdlStatement
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import Sequence
+from exdbsql.schema.sqlstate import (
+    NUMERIC_VALUE_OUT_OF_RANGE,
+    OBJECT_NOT_IN_PREREQUISITE_STATE,
+    SEQUENCE_GENERATOR_LIMIT_EXCEEDED,
+)
+
+BLOCK: Final = 32
+LARGEST_BLOCK: Final = 1024
+AHEAD: Final = 32
+"""So many values are given before the log of a durable database hears of it again; a crash skips the rest, as in PostgreSQL."""
+
+
+class SequenceLog(Protocol):
+    """What moves sequences on all nodes of a cluster; each call is an entry of the log."""
+
+    def take(self, sequence_id: int, number: int) -> range:
+        """The next values, at most `number`."""
+        ...
+
+    def set(self, sequence_id: int, upcoming: int) -> None:
+        """Have the sequence go on from `upcoming`."""
+        ...
+
+
+class Detached:
+    """The log of a node that is outside of its cluster: it uses up its blocks, and gets no more."""
+
+    def take(self, sequence_id: int, number: int) -> range:
+        """Always refused: other nodes might give the same values."""
+        raise _no_values()
+
+    def set(self, sequence_id: int, upcoming: int) -> None:
+        """Always refused."""
+        raise _no_values()
+
+
+def _no_values() -> OperationalError:
+    return OperationalError(
+        "a detached node gets no more values of a sequence: all nodes must agree on them",
+        sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE,
+        hint="attach first",
+    )
+
+
+@dataclass(slots=True)
+class _Block:
+    """Values that this node may give, as the log gave them: who asks may still know a former INCREMENT. The next block has `size`."""
+
+    values: Iterator[int] = field(default_factory=lambda: iter(()))
+    size: int = BLOCK
+
+
+@dataclass(slots=True, eq=False)
+class _Kept:
+    """What the log of a durable database knows of a sequence: `left` more values may be given before it has to hear of it again.
+
+    After a start it goes on from `upcoming`, which is behind these; None: the log has not heard of it.
+    """
+
+    left: int = 0
+    upcoming: int | None = None
+
+
+class SequenceValues:
+    """Where the sequences of a database have got to; any thread may ask.
+
+    Attributes:
+        upcoming: by id, the value that a sequence gives next; it starts where the definition says if it is not here.
+        keep: writes down where a sequence of a durable database goes on after a start (id, next value), if `is_promised` says so under the
+            commit lock; called under no lock. None in memory.
+    """
+
+    def __init__(self) -> None:
+        self.upcoming: dict[int, int] = {}
+        self.keep: Callable[[int, int], None] | None = None
+        self._kept: dict[int, _Kept] = {}
+        self._blocks: dict[int, _Block] = {}
+        self._lock = new_lock()
+        self._asking = new_lock()
+
+    def next(self, sequence: Sequence, log: SequenceLog | None = None) -> int:
+        """The next value; from a block of this node's where there is a `log`.
+
+        Raises:
+            DataError: 2200H, the sequence is at its end.
+            Error: the cluster's, where a new block is needed.
+        """
+        if log is None and self.keep is not None:
+            return self._next_kept(sequence, self.keep)
+        with self._lock:
+            if log is None:
+                return self._take(sequence, 1).start
+            value = self._from_block(sequence)
+        while value is None:
+            with self._asking:  # one thread fetches a block, the others wait for it
+                with self._lock:
+                    value = self._from_block(sequence)
+                    used_up = self._blocks.setdefault(sequence.id, _Block())
+                if value is None:
+                    size = max(sequence.cache, used_up.size)
+                    taken = log.take(sequence.id, size)
+                    with self._lock:
+                        if self._blocks.get(sequence.id) is used_up:  # else it was set meanwhile: others may get these
+                            self._blocks[sequence.id] = _Block(iter(taken), min(size * 2, LARGEST_BLOCK))
+                            value = self._from_block(sequence)
+        return value
+
+    def _next_kept(self, sequence: Sequence, keep: Callable[[int, int], None]) -> int:
+        """The next value of a durable database, which has written down before that it will not give it again."""
+        while True:
+            with self._lock:
+                kept = self._kept.setdefault(sequence.id, _Kept())
+                if kept.left:
+                    kept.left -= 1
+                    return self._take(sequence, 1).start
+            with self._asking:  # one thread writes, the others wait for it
+                with self._lock:
+                    if kept.left or self._kept.get(sequence.id) is not kept:
+                        continue
+                    ahead = self._reach(sequence, AHEAD)
+                    # Before it is written: a checkpoint that comes in between must have it too.
+                    kept.upcoming = ahead.stop
+                keep(sequence.id, kept.upcoming)
+                with self._lock:
+                    if self._kept.get(sequence.id) is kept:  # else it was set meanwhile
+                        kept.left = len(ahead)
+
+    def is_promised(self, sequence_id: int, upcoming: int) -> bool:
+        """Whether that is still where a sequence goes on after a start: it may have been set or altered meanwhile."""
+        with self._lock:
+            kept = self._kept.get(sequence_id)
+            return kept is not None and kept.upcoming == upcoming
+
+    def as_kept(self) -> list[tuple[int, int]]:
+        """By id, where each sequence would go on after a start now."""
+        with self._lock:
+            promised = {one: kept.upcoming for one, kept in self._kept.items() if kept.upcoming is not None}
+            return sorted({**self.upcoming, **promised}.items())
+
+    def keep_exactly(self) -> None:
+        """A durable database is closed in good order: the values that were written down ahead are not skipped."""
+        with self._lock:
+            exact = [
+                (one, self.upcoming[one]) for one, kept in self._kept.items() if kept.left and one in self.upcoming
+            ]
+            self._kept = {one: _Kept(0, upcoming) for one, upcoming in exact}
+        keep = self.keep
+        if keep is not None:
+            for sequence_id, upcoming in exact:
+                keep(sequence_id, upcoming)
+
+    def _from_block(self, sequence: Sequence) -> int | None:
+        block = self._blocks.get(sequence.id)
+        return None if block is None else next(block.values, None)
+
+    def take(self, sequence: Sequence, number: int) -> range:
+        """Move the sequence by at most `number` values, which are these; for the log.
+
+        Raises:
+            DataError: 2200H, the sequence is at its end.
+        """
+        with self._lock:
+            return self._take(sequence, number)
+
+    def _take(self, sequence: Sequence, number: int) -> range:
+        taken = self._reach(sequence, number)
+        self.upcoming[sequence.id] = taken.stop
+        return taken
+
+    def _reach(self, sequence: Sequence, number: int) -> range:
+        """The next values, at most `number`, without taking them; the sequence goes on from the `stop` of the range."""
+        first = self.upcoming.get(sequence.id, sequence.start)
+        if not sequence.minimum <= first <= sequence.maximum:
+            if not sequence.cycle:
+                raise exhausted(sequence)
+            first = sequence.minimum if sequence.increment > 0 else sequence.maximum
+        room = sequence.maximum - first if sequence.increment > 0 else first - sequence.minimum
+        there = min(number, room // abs(sequence.increment) + 1)
+        return range(first, first + there * sequence.increment, sequence.increment)
+
+    def set(self, sequence_id: int, upcoming: int) -> None:
+        """Have the sequence go on from `upcoming`; blocks of it are void."""
+        with self._lock:
+            self.upcoming[sequence_id] = upcoming
+            self._blocks.pop(sequence_id, None)
+            self._kept.pop(sequence_id, None)
+
+    def follow(self, before: Dictionary, after: Dictionary) -> None:
+        """Other definitions are in force: forget the sequences that are gone, and the blocks of those that changed."""
+        if before.sequences == after.sequences:
+            return
+        ids = {sequence.id for sequence in after.sequences.values()}
+        with self._lock:
+            for name, sequence in after.sequences.items():
+                if before.sequences.get(name) != sequence:
+                    self._blocks.pop(sequence.id, None)
+                    self._kept.pop(sequence.id, None)
+            for known in (self.upcoming, self._blocks, self._kept):
+                for gone in [one for one in known if one not in ids]:
+                    del known[gone]
+
+    def replace(self, upcoming: Mapping[int, int]) -> None:
+        """Take over where another node says that the sequences are."""
+        with self._lock:
+            self.upcoming = dict(upcoming)
+            self._blocks.clear()
+            self._kept.clear()
+
+
+def after_value(sequence: Sequence, value: int, *, is_called: bool) -> int:
+    """What a sequence gives next once it is set to `value`.
+
+    Raises:
+        DataError: 22003, the value is outside of its bounds.
+    """
+    if not sequence.minimum <= value <= sequence.maximum:
+        raise DataError(
+            f'setval: value {value} is out of bounds for sequence "{sequence.name}" ({sequence.minimum}..{sequence.maximum})',
+            sqlstate=NUMERIC_VALUE_OUT_OF_RANGE,
+        )
+    return value + sequence.increment if is_called else value
+
+
+def exhausted(sequence: Sequence) -> DataError:
+    """The sequence has no more values."""
+    end, bound = ("maximum", sequence.maximum) if sequence.increment > 0 else ("minimum", sequence.minimum)
+    return DataError(
+        f'nextval: reached {end} value of sequence "{sequence.name}" ({bound})',
+        sqlstate=SEQUENCE_GENERATOR_LIMIT_EXCEEDED,
+    )
+
+
+def restarted_by(statement: DdlStatement, made: Dictionary) -> dict[int, int]:
+    """By id, the next value of a sequence that a single step restarts; empty for other statements."""
+    if isinstance(statement, AlterSequence):
+        sequence, restart = made.sequences.get(statement.name), statement.options.restart
+    elif isinstance(statement, AlterTable) and isinstance(action := statement.actions[0], SetIdentity):
+        sequence, restart = identity_sequence(made, made.table(statement.name), action.name), action.options.restart
+    else:
+        return {}
+    if sequence is None or restart is None:
+        return {}
+    return {sequence.id: sequence.start if restart is True else int(restart)}

@@ -1,0 +1,223 @@
+"""nextval, currval, lastval and setval, as a statement calls them: through its transaction.
+
+A name may be written as a regclass would be: ``seq``, ``"Seq"``, ``public.seq``.
+"""
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any, Final, Protocol
+from uuid import UUID, uuid4
+
+from exdbsql.engine.txn.sequences import SequenceValues, after_value
+from exdbsql.schema.base.identifiers import did_you_mean, fold
+from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
+from exdbsql.schema.errors import OperationalError, ProgrammingError
+from exdbsql.schema.model.table import Sequence
+from exdbsql.schema.sqlstate import (
+    OBJECT_NOT_IN_PREREQUISITE_STATE,
+    READ_ONLY_SQL_TRANSACTION,
+    UNDEFINED_TABLE,
+    WRONG_OBJECT_TYPE,
+)
+
+if TYPE_CHECKING:
+    from exdbsql.engine.database import Database
+    from exdbsql.engine.txn.transaction import Transaction
+
+
+_UUIDS: Final = 0
+"""In the place of a sequence's id, which is never 0: what gen_random_uuid gave."""
+
+_NONE: Final[Iterator[Any]] = iter(())
+
+
+class SessionSettings(Protocol):
+    """The settings of a session, as current_setting and set_config reach them. Names are in lower case."""
+
+    def get(self, name: str) -> str:
+        """The value; ProgrammingError 42704 for an unknown name."""
+
+    def set(self, name: str, value: str | None, local: bool) -> None:
+        """Change the value; None restores the default."""
+
+    def copy(self) -> "SessionSettings":
+        """The current values, independent of the session."""
+
+
+class GivenValues:
+    """What nextval gave in one session.
+
+    Attributes:
+        by_id: the last value of each sequence.
+        last: the id of the last sequence.
+        former: by sequence, what a statement that runs again got of it before, as far as it has not got that again.
+        settings: those of the session, if there is one. A statement that runs again sees them as they were.
+        statement: by sequence, the values of the statement that runs, where it may have to run again; else None.
+    """
+
+    __slots__ = ("_copy", "by_id", "former", "last", "settings", "statement")
+
+    def __init__(self) -> None:
+        self.by_id: dict[int, int] = {}
+        self.last: int | None = None
+        self.settings: SessionSettings | None = None
+        self.statement: dict[int, list[Any]] | None = None
+        self._copy: GivenValues | None = None
+        self.former: dict[int, Iterator[Any]] = {}
+
+    def copy(self) -> "GivenValues":
+        """What was given until now. Not to be changed: the same one for as long as nothing is given."""
+        if self._copy is None:
+            self._copy = self.again({})
+        return self._copy
+
+    def again(self, statement: dict[int, list[Any]]) -> "GivenValues":
+        """For a statement that runs again after what was given until now: it gets the same values again, for its program may know them by
+        currval, and nobody else has them."""
+        given = GivenValues()
+        given.by_id.update(self.by_id)
+        given.last = self.last
+        given.settings = None if self.settings is None else self.settings.copy()
+        given.former = {one: iter(values) for one, values in statement.items()}
+        return given
+
+    def note(self, sequence_id: int, value: int) -> None:
+        """Nextval gives this."""
+        self.by_id[sequence_id] = value
+        self.last = sequence_id
+        self._copy = None
+        if self.statement is not None:
+            self.statement.setdefault(sequence_id, []).append(value)
+
+    def random_uuid(self) -> UUID:
+        """gen_random_uuid(): a statement that runs again gets the same ones, as from a sequence."""
+        value: UUID = next(self.former.get(_UUIDS, _NONE), None) or uuid4()
+        if self.statement is not None:
+            self.statement.setdefault(_UUIDS, []).append(value)
+        return value
+
+    def set(self, sequence_id: int, value: int) -> None:
+        """Currval gives this from now on."""
+        self.by_id[sequence_id] = value
+        self._copy = None
+
+    def settings_changed(self) -> None:
+        """The next copy must have the new settings."""
+        self._copy = None
+
+    def forget(self) -> None:
+        """Nothing was given."""
+        self.by_id.clear()
+        self.last = self._copy = None
+
+
+NOTHING_GIVEN: Final = GivenValues()
+"""Stands for values of a transaction that has no session and has not called nextval."""
+
+
+class Sequences:
+    """The functions on sequences for one transaction."""
+
+    __slots__ = ("_database", "_transaction")
+
+    def __init__(self, database: "Database", transaction: "Transaction") -> None:
+        self._database = database
+        self._transaction = transaction
+
+    def next(self, name: str) -> int:
+        """nextval.
+
+        Raises:
+            ProgrammingError: 42P01, no such sequence.
+            OperationalError: 25006, the transaction is read-only.
+            DataError: 2200H, the sequence is at its end.
+        """
+        sequence = self._find(name)
+        self._check_writable("nextval", sequence)
+        own = self._own(sequence)
+        database = self._database
+        values, log = (database.sequences, database.sequences_through) if own is None else (own, None)
+        given = self._transaction.given_values
+        value = next(given.former[sequence.id], None) if sequence.id in given.former else None
+        if value is None:
+            value = values.next(sequence, log)
+        given.note(sequence.id, value)
+        return value
+
+    def current(self, name: str) -> int:
+        """currval; OperationalError 55000 where nextval was not called in the session."""
+        sequence = self._find(name)
+        value = self._transaction.given_values.by_id.get(sequence.id)
+        if value is None:
+            raise OperationalError(
+                f'currval of sequence "{sequence.name}" is not yet defined in this session',
+                sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE,
+            )
+        return value
+
+    def last(self) -> int:
+        """lastval; OperationalError 55000 where nextval was not called in the session."""
+        given = self._transaction.given_values
+        if given.last is None:
+            raise OperationalError(
+                "lastval is not yet defined in this session", sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE
+            )
+        return given.by_id[given.last]
+
+    def set(self, name: str, value: int, is_called: bool = True) -> int:
+        """setval; DataError 22003 for a value outside of the sequence's bounds."""
+        sequence = self._find(name)
+        self._check_writable("setval", sequence)
+        upcoming = after_value(sequence, value, is_called=is_called)
+        own = self._own(sequence)
+        if own is None:
+            self._database.set_sequence(sequence.id, upcoming)
+        else:
+            own.set(sequence.id, upcoming)
+        if is_called:
+            self._transaction.given_values.set(sequence.id, value)
+        return value
+
+    def _own(self, sequence: Sequence) -> SequenceValues | None:
+        """The values of a sequence that the transaction itself has made or restarted."""
+        for catalog in (self._transaction.temporary, self._transaction.catalog):
+            if catalog is not None and sequence.id in catalog.own_sequences:
+                return catalog.sequence_values
+        return None
+
+    def _check_writable(self, what: str, sequence: Sequence) -> None:
+        if self._transaction.is_read_only and sequence.id > 0:
+            raise OperationalError(
+                f"cannot execute {what}() in a read-only transaction", sqlstate=READ_ONLY_SQL_TRANSACTION
+            )
+
+    def _find(self, text: str) -> Sequence:
+        catalog, temporary = self._transaction.catalog, self._transaction.temporary
+        dictionary = self._database.dictionary if catalog is None else catalog.dictionary
+        name = plain_name(text)
+        schema, dot, own_name = text.strip().partition(".")
+        if dot and fold(schema) == TEMPORARY_SCHEMA:
+            own = {} if temporary is None else temporary.dictionary.sequences
+            if plain_name(own_name) not in own:
+                raise ProgrammingError(f'relation "{text}" does not exist', sqlstate=UNDEFINED_TABLE)
+            return own[plain_name(own_name)]
+        found = dictionary.sequences.get(name)
+        if temporary is not None and name in temporary.dictionary.sequences:
+            if found is not None:  # made by another session since: a default may mean either
+                raise ProgrammingError(
+                    f'"{name}" is the name of a temporary and of a permanent sequence', sqlstate=WRONG_OBJECT_TYPE
+                )
+            found = temporary.dictionary.sequences[name]
+        if found is not None:
+            return found
+        if name in dictionary.relation_names():
+            raise ProgrammingError(f'"{name}" is not a sequence', sqlstate=WRONG_OBJECT_TYPE)
+        hint = did_you_mean(name, dictionary.sequences)
+        raise ProgrammingError(f'relation "{name}" does not exist', sqlstate=UNDEFINED_TABLE, hint=hint)
+
+
+def plain_name(text: str) -> str:
+    """The name that a text means: folded unless quoted, ``public.`` taken away."""
+    name = text.strip().removeprefix("public.").removeprefix('"public".')
+    if len(name) > 1 and name[0] == name[-1] == '"':
+        return name[1:-1].replace('""', '"')
+    return fold(name)

@@ -1,0 +1,120 @@
+"""The write set: what a transaction changed in replicated tables, as every node will certify and apply it.
+
+It holds keys and new rows only, never statements: a statement may read clocks or local tables. Tables are named by id
+and shape, so that an entry which overtook a DROP or an ALTER is recognised as void on every node alike (R2). That of a SERIALIZABLE
+transaction also has guards: what it read.
+"""
+
+from collections.abc import Iterable, Mapping
+from typing import Any, Final
+
+from exdbsql.engine.mvcc.gc_tuning import BULK, untrack_rows
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn.serialized_read_set import TableGuard, guard_from_wire
+from exdbsql.schema.errors import ProtocolError
+from exdbsql.schema.types.codec import pack, unpack_tuples
+
+
+class TableWrites:
+    """The changes of one table.
+
+    Attributes:
+        table_id, shape: which table, and which form of it, the rows are for.
+        rows: key -> new row, or None where the row is deleted; in the order of the transaction's writes.
+    """
+
+    # No named tuples, here and below: every node makes them for each commit, and of these the interpreter makes each.
+    __slots__ = ("rows", "shape", "table_id")
+
+    def __init__(self, table_id: int, shape: str, rows: Mapping[Key, Row | None]) -> None:
+        self.table_id = table_id
+        self.shape = shape
+        self.rows = rows
+
+    def to_wire(self) -> list[Any]:
+        """Table, shape, the keys, and the row of each."""
+        rows = self.rows
+        if isinstance(rows, dict) and len(rows) == 1:  # most often; compiled, this makes no iterators
+            for key, row in rows.items():
+                return [self.table_id, self.shape, (key,), (row,)]
+        return [self.table_id, self.shape, list(rows), list(rows.values())]
+
+
+class WriteSet:
+    """All changes of one transaction, the log position of the snapshot that it read, and the guards of what it read."""
+
+    __slots__ = ("guards", "snapshot_position", "tables")
+
+    def __init__(
+        self, snapshot_position: int, tables: tuple[TableWrites, ...], guards: tuple[TableGuard, ...] = ()
+    ) -> None:
+        self.snapshot_position = snapshot_position
+        self.tables = tables
+        self.guards = guards
+
+    def to_bytes(self) -> bytes:
+        """The write set as bytes for the log."""
+        tables = [table.to_wire() for table in self.tables]
+        if self.guards:
+            return pack([self.snapshot_position, tables, [guard.to_wire() for guard in self.guards]])
+        return pack([self.snapshot_position, tables])
+
+    @staticmethod
+    def from_bytes(data: bytes | bytearray | memoryview) -> "WriteSet":
+        """The write set that `to_bytes` gave; ProtocolError where `data` is none."""
+        try:
+            unpacked = _array(unpack_tuples(data))
+            tables = tuple([_table_writes(_array(table)) for table in _array(unpacked[1])])
+            if len(unpacked) == 2:
+                return WriteSet(_number(unpacked[0]), tables)
+            position, _, guards = unpacked
+            return WriteSet(_number(position), tables, tuple(map(guard_from_wire, guards)))
+        except (TypeError, ValueError, IndexError, KeyError, OverflowError) as problem:
+            raise ProtocolError(f"these bytes are no write set: {problem}") from problem
+
+
+_ROWS: Final = frozenset({tuple, type(None)})
+
+
+def key_from_wire(key: Any) -> Key:
+    """A key as the codec gives it back: a key of several columns is a tuple again."""
+    return tuple(key) if type(key) is list else key
+
+
+def rows_by_key(keys: Any, rows: Any) -> dict[Key, Row | None]:
+    """Keys, and the row of each or None, as `unpack_tuples` gives them back. Raises what garbage raises, or ProtocolError."""
+    is_one = isinstance(keys, tuple) and isinstance(rows, tuple) and len(rows) == 1 == len(keys)
+    if is_one and type(rows[0]) is tuple:  # most often
+        return {keys[0]: rows[0]}
+    if not _ROWS.issuperset(map(type, rows)):
+        raise ProtocolError("these bytes are no write set: a row is no array")
+    return dict(zip(keys, rows, strict=True))
+
+
+def _array(value: object) -> tuple[Any, ...]:
+    if not isinstance(value, tuple):
+        raise TypeError(f"expected an array, not {value!r:.40}")
+    return value
+
+
+def _number(value: Any) -> int:
+    return value if type(value) is int else int(value)
+
+
+def _table_writes(table: tuple[Any, ...]) -> TableWrites:
+    table_id, shape, keys, rows = table
+    writes = rows_by_key(keys, rows)
+    if len(writes) >= BULK:
+        untrack_rows(rows)
+    return TableWrites(_number(table_id), str(shape), writes)
+
+
+def write_set_of(
+    changes: Iterable[tuple[TableStore, Mapping[Key, Row | None]]],
+    snapshot_position: int,
+    guards: tuple[TableGuard, ...] = (),
+) -> WriteSet:
+    """The write set of changes to replicated tables."""
+    tables = [TableWrites(store.definition.id, store.shape, writes) for store, writes in changes]
+    return WriteSet(snapshot_position, tuple(tables), guards)

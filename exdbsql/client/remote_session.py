@@ -1,0 +1,469 @@
+"""A session at the other end of a socket, with the same face as one in this process.
+
+One request is under way at a time; `cancel` alone may come from another thread meanwhile. What the transaction's state
+is comes with every reply, so asking for it costs no round trip. A result that did not come whole is fetched page by
+page, and one that nobody wants any more is closed at the server along with the next request.
+
+When the connection is lost, the server rolls back what was open. Only where the request could have committed something, and was sent whole,
+is the outcome unknown, and the error says so (08007). It names the transaction where there is a cluster, so that another node can be asked
+(:mod:`exdbsql.replication.commit_ids`). So that more can be said of a change that commits by itself, it is first sent as one for the cluster's log alone, unless
+its table is known to be of another kind. `resume` goes on as a new session with another host of the target.
+"""
+
+import itertools
+import warnings
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import Any, Final
+
+from exdbsql.client.hosts import Greeting, Hosts
+from exdbsql.client.options import read_options
+from exdbsql.client.remote_copy import RemoteCopyIn, RemoteCopyOut
+from exdbsql.cluster.threads import callbacks
+from exdbsql.common.address import Address, SharedName, parse_target
+from exdbsql.common.forking import close_in_children, hint_after_fork
+from exdbsql.common.interface import DISCONNECTED, IDLE, KEPT_NOTICES, OPEN
+from exdbsql.common.result import Answer, Parameters, Result, Row, result_of
+from exdbsql.protocol import messages
+from exdbsql.protocol.messages import PAGE_ROWS, Reply
+from exdbsql.protocol.parameter_encoding import changed_by, check_text, may_commit, no_sql_value, packed, sendable
+from exdbsql.protocol.remote_calls import RemoteCalls
+from exdbsql.protocol.wire_socket import WireSocket
+from exdbsql.replication.commit_ids import SESSION_BYTES, name_of, text_of, text_of_bound
+from exdbsql.schema import errors
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.identifiers import quote_name, quote_text
+from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.errors import (
+    CommitOutcomeUnknownError,
+    Error,
+    InterfaceError,
+    InternalError,
+    OperationalError,
+    ProtocolError,
+)
+from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire
+from exdbsql.schema.types import codec
+
+MANY_TABLES: Final = 1000
+
+
+def connect_remote(target: str) -> "RemoteSession":
+    """A session with the first node of an ``exdb://`` target that answers.
+
+    Raises:
+        InterfaceError: the target cannot be read.
+        NotSupportedError, OperationalError: the server refuses, or nobody answers (08001).
+    """
+    parsed = parse_target(target)
+    hosts = Hosts(parsed, read_options(parsed))
+    if parsed.password is not None:
+        warnings.warn(
+            "this version has no authentication: the password is neither sent nor checked", errors.Warning, stacklevel=3
+        )
+    return RemoteSession(hosts)
+
+
+class RemoteSession:
+    """The :class:`~exdbsql.common.interface.SessionInterface` of a node over the network.
+
+    Attributes:
+        copying: the COPY FROM that is under way.
+        welcome: what the node said when it greeted.
+    """
+
+    def __init__(self, hosts: Hosts) -> None:
+        self._hosts = hosts
+        self._autocommit = False
+        self._notices: list[str] = []
+        self._request_ids = itertools.count(1)
+        self._busy = new_lock()
+        self._cluster = RemoteCalls(lambda name, arguments: self._ask("call", name, arguments))
+        self._begin(hosts.first())
+        close_in_children(self)
+
+    def _begin(self, greeting: Greeting) -> None:
+        """Be a new session of the node that has greeted."""
+        welcome = self.welcome = greeting.welcome
+        node_id, names = welcome.get("node_id"), welcome.get("names")
+        self._wire = greeting.wire
+        self._address = greeting.address
+        self._database = str(welcome.get("database"))
+        self._node_id = node_id if isinstance(node_id, int) else None
+        self._names = names if isinstance(names, bytes) and len(names) == SESSION_BYTES else None
+        self._own: Mapping[str, str] | None = {}
+        self._under_way = 0
+        self._unwanted: list[int] = []
+        self.copying: RemoteCopyIn | None = None
+        self._state, self._bound = IDLE, ""
+        self._alone = ""
+        """What makes the names of statements that commit by themselves, where the node has told."""
+        self._not_logged: set[str] = set()
+        """Tables whose changes the log does not have, as statements name them."""
+
+    def resume(self) -> bool:
+        """After a loss: go on as a new session with the next host that answers, with the same settings, and on a node that has
+        everything that was committed by then. False where there is no other host, or another session could not be like this one.
+        Where nothing is lost, the same with the first other host that has a quorum; False, and nothing has changed, where there is none.
+
+        Raises:
+            OperationalError: nobody answers, or the node that does has no quorum; still disconnected.
+        """
+        if self._own is None or not self._hosts.others:
+            return False
+        if self._state != DISCONNECTED:
+            return self._move()
+        self._go_on_after(self._address)
+        return True
+
+    def _move(self) -> bool:
+        before = dict(vars(self))
+        tried = self._address
+        for _ in range(self._hosts.others):
+            try:
+                self._go_on_after(tried)
+            except OperationalError:
+                tried = self._address
+                vars(self).update(before)
+                if tried == self._address:  # nobody else answers, or all were asked
+                    return False
+            else:
+                before["_wire"].close()
+                return True
+        return False
+
+    def _go_on_after(self, address: Address | SharedName) -> None:
+        autocommit, own = self._autocommit, self._own
+        assert own is not None
+        self._begin(self._hosts.first_after(address))
+        try:
+            self.autocommit = True
+            for name, value in own.items():
+                self.run(f"SET {quote_name(name)} = {quote_text(value)}")
+            if self._node_id is not None:
+                self._cluster.catch_up()
+            self.autocommit = autocommit
+        except BaseException:
+            self._autocommit, self._own = autocommit, own
+            self._disconnect()
+            raise
+
+    def after_fork(self) -> None:
+        """In a forked process: leave the connection to the parent."""
+        self._state = DISCONNECTED
+        self._wire.leave()
+
+    # --- what others ask ---------------------------------------------------------------------------------------------
+
+    @property
+    def cluster(self) -> RemoteCalls:
+        """The cluster's calls."""
+        return self._cluster
+
+    @property
+    def transaction_state(self) -> str:
+        """ "idle", "open", "failed" or "disconnected", as of the last reply."""
+        return self._state
+
+    @property
+    def target_description(self) -> tuple[str, int | None]:
+        """The database's name, and the node's id where it is in a cluster."""
+        return self._database, self._node_id
+
+    @property
+    def autocommit(self) -> bool:
+        """Whether each statement outside BEGIN … COMMIT is a transaction of its own."""
+        return self._autocommit
+
+    @autocommit.setter
+    def autocommit(self, value: bool) -> None:
+        if not isinstance(value, bool):
+            raise InterfaceError(f"autocommit is True or False, not {value!r}")
+        self._ask("autocommit", value)
+        self._autocommit = value
+
+    def dictionary(self) -> Dictionary:
+        """The database's dictionary as it is now."""
+        return dictionary_from_wire(self._ask("dictionary"))
+
+    def take_notices(self) -> list[str]:
+        """What was to be said beside results since the last call."""
+        notices, self._notices = self._notices, []
+        return notices
+
+    # --- statements --------------------------------------------------------------------------------------------------
+
+    def execute(self, sql: str, params: Parameters = None) -> Result:
+        """Run one statement; the result is complete, with names."""
+        answer = self.run(sql, params)
+        return result_of(answer, tuple(self.take_notices()))
+
+    def run(self, sql: str, parameters: Parameters = None) -> Answer:
+        """Run one statement; the result comes in pages."""
+        with self._before_sending():
+            check_text(sql)
+            values = sendable(parameters)
+        return self._answer(self._ask("execute", sql, values, PAGE_ROWS))
+
+    def run_many(self, sql: str, rows: Sequence[Any]) -> Answer:
+        """Run one statement for each row of parameters, as one statement: all or nothing."""
+        with self._before_sending():
+            check_text(sql)
+            rows = [sendable(row) for row in rows]
+            together = packed(rows) if all(isinstance(row, (list, tuple)) for row in rows) else None
+        if together is None:
+            return self._answer(self._ask("executenamed", sql, rows))
+        return self._answer(self._ask("executemany", sql, together))
+
+    @contextmanager
+    def _before_sending(self) -> Iterator[None]:
+        """What is wrong with a statement fails the open transaction also where it is found here."""
+        try:
+            yield
+        except Error:
+            if self._state == OPEN:
+                self._ask("fail")
+            raise
+
+    def _answer(self, payload: Any) -> Answer:
+        match payload:
+            case [shape, int(count), None, int()]:
+                return messages.shape_from_wire(shape), None, count, None
+            case [shape, int(count), bytes(page), int(result_id)]:
+                rows = codec.unpack_rows(page)
+                more = _Pages(self, self._wire, result_id).next_page if result_id else None
+                return messages.shape_from_wire(shape), rows, count, more
+        raise ProtocolError("the answer cannot be read")
+
+    def copy_in(self, sql: str) -> RemoteCopyIn:
+        """Begin a COPY FROM STDIN."""
+        self._ask("copyin", sql)
+        self.copying = RemoteCopyIn(self.copy_request, self._answer)
+        return self.copying
+
+    def copy_out(self, sql: str) -> RemoteCopyOut:
+        """Begin a COPY TO STDOUT."""
+        return RemoteCopyOut(self.copy_request, self._answer, messages.columns_from_wire(self._ask("copyout", sql)))
+
+    def copy_request(self, operation: str, *arguments: Any) -> Any:
+        """A request of a COPY that is under way."""
+        if operation in ("copydone", "copyfail"):
+            self.copying = None
+        return self._ask(operation, *arguments)
+
+    def next_page(self, wire: WireSocket, result_id: int) -> tuple[list[Row], bool]:
+        """The next rows of a result, and whether they are the last.
+
+        Raises:
+            InterfaceError: the connection that it came by is lost.
+        """
+        if wire is not self._wire:
+            raise InterfaceError(
+                "the connection that this result came by was lost", sqlstate=states.CONNECTION_DOES_NOT_EXIST
+            )
+        match self._ask("next", result_id, PAGE_ROWS):
+            case [bytes(page), bool(is_last)]:
+                return codec.unpack_rows(page), is_last
+        raise ProtocolError("the page cannot be read")
+
+    def not_wanted(self, wire: WireSocket, result_id: int) -> None:
+        """Close a result at the server, along with the next request. May come from any thread, at any time."""
+        if wire is self._wire:
+            self._unwanted.append(result_id)
+
+    def commit(self) -> None:
+        """Commit the open transaction, if there is one; returns only if it is committed."""
+        self._ask("commit")
+
+    def rollback(self) -> None:
+        """Undo the open transaction, if there is one."""
+        self._ask("rollback")
+
+    def cancel(self) -> None:
+        """Stop the statement that runs now, from another thread. Where this is called again and again, a node that says nothing is given up
+        after `connect_timeout`."""
+        copying = self.copying
+        if copying is not None:
+            copying.cancel()
+        under_way = self._under_way
+        if under_way:
+            self._wire.urge([next(self._request_ids), "cancel", under_way], self._hosts.options.connect_timeout)
+
+    def close(self) -> None:
+        """Say good-bye; the server rolls back what is open."""
+        if self._state != DISCONNECTED:
+            self._state = DISCONNECTED
+            try:
+                self._wire.send([next(self._request_ids), "bye"])
+            except OperationalError:
+                pass
+            finally:
+                self._wire.close()
+
+    def abandon(self) -> None:
+        """As `close`, which takes no lock that others use."""
+        self.close()
+
+    # --- requests ----------------------------------------------------------------------------------------------------
+
+    def _ask(self, operation: str, *arguments: Any) -> Any:
+        """One request and its reply.
+
+        Raises:
+            Error: the server's, or OperationalError where the connection is lost.
+            InterfaceError: the session is closed, or another thread is using it.
+            ClusterError: the caller is a callback of the cluster, which the node may wait for.
+        """
+        if callbacks.inside:
+            self._check_callback(operation, arguments)
+        if self._state == DISCONNECTED:
+            raise InterfaceError(
+                "the connection is closed", sqlstate=states.CONNECTION_DOES_NOT_EXIST, hint=hint_after_fork()
+            )
+        if self._busy.locked():
+            raise InterfaceError(
+                "another thread is using this connection", hint="give each thread a connection of its own"
+            )
+        with self._busy:  # not acquire(): Ctrl-C between that and `try` would keep it for ever
+            try:
+                while self._unwanted:
+                    self._exchange("close", [self._unwanted.pop()])
+                reply = self._exchange_named(operation, list(arguments))
+                return (reply or self._exchange(operation, list(arguments))).value()
+            finally:
+                self._under_way = 0
+
+    def _check_callback(self, operation: str, arguments: tuple[Any, ...]) -> None:
+        if operation == "call":
+            if arguments[0] not in ("info", "active_nodes"):
+                callbacks.refuse(f"{arguments[0]}()")
+        elif self._node_id is not None and not (operation in ("commit", "rollback") and self._state == IDLE):
+            callbacks.refuse(f"{operation}()" if operation in ("commit", "rollback") else "a statement")
+
+    def _exchange_named(self, operation: str, arguments: list[Any]) -> Reply | None:
+        """The same for a statement that commits by itself, if its commit is in the cluster's log: then its outcome can be known though the
+        answer is lost. None where nothing was done, because it would not be."""
+        if not (self._alone and self._autocommit and self._state == IDLE and operation in messages.COMMITTING):
+            return None
+        changed = operation if operation == "copydone" else changed_by(arguments[0])
+        if changed is None or changed in self._not_logged:
+            return None
+        reply = self._exchange(operation + messages.NAMED, arguments)
+        if reply.status != messages.NOT_LOGGED:
+            return reply
+        if reply.payload is True and operation != "copydone":
+            if len(self._not_logged) >= MANY_TABLES:
+                self._not_logged.clear()
+            self._not_logged.add(changed)
+        return None
+
+    def _exchange(self, operation: str, arguments: list[Any]) -> Reply:
+        request_id = next(self._request_ids)
+        commits = may_commit(operation, arguments, alone=self._autocommit and self._state == IDLE)
+        was_sent = False
+        try:
+            if commits:
+                self._wire.check_open()
+            self._under_way = request_id
+            self._wire.send([request_id, operation, *arguments])
+            was_sent = True
+            reply = self._read_reply(request_id)
+        except (KeyboardInterrupt, SystemExit):
+            self._end_interrupted(request_id, operation)
+            raise
+        except InternalError as error:  # from the codec, before anything was sent
+            self._fail_unsent(operation)
+            raise no_sql_value(error) from error
+        except ProtocolError:
+            self._disconnect()
+            raise
+        except OperationalError as error:
+            if error.sqlstate != states.CONNECTION_FAILURE:  # it is too long
+                self._fail_unsent(operation)
+                raise
+            self._disconnect()
+            if commits and was_sent:  # what is not whole is never carried out
+                raise self._unknown(operation, request_id, error) from error
+            raise
+        self._wire.forget()
+        return reply
+
+    def _fail_unsent(self, operation: str) -> None:
+        if operation in messages.COMMITTING and self._state == OPEN:
+            self._exchange("fail", [])
+
+    def _take_state(self, reply: Reply) -> None:
+        self._state = reply.state
+        if reply.state == IDLE:
+            self._bound, self._alone = "", reply.bound or self._alone
+        else:
+            self._bound = reply.bound
+
+    def _end_interrupted(self, request_id: int, operation: str) -> None:
+        """Ctrl-C stops the statement and still takes its reply, so that the stream stays in step; a second one gives up. It is not forgotten
+        where the connection is lost meanwhile."""
+        try:
+            if self._wire.finish(request_id):
+                self.cancel()
+                self._read_reply(request_id)
+            else:
+                self._fail_unsent(operation)
+        except OperationalError:
+            self._disconnect()
+        except BaseException:
+            self._disconnect()
+            raise
+
+    def _read_reply(self, request_id: int) -> Reply:
+        """The reply, and what it says of this session."""
+        message = self._wire.receive(request_id)
+        if message[0] == "refused":
+            messages.check_welcome(message)
+        reply = messages.check_reply(message, request_id)
+        self._take_state(reply)
+        if reply.own:
+            (self._own,) = reply.own
+        if reply.is_farewell:
+            self._disconnect()
+        if reply.notices:
+            self._notices = [*self._notices, *reply.notices][-KEPT_NOTICES:]
+        return reply
+
+    def _unknown(self, operation: str, request_id: int, error: Error) -> Error:
+        what = "transaction" if operation == "commit" else "statement"
+        bound = self._alone if operation.endswith(messages.NAMED) else self._bound
+        message = f"{error.message}; whether the {what} took effect is not known"
+        if self._names is None:
+            return OperationalError(
+                message, sqlstate=states.TRANSACTION_RESOLUTION_UNKNOWN, hint="look before you repeat it"
+            )
+        return CommitOutcomeUnknownError(
+            message,
+            transaction_id=text_of_bound(bound, request_id) if bound else text_of(name_of(self._names, request_id)),
+            hint="ask transaction_status(transaction_id) at another node before you repeat it",
+        )
+
+    def _disconnect(self) -> None:
+        self._state = DISCONNECTED
+        self._wire.close()
+
+
+class _Pages:
+    """The rest of one result. When it is dropped unread, the server is told to drop its side."""
+
+    def __init__(self, session: RemoteSession, wire: WireSocket, result_id: int) -> None:
+        self._session = session
+        self._wire = wire
+        self._result_id = result_id
+
+    def next_page(self) -> list[Row] | None:
+        if not self._result_id:
+            return None
+        rows, is_last = self._session.next_page(self._wire, self._result_id)
+        if is_last:
+            self._result_id = 0
+        return rows
+
+    def __del__(self) -> None:
+        if self._result_id:
+            self._session.not_wanted(self._wire, self._result_id)

@@ -1,0 +1,209 @@
+"""The cluster's calls of a connection (REFERENCE section 2) on a database of this process.
+
+Each asks first whether there is a cluster at all, and those that end or change something whether this node is busy.
+"""
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Any
+
+from exdbsql.cluster.information import ClusterInfo, ClusterState, ExchangeReport, NodeInfo, QuorumReport
+from exdbsql.cluster.parameters import ClusterParams, ClusterWindow, wrong
+from exdbsql.cluster.threads.waits import Wait
+from exdbsql.replication.replicator import Replication
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import BusyError, NotClusterError, OperationalError
+
+if TYPE_CHECKING:
+    from exdbsql.database.database import Database
+    from exdbsql.session.session import Session
+
+
+class NodeCalls:
+    """The :class:`~exdbsql.common.interface.ClusterCalls` of one session."""
+
+    __slots__ = ("_database", "_session", "_waiting")
+
+    def __init__(self, database: "Database", session: "Session") -> None:
+        self._database = database
+        self._session = session
+        self._waiting: set[Wait] = set()  # tasks of one loop may have several calls of a connection under way
+
+    @property
+    def replication(self) -> Replication:
+        """The node's part in its cluster.
+
+        Raises:
+            NotClusterError: there is none.
+        """
+        replication = self._database.replication
+        if replication is None:
+            raise NotClusterError(
+                f"the database {self._database.name} is in no cluster",
+                hint="open it with clusterParams after init_runtime(cluster=True)",
+            )
+        return replication
+
+    @property
+    def _node(self) -> Any:
+        return self.replication.node
+
+    def listen(self) -> None:
+        """The node's main loop."""
+        self._node.listen()
+
+    def stop(self) -> None:
+        """End the cluster runtime together with the other nodes.
+
+        Raises:
+            BusyError: a transaction of this node has changes that are not committed.
+        """
+        node = self._node
+        busy = self._database.sessions_with_writes(other_than=self._session)
+        if busy:
+            raise BusyError(f"cannot stop: {busy} other connections of this node have open write transactions")
+        self._leave_transaction("stop")
+        with self._cancellable() as wait:
+            node.stop(wait=wait)
+
+    def barrier(self) -> None:
+        """Wait until all nodes have entered; first, as the first write does, until this one is a member."""
+        self._node.refuse_in_callback("barrier()")
+        with self._cancellable() as wait:
+            self.replication.wait_member()
+            self._node.barrier(wait=wait)
+
+    def attach(self, params: ClusterParams | None, on_local_changes: str) -> list[str]:
+        """Join again; the files with what was given up."""
+        if on_local_changes not in ("error", "discard"):
+            raise wrong("on_local_changes", f"{on_local_changes!r} is unknown", '"error" or "discard"')
+        if params is not None and not isinstance(params, ClusterParams):
+            raise wrong("params", f"expected ClusterParams, got {type(params).__name__}")
+        replication = self.replication
+        replication.node.refuse_in_callback("attach()")
+        self._leave_transaction("attach")
+        try:
+            return [str(path) for path in replication.attach(params, discard=on_local_changes == "discard")]
+        finally:
+            self._database.statements.forget()
+            self._database.follow_early_data()
+
+    def detach(self) -> None:
+        """Leave without waiting for the others."""
+        replication = self.replication
+        replication.node.refuse_in_callback("detach()")
+        self._leave_transaction("detach")
+        replication.detach()
+
+    def _leave_transaction(self, what: str) -> None:
+        block = self._session.block
+        if block.has_writes or block.has_savepoints:
+            why = "write transaction" if block.has_writes else "transaction with savepoints"
+            raise BusyError(f"cannot {what}: this connection has an open {why}", hint="Commit or roll back first.")
+        self._session.renew()
+
+    def force_recovery(self) -> str:
+        """Go on from what this node has; says what may be lost."""
+        return str(self._node.operator.force_go_on())
+
+    def remove_node(self, node_id: int) -> None:
+        """Take a member off the list that will not come back."""
+        self._node.operator.remove_node(node_id)
+
+    def set_rank(self, node_id: int, rank: int) -> None:
+        """Give a member another rank."""
+        self._node.operator.set_rank(node_id, rank)
+
+    def cluster_state(self) -> ClusterState:
+        """What the node is doing in its cluster."""
+        state: ClusterState = self._node.cluster_state()
+        return state
+
+    def info(self) -> ClusterInfo:
+        """The node's counters."""
+        info: ClusterInfo = self._node.info()
+        return info
+
+    def active_nodes(self) -> list[NodeInfo]:
+        """The nodes that are there, this one included."""
+        return list(self._node.active_nodes())
+
+    def quorum_report(self) -> QuorumReport:
+        """Why this node can or cannot write to replicated tables."""
+        report: QuorumReport = self._node.quorum_report()
+        return report
+
+    def get_window(self) -> ClusterWindow:
+        """The window's parameters."""
+        window: ClusterWindow = self._node.window
+        return window
+
+    def set_window(self, window: ClusterWindow) -> None:
+        """Replace the window's parameters."""
+        self._node.window = window
+
+    def scatter(
+        self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error"
+    ) -> ExchangeReport:
+        """Push to `nodes` what they lack of `tables`."""
+        return self._exchange(self._node.exchange.scatter, tables, nodes, on_conflict)
+
+    def gather(
+        self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error"
+    ) -> ExchangeReport:
+        """Pull from `nodes` what this node lacks of `tables`."""
+        return self._exchange(self._node.exchange.gather, tables, nodes, on_conflict)
+
+    def _exchange(
+        self, call: Any, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str
+    ) -> ExchangeReport:
+        self._node.refuse_in_callback(f"{call.__name__}()")
+        self._leave_transaction_for(call.__name__.upper())
+        with self._cancellable() as wait:
+            self.replication.wait_ready()
+            report: ExchangeReport = call(tables, nodes, keep=_kept_side(on_conflict), wait=wait)
+        return report
+
+    def _leave_transaction_for(self, what: str) -> None:
+        """Let go of the snapshot, which does not see what comes; what the transaction has changed would not be shipped.
+
+        Raises:
+            OperationalError: the transaction has changes or savepoints (25001), or is read-only (25006).
+        """
+        block = self._session.block
+        if block.has_writes or block.has_savepoints:
+            raise OperationalError(
+                f"{what} cannot run inside a transaction that has changes or savepoints",
+                sqlstate=states.ACTIVE_SQL_TRANSACTION,
+                hint=f"{what} takes effect at once; commit or roll back first",
+            )
+        block.check_writable(what)
+        self._session.renew()
+
+    @contextmanager
+    def _cancellable(self) -> Iterator[Wait]:
+        wait = Wait()
+        self._waiting.add(wait)
+        try:
+            yield wait
+        finally:
+            self._waiting.discard(wait)
+
+    def cancel(self) -> None:
+        """From another thread: end the barrier, scatter or gather that runs, if one does and it is not too late; or the wait of `stop`."""
+        for wait in list(self._waiting):
+            self._node.cancel(wait)
+
+    def transaction_status(self, transaction_id: str) -> str:
+        """ "committed", "void" or "unknown"."""
+        return self.replication.transaction_status(transaction_id)
+
+    def catch_up(self) -> None:
+        """Wait until this node has everything that was committed anywhere by now."""
+        self.replication.read_mark()
+
+
+def _kept_side(on_conflict: str) -> str | None:
+    if on_conflict not in ("error", "source", "target"):
+        raise wrong("on_conflict", f"{on_conflict!r} is unknown", '"error", "source" or "target"')
+    return None if on_conflict == "error" else on_conflict

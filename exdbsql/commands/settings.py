@@ -1,0 +1,124 @@
+"""The values that one session has set, and how transactions undo them.
+
+:mod:`exdbsql.commands.setting_definitions` lists the settings.
+"""
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Final
+
+from exdbsql.commands.setting_definitions import CUSTOM, MESSAGE_LEVELS, SETTINGS, find_setting, unknown_setting
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.values.date_style import parse_date_style
+
+
+@dataclass(frozen=True, slots=True)
+class Values:
+    """What was set, for the session and for its transaction (SET LOCAL); as they were at a moment, too."""
+
+    session: Mapping[str, str]
+    local: Mapping[str, str]
+
+
+_NOTHING_SET: Final = Values({}, {})
+
+
+class Settings:
+    """The values of one session; what a transaction has set is undone with it.
+
+    Attributes:
+        values: what is set now.
+        before: what was set before the transaction set something; None where it did not.
+        changed: called after every change.
+    """
+
+    __slots__ = ("_custom", "before", "changed", "values")
+
+    def __init__(self) -> None:
+        self._custom: frozenset[str] = frozenset()  # a custom setting exists once it was set, even after a rollback
+        self.values = _NOTHING_SET
+        self.before: Values | None = None
+        self.changed: Callable[[], None] = lambda: None
+
+    def get(self, name: str) -> str:
+        """The value as text.
+
+        Raises:
+            ProgrammingError: no such setting (42704).
+        """
+        setting = find_setting(name)
+        if setting is CUSTOM and name not in self._custom:
+            raise unknown_setting(name)
+        return self.values.local.get(name, self.values.session.get(name, setting.default))
+
+    def copy(self) -> "Settings":
+        """The current values, independent of the session."""
+        other = Settings()
+        other.values, other._custom = self.values, self._custom
+        return other
+
+    def reports(self, level: str) -> bool:
+        """Whether `client_min_messages` lets a message of this level reach the client."""
+        return MESSAGE_LEVELS.index(level) >= MESSAGE_LEVELS.index(self.get("client_min_messages"))
+
+    def set(self, name: str, value: str | None, *, local: bool = False, in_transaction: bool = False) -> None:
+        """Change a setting; None puts the default back.
+
+        Args:
+            name: which.
+            value: as text.
+            local: until the end of the transaction.
+            in_transaction: there is one, which may be rolled back.
+
+        Raises:
+            ProgrammingError: no such setting (42704), a value that it does not take (22023), one that cannot be changed
+                (55000).
+        """
+        setting = find_setting(name)
+        if setting.check is None:
+            raise ProgrammingError(
+                f'parameter "{name}" cannot be changed', sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE
+            )
+        new = None if value is None else setting.check(name, value)
+        if name == "datestyle" and new is not None:
+            new = str(parse_date_style(new, parse_date_style(self.get(name))))
+        if setting is CUSTOM and name not in self._custom:
+            self._custom |= {name}
+        if local:
+            made = Values(self.values.session, _with(self.values.local, name, setting.default if new is None else new))
+        else:
+            made = Values(_with(self.values.session, name, new), _with(self.values.local, name, None))
+        if self.before is not None and not (in_transaction or local):  # what else was set is undone, and this is not
+            self.before = Values(_with(self.before.session, name, new), self.before.local)
+        self._replace(made, in_transaction)
+
+    def reset_all(self, *, in_transaction: bool = False) -> None:
+        """Every setting has its default."""
+        self._replace(_NOTHING_SET, in_transaction)
+
+    def _replace(self, made: Values, in_transaction: bool) -> None:
+        if in_transaction and self.before is None:
+            self.before = self.values
+        self.go_back(made)
+
+    def go_back(self, values: Values) -> None:
+        """What is set is what was set once."""
+        if values is not self.values:
+            self.values = values
+            self.changed()
+
+    def end_transaction(self, *, undo: bool) -> None:
+        """The transaction is over: SET LOCAL ends, and where it is undone so is SET."""
+        before, self.before = self.before, None
+        if before is not None:
+            self.go_back(before if undo else Values(self.values.session, {}))
+
+    def all(self) -> list[tuple[str, str]]:
+        """Every setting with its value, by name."""
+        return [(name, self.get(name)) for name in SETTINGS]
+
+
+def _with(values: Mapping[str, str], name: str, value: str | None) -> Mapping[str, str]:
+    rest = {known: text for known, text in values.items() if known != name}
+    return rest if value is None else {**rest, name: value}

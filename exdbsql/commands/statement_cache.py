@@ -1,0 +1,358 @@
+"""Statements by their text: what the session needs to run one again without looking at it.
+
+One cache for all sessions of a database. The exact text is the first key, because a program runs the same few texts
+over and over and a dictionary look-up is the cheapest thing there is; below it the planner has a cache by shape, where
+texts that differ only in literals meet. An entry belongs to the dictionary it was made for, and is made anew when DDL
+has replaced that.
+"""
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from exdbsql.commands.binding import fast_binder
+from exdbsql.commands.control import Control, parse_control
+from exdbsql.commands.executemany import run_inserts
+from exdbsql.common.result import ColumnInfo, Parameters, Row, Shape
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.query.codegen.read_fast_path import ReadShortcut
+from exdbsql.engine.query.codegen.write_fast_path import FirstWrite, WriteShortcut
+from exdbsql.engine.query.definitions.date_literals import with_iso_dates
+from exdbsql.engine.query.functions.reals import with_shortest_reals
+from exdbsql.engine.query.functions.user_functions import OwnFunctions
+from exdbsql.engine.query.parser.parse import Placeholders
+from exdbsql.engine.query.prepare import Bound, Planner
+from exdbsql.engine.query.semantics.context import ASSIGN
+from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan, ParameterTypes, own_type, wanted_types
+from exdbsql.engine.query.semantics.parameters import in_order
+from exdbsql.engine.txn.single_change import SingleChange
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.protocol.parameter_encoding import check_text
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.statements import first_keywords
+from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.ddl_statements import DdlStatement, command_tag
+from exdbsql.schema.model.dictionary import Dictionary, TableKind
+
+LIMIT: Final = 1000
+"""Texts that are kept. At the limit the cache starts anew: simple, and no slower on average for programs below it."""
+
+_TYPE_ERRORS: Final = frozenset(
+    {states.UNDEFINED_FUNCTION, states.DATATYPE_MISMATCH, states.WRONG_OBJECT_TYPE, "42725"}
+)
+_TYPED_PLANS: Final = 64
+"""Typed plans that are kept for one text."""
+
+
+class PlannedStatement:
+    """A statement of the planner's, flat.
+
+    Attributes:
+        statement: the planner's.
+        dictionary: the dictionary it was planned for; it is stale once the engine has another.
+        run: the compiled statement, called with a transaction and its values.
+        bind: the user's parameters to those values; in a generic plan it may raise NeedsTypedPlan.
+        read: the shortcut of a small query: rows from the user's parameters and a snapshot, or None; none on the first run.
+        write: the shortcut of a change of one row: a count from the user's parameters and the engine, or None; as `read`.
+        first_write: the same for a change that begins a transaction: gives that.
+        literals: what the shortcuts want to know of the text.
+        shape: kind and columns.
+        gives_rows: whether `run` gives rows rather than a count.
+        writes: whether it changes rows.
+        tables: names of the tables that it touches.
+        uses_replicated: whether it touches a replicated table.
+        writes_replicated: whether it changes one.
+        writes_temporary: whether it changes a temporary table.
+    """
+
+    __slots__ = (
+        "_bound",
+        "_call",
+        "_lazy_bulk",
+        "_lazy_first_write",
+        "_lazy_read",
+        "_lazy_short",
+        "_lazy_write",
+        "_typed",
+        "bind",
+        "dictionary",
+        "first_write",
+        "gives_rows",
+        "literals",
+        "read",
+        "run",
+        "shape",
+        "statement",
+        "tables",
+        "uses_replicated",
+        "write",
+        "writes",
+        "writes_replicated",
+        "writes_temporary",
+    )
+
+    def __init__(self, bound: Bound, *, typed: bool = False) -> None:
+        statement = bound.statement
+        dictionary = statement.dictionary
+        columns = statement.columns
+        self.statement = statement
+        self.dictionary = dictionary
+        self._bound = bound
+        self._typed: dict[ParameterTypes, PlannedStatement] = {}
+        self.bind = fast_binder(bound, statement.converters if typed else statement.generic_converters)
+        self.literals = bound.literals
+        self.read: ReadShortcut | None = self._first_read if columns is not None and not statement.writes else None
+        self._lazy_read = statement.read
+        self.write: WriteShortcut | None = self._first_write if columns is None and statement.writes else None
+        self._lazy_write = statement.write
+        self.first_write: FirstWrite | None = None if self.write is None else self._first_first_write
+        self._lazy_first_write = statement.first_write
+        self._lazy_bulk = statement.bulk
+        self._lazy_short = statement.is_short
+        self._call: Callable[[Any, tuple[Any, ...]], Any] = statement.call
+        self.run: Callable[[Transaction, tuple[Any, ...]], Any] = statement.run if statement.writes else statement.call
+        if columns is not None:
+            self.run = with_shortest_reals(self.run, [column.type for column in columns])
+        self.shape = Shape(statement.kind.upper(), None if columns is None else tuple(map(_column_info, columns)))
+        self.gives_rows = columns is not None
+        self.writes = statement.writes
+        self.tables = frozenset(statement.tables)
+        self.uses_replicated = TableKind.REPLICATED in statement.kinds
+        written = statement.written_table
+        self.writes_temporary = written is not None and dictionary.tables[written].is_temporary
+        self.writes_replicated = written is not None and dictionary.tables[written].kind is TableKind.REPLICATED
+
+    def with_literals(self, bound: Bound) -> "PlannedStatement":
+        """The same for another text, which differs in its literals alone."""
+        other = PlannedStatement.__new__(PlannedStatement)
+        for name in _SHARED:
+            setattr(other, name, getattr(self, name))
+        other._bound, other._typed = bound, {}
+        other.bind = fast_binder(bound, bound.statement.generic_converters)
+        other.literals = bound.literals
+        other.read = None if self.read is None else self._lazy_read.get()
+        other.write = None if self.write is None else self._lazy_write.get()
+        other.first_write = None if self.first_write is None else self._lazy_first_write.get()
+        return other
+
+    def typed_for(self, parameters: Parameters) -> "PlannedStatement":
+        """The typed plan for parameters that this generic plan does not serve."""
+        types = self._types_of(parameters)
+        planned = self._typed.get(types)
+        if planned is None:
+            planned = PlannedStatement(self._bound.typed(types), typed=True)
+            _remember(self._typed, types, planned, _TYPED_PLANS)
+        return planned
+
+    def _types_of(self, parameters: Parameters) -> ParameterTypes:
+        return wanted_types(self.statement.slots, in_order(self.statement.parameters, parameters))
+
+    def stays_short(self, parameters: Parameters) -> bool:
+        """Whether a short statement is also short with these parameters: their typed plan may use no index."""
+        try:
+            self.bind(parameters)
+        except NeedsTypedPlan:
+            planned = self._typed.get(self._types_of(parameters))
+            return planned is not None and planned.is_short
+        except Exception:  # noqa: BLE001  # running the statement reports it
+            return True
+        return True
+
+    def _first_read(self, literals: tuple[Any, ...], parameters: Any, snapshot: int) -> list[Row] | None:
+        """Stands in the place of the shortcut until a text comes again: then it is worth compiling."""
+        self.read = self._lazy_read.get()
+        return None if self.read is None else self.read(literals, parameters, snapshot)
+
+    def _first_write(self, literals: tuple[Any, ...], parameters: Any, engine: Engine) -> int | None:
+        self.write = self._lazy_write.get()
+        return None if self.write is None else self.write(literals, parameters, engine)
+
+    def _first_first_write(self, literals: tuple[Any, ...], parameters: Any, engine: Engine) -> SingleChange | None:
+        self.first_write = self._lazy_first_write.get()
+        return None if self.first_write is None else self.first_write(literals, parameters, engine)
+
+    @property
+    def is_short(self) -> bool:
+        """Whether it surely ends soon, and waits for nothing: see :mod:`exdbsql.engine.query.short_statements`."""
+        return self._lazy_short.get() is True
+
+    def run_many(self, transaction: Transaction, rows: Sequence[Any]) -> int:
+        """Run it for each row of parameters; how many rows changed."""
+        bulk = self._lazy_bulk.get()
+        count = None if bulk is None else bulk.run(transaction, self.literals, rows)
+        if count is not None:
+            return count
+        if self.shape.kind == "INSERT" and self._serves(rows):
+            count = run_inserts(self._call, transaction, map(self.bind, rows))
+            if count is not None:
+                return count
+        count = 0
+        for row in rows:
+            try:
+                planned, values = self, self.bind(row)
+            except NeedsTypedPlan:
+                planned = self.typed_for(row)
+                values = planned.bind(row)
+            count += planned.run(transaction, values)
+        return count
+
+    def _serves(self, rows: Sequence[Any]) -> bool:
+        """Whether no row of parameters needs a typed plan."""
+        if any(slot.mode != ASSIGN for slot in self.statement.slots):
+            try:
+                for row in rows:
+                    self.bind(row)
+            except NeedsTypedPlan:
+                return False
+        return True
+
+
+_SHARED: Final = tuple(
+    name
+    for name in PlannedStatement.__slots__
+    if name not in ("_bound", "_typed", "bind", "literals", "read", "write", "first_write")
+)
+"""What does not depend on the literals."""
+
+
+def _column_info(column: Any) -> ColumnInfo:
+    kind = column.type
+    if kind is None:
+        return ColumnInfo(column.name, "text")
+    name = kind.name if kind.fields is None else f"{kind.name} {kind.fields}"
+    return ColumnInfo(column.name, name, kind.length, kind.precision, kind.scale)
+
+
+@dataclass(frozen=True, slots=True)
+class DdlText:
+    """A statement that changes the dictionary, and the text that replicates it."""
+
+    text: str
+    statement: DdlStatement
+
+    @property
+    def tag(self) -> str:
+        """PostgreSQL's command tag."""
+        return command_tag(self.statement)
+
+
+class StatementCache:
+    """Texts to statements of one catalog. Threads share it: every step is one atomic operation on a dictionary."""
+
+    def __init__(self, catalog: Catalog, own: OwnFunctions | None = None) -> None:
+        self._catalog = catalog
+        self.own = own or OwnFunctions()
+        self._planner = Planner(catalog, self.own)
+        self.planned: dict[str, PlannedStatement] = {}
+        self._once: dict[str, bool] = {}
+        self._bases: dict[int, PlannedStatement] = {}
+        self._only_typed: dict[str, Placeholders] = {}
+        self._controls: dict[str, Control] = {}
+        self._dictionary = catalog.dictionary
+
+    def prepare(
+        self, sql: str, *, keep: bool = True, parameters: Parameters = None
+    ) -> PlannedStatement | Control | DdlText:
+        """Look the text up, or read and plan it.
+
+        Args:
+            sql: the statement's text.
+            keep: whether a planned statement goes into the cache.
+            parameters: the values, for a statement such as ``SELECT ? + ?`` that has no generic plan.
+
+        Raises:
+            ProgrammingError: syntax, unknown names, an empty statement.
+            InterfaceError: not a text.
+            NotSupportedError: something that exdbsql does not have; names it.
+        """
+        control = self._controls.get(sql)
+        if control is not None:
+            return control
+        planned = self.planned.get(sql)
+        if planned is not None and planned.dictionary is self._catalog.dictionary:
+            return planned
+        check_text(sql)
+        known = self._of_known_shape(sql) if keep else None
+        if known is not None:
+            return known
+        control = parse_control(sql)
+        if control is not None:
+            _remember(self._controls, sql, control)
+            return control
+        if is_ddl(first_keywords(sql)):
+            return _read_ddl(sql, self._catalog.dictionary)
+        if self._catalog.dictionary is not self._dictionary:
+            self.forget()
+        if parameters and sql in self._only_typed:
+            return self._typed_plan(sql, self._only_typed[sql], parameters)
+        try:
+            planned = self._of(self._planner.prepare(sql))
+        except ProgrammingError as error:
+            if not parameters or error.sqlstate not in _TYPE_ERRORS:
+                raise
+            placeholders = self._planner.placeholders(sql)
+            planned = self._typed_plan(sql, placeholders, parameters)
+            _remember(self._only_typed, sql, placeholders)
+            return planned
+        if keep:
+            _remember(self.planned, sql, planned)
+        return planned
+
+    def _typed_plan(self, sql: str, placeholders: Placeholders, parameters: Parameters) -> PlannedStatement:
+        types = tuple(map(own_type, in_order(placeholders, parameters)))
+        return self._of(self._planner.prepare(sql, types))
+
+    def _of_known_shape(self, sql: str) -> PlannedStatement | None:
+        """The statement of a new text that differs from one seen before only in its literals, soon found.
+
+        Such texts come by the thousand, each once; they must not push out those that come again. So a text is kept when
+        it has come twice.
+        """
+        bound = self._planner.find(sql) if self._catalog.dictionary is self._dictionary else None
+        if bound is None:
+            return None
+        planned = self._of(bound)
+        if self._once.pop(sql, False):
+            _remember(self.planned, sql, planned)
+        else:
+            _remember(self._once, sql, True)
+        return planned
+
+    def _of(self, bound: Bound) -> PlannedStatement:
+        base = self._bases.get(id(bound.statement))
+        if base is None or base.statement is not bound.statement:
+            planned = PlannedStatement(bound)
+            _remember(self._bases, id(bound.statement), planned)
+            return planned
+        return base.with_literals(bound)
+
+    def forget_plans(self) -> None:
+        """The functions are others: plan everything anew."""
+        self._planner.forget()
+        self.forget()
+
+    def forget(self) -> None:
+        """The dictionary is another: let go of statements that hold tables which are gone."""
+        self._dictionary = self._catalog.dictionary
+        self.planned.clear()
+        self._once.clear()
+        self._only_typed.clear()
+        self._bases.clear()
+
+
+def _remember(cache: dict[Any, Any], key: Any, entry: Any, limit: int | None = None) -> None:
+    if len(cache) >= (limit or LIMIT):
+        cache.clear()
+    cache[key] = entry
+
+
+def _read_ddl(sql: str, dictionary: Dictionary) -> DdlText:
+    sql = with_iso_dates(sql, dictionary)
+    statements: Sequence[DdlStatement] = parse_ddl(sql, dictionary.types)
+    if len(statements) != 1:
+        raise ProgrammingError(
+            "more than one statement", sqlstate=states.SYNTAX_ERROR, hint="pass them one by one", statement=sql
+        )
+    return DdlText(sql, statements[0])

@@ -1,0 +1,261 @@
+"""The statements that a session carries out itself: transaction control, SET, SHOW, DDL, SCATTER and GATHER.
+
+DDL is part of its transaction, as in PostgreSQL. The exchange of DISTRIBUTED tables is not: it takes effect at once, on several
+nodes. A transaction that only read lets go of its snapshot before it; within one that has changes it is refused (25001),
+because a later ROLLBACK would seem to undo it.
+"""
+
+from typing import TYPE_CHECKING, Final
+
+from exdbsql.commands.cluster_statements import AlterCluster, alter_cluster
+from exdbsql.commands.control import (
+    Begin,
+    Commit,
+    Control,
+    CreateTableAs,
+    Discard,
+    Exchange,
+    Modes,
+    Release,
+    Rollback,
+    RollbackTo,
+    SetConstraints,
+    SetModes,
+    SetSavepoint,
+    SetVariable,
+    Show,
+    Truncate,
+)
+from exdbsql.commands.copy.running import run_copy
+from exdbsql.commands.copy.statement import Copy
+from exdbsql.commands.create_table_as import create_table_as
+from exdbsql.commands.declared_cursors import Close, Declare, Fetch, run_cursor
+from exdbsql.commands.no_effect import NoEffect
+from exdbsql.commands.prepared import Deallocate, Execute, Prepare, run_prepared
+from exdbsql.commands.show import exchange_answer, show
+from exdbsql.commands.statement_cache import DdlText
+from exdbsql.commands.truncate import has_replicated, truncate
+from exdbsql.common.result import Answer, Shape
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import InternalError, OperationalError, ProgrammingError
+
+if TYPE_CHECKING:
+    from exdbsql.database.database import Database
+    from exdbsql.session.session import Session
+
+
+def run_own(session: "Session", database: "Database", statement: Control | DdlText) -> Answer:
+    """Carry out one of them; the session has checked that its transaction has not failed.
+
+    Raises:
+        Error: what is wrong.
+    """
+    block = session.block
+    match statement:
+        case Commit(chain):
+            return _commit(session, chain)
+        case Rollback(chain):
+            return _rollback(session, chain)
+        case Begin(modes, tag):
+            return _begin(session, modes, tag)
+        case SetSavepoint(name):
+            block.set_savepoint(name)
+            return _done("SAVEPOINT")
+        case RollbackTo(name):
+            block.rollback_to(name)
+            return _done("ROLLBACK")
+        case Release(name):
+            block.release(name)
+            return _done("RELEASE")
+        case SetModes(modes, for_session):
+            return _set_modes(session, modes, for_session)
+        case SetConstraints(names, deferred):
+            return _set_constraints(session, names, deferred)
+        case CreateTableAs():
+            block.check_writable("CREATE TABLE AS")
+            return _create_table_as(session, database, statement)
+        case Truncate():
+            block.check_writable("TRUNCATE")
+            is_replicated = has_replicated(session.tables, statement)
+            session.change_as_one(
+                lambda transaction: truncate(transaction, session.tables, statement), replicated=is_replicated
+            )
+            return _done("TRUNCATE TABLE")
+        case Copy():
+            return run_copy(session, statement)
+        case Prepare() | Execute() | Deallocate():
+            return run_prepared(session, statement)
+        case SetVariable():
+            return _set(session, statement)
+        case Discard(what):
+            return _discard(session, what)
+        case Declare() | Fetch() | Close():
+            return run_cursor(session, statement)
+        case Show():
+            return show(database, session, statement)
+        case Exchange():
+            return _exchange(session, statement)
+        case AlterCluster():
+            return alter_cluster(session, statement)
+        case NoEffect():
+            return _no_effect(session, statement)
+        case DdlText():
+            block.check_writable(statement.tag)
+            session.execute_ddl(statement)
+            return _done(statement.tag)
+    raise InternalError(f"no rule for {statement}")
+
+
+def _no_effect(session: "Session", statement: NoEffect) -> Answer:
+    statement.check(session.dictionary)
+    if statement.needs_roles:
+        # Every dump sets client_min_messages to warning, and its user must still learn that nothing is protected.
+        session.notice(f"NOTICE: {statement.needs_roles} has no effect: there are no roles or privileges", "warning")
+    return _done(statement.tag)
+
+
+def _begin(session: "Session", modes: Modes, tag: str) -> Answer:
+    if session.block.is_open:
+        session.notice("WARNING: there is already a transaction in progress")
+        session.block.set_modes(modes)
+    else:
+        session.block.begin(modes)
+    return _done(tag)
+
+
+def _commit(session: "Session", chain: bool) -> Answer:
+    block = session.block
+    modes = _modes_to_chain(session, "COMMIT") if chain else None
+    if block.alone:
+        session.notice("WARNING: there is no transaction in progress")
+    has_failed = block.failed
+    if has_failed:
+        block.rollback()
+        session.notice("WARNING: the transaction was rolled back, because a statement in it had failed")
+    else:
+        session.commit()
+    if modes is not None:
+        block.begin(modes)
+    return _done("ROLLBACK" if has_failed else "COMMIT")
+
+
+def _rollback(session: "Session", chain: bool) -> Answer:
+    modes = _modes_to_chain(session, "ROLLBACK") if chain else None
+    session.block.rollback()
+    if modes is not None:
+        session.block.begin(modes)
+    return _done("ROLLBACK")
+
+
+def _modes_to_chain(session: "Session", what: str) -> Modes:
+    """What was said for this transaction, for the next one too.
+
+    Raises:
+        OperationalError: there is none (25P01).
+    """
+    if session.block.alone:
+        raise OperationalError(
+            f"{what} AND CHAIN can only be used in transaction blocks", sqlstate=states.NO_ACTIVE_SQL_TRANSACTION
+        )
+    modes = session.block.modes
+    return Modes(modes.isolation, modes.read_only)
+
+
+_DEFAULTS: Final = "default_transaction_"
+
+
+def _set_modes(session: "Session", modes: Modes, for_session: bool) -> Answer:
+    if for_session:
+        session.block.modes.choose_for_session(modes, in_transaction=_is_undone(session, _DEFAULTS))
+    elif session.block.alone:
+        session.notice("WARNING: SET TRANSACTION can only be used in transaction blocks")
+    else:
+        session.block.set_modes(modes)
+    return _done("SET")
+
+
+def _create_table_as(session: "Session", database: "Database", statement: CreateTableAs) -> Answer:
+    known = session.tables.get(statement.name)
+    is_temporary = statement.on_commit is not None
+    if statement.if_not_exists and known is not None and known.definition.is_temporary >= is_temporary:
+        session.notice(f'NOTICE: relation "{statement.name}" already exists, skipping')
+        return _done("CREATE TABLE AS")
+    if not is_temporary:
+        database.require_quorum()
+    count = 0
+
+    def make(transaction: Transaction) -> None:
+        nonlocal count
+        count = create_table_as(session, transaction, session.plan_query(statement.query), statement)
+
+    uses_replicated = not is_temporary or session.plan_query(statement.query).uses_replicated
+    session.change_as_one(make, replicated=uses_replicated)
+    return Shape("SELECT"), None, count, None
+
+
+def _set_constraints(session: "Session", names: tuple[str, ...] | None, deferred: bool) -> Answer:
+    if session.block.alone:
+        session.notice("WARNING: SET CONSTRAINTS can only be used in transaction blocks")
+    else:
+        session.enter_anew(replicated=not deferred).set_constraints(names, deferred=deferred)
+    return _done("SET CONSTRAINTS")
+
+
+def _set(session: "Session", statement: SetVariable) -> Answer:
+    name, in_transaction = statement.name, not session.block.alone
+    if name in ("transaction_isolation", "transaction_read_only"):
+        raise ProgrammingError(
+            f'parameter "{name}" is set with SET TRANSACTION', sqlstate=states.INVALID_PARAMETER_VALUE
+        )
+    if name == "all":
+        session.settings.reset_all(in_transaction=in_transaction)
+    elif statement.local and not in_transaction:
+        session.notice("WARNING: SET LOCAL can only be used in transaction blocks")
+    else:
+        undone = statement.local or _is_undone(session, name)
+        session.settings.set(name, statement.value, local=statement.local, in_transaction=undone)
+        if name == "client_encoding" and session.settings.get(name) not in ("UTF8", "SQL_ASCII"):
+            session.notice("NOTICE: client_encoding applies only to script files; COPY has the option ENCODING")
+    return _done(statement.tag)
+
+
+def _is_undone(session: "Session", name: str) -> bool:
+    """Whether what is set now ends with a transaction that is rolled back. How transactions are to be is said before the first of them: were it
+    undone with that, the next ones would have another level, without a word."""
+    return session.block.is_open if name.startswith(_DEFAULTS) else not session.block.alone
+
+
+def _discard(session: "Session", what: str) -> Answer:
+    block = session.block
+    if what == "all":
+        if block.is_open:
+            raise OperationalError(
+                "DISCARD ALL cannot run inside a transaction block", sqlstate=states.ACTIVE_SQL_TRANSACTION
+            )
+        session.settings.reset_all()
+        session.prepared.clear()
+        block.cursors.clear()
+    if what in ("all", "temp"):
+        session.drop_temporary_tables()
+    if what in ("all", "sequences"):
+        block.given_values.forget()
+    if what in ("all", "plans"):
+        session.forget_plans()
+    return _done(f"DISCARD {what.upper()}")
+
+
+def _exchange(session: "Session", exchange: Exchange) -> Answer:
+    kind = "SCATTER" if exchange.push else "GATHER"
+    call = session.cluster.scatter if exchange.push else session.cluster.gather
+    return exchange_answer(kind, call(exchange.tables, exchange.nodes, exchange.keep or "error"))
+
+
+_SHAPES: Final = {
+    kind: Shape(kind)
+    for kind in (*("BEGIN", "START TRANSACTION", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE", "SET"),)
+}
+
+
+def _done(kind: str) -> Answer:
+    return _SHAPES.get(kind) or Shape(kind), None, 0, None

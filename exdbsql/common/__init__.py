@@ -1,0 +1,4 @@
+"""Types and process-level support that the driver and the server share.
+
+This package may import `schema`, `engine` and `cluster`.
+"""

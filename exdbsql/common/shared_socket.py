@@ -1,0 +1,130 @@
+"""Where the processes of one user on one machine meet: a folder with a Unix socket for each database that is shared (``is_shm=True``).
+
+The folder is ``/tmp/exdbsql-UID``, or what the environment variable ``EXDBSQL_SHARED_DIR`` names: for processes that see different ``/tmp``, as services
+with PrivateTmp do. It is not the runtime folder of the login session (``XDG_RUNTIME_DIR``), which goes with the last logout and which a process of cron does
+not know: two processes with different folders would each have a database of that name, without a word. tmux chose ``/tmp`` for the same reason.
+
+Nobody else comes in: the folder must belong to the user and be closed to all others, and both ends ask the system whose process the other one is.
+"""
+
+import hashlib
+import os
+import re
+import socket
+import stat
+import struct
+from pathlib import Path
+from typing import Final
+
+from exdbsql.common.address import SharedName
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import OperationalError
+
+FOLDER_VARIABLE: Final = "EXDBSQL_SHARED_DIR"
+BACKLOG: Final = 1024
+OPEN_AGAIN: Final = (
+    "open_database(dbname=..., is_shm=True) opens it; what was in the memory of a process that has ended is gone"
+)
+"""What to do when the process that has the database is gone."""
+
+_SHOWN: Final = 20
+"""Letters of a name that its files show, for people: the rest is a digest, since the path of a socket has about a hundred bytes."""
+_PEER: Final = struct.Struct("3i")  # struct ucred: process, user, group
+
+
+def shared_file(name: SharedName, kind: str) -> Path:
+    """The path of a file that belongs to a name; `kind` is "sock" or "lock". The folder is there.
+
+    Raises:
+        OperationalError: the folder cannot be made, or is open to others (42501, 58030).
+    """
+    digest = hashlib.sha256(name.dbname.encode("utf-8", "surrogatepass")).hexdigest()[:16]
+    shown = re.sub(r"[^A-Za-z0-9._-]", "_", name.dbname)[:_SHOWN]
+    return _folder() / f"{shown}-{digest}.{kind}"
+
+
+def _folder() -> Path:
+    folder = Path(os.environ.get(FOLDER_VARIABLE) or f"/tmp/exdbsql-{os.geteuid()}")
+    try:
+        folder.mkdir(mode=0o700, exist_ok=True)
+        found = folder.lstat()
+    except OSError as error:
+        raise unusable(folder, error.strerror or str(error)) from error
+    if not stat.S_ISDIR(found.st_mode):
+        raise unusable(folder, "it is no folder", states.INSUFFICIENT_PRIVILEGE)
+    if found.st_uid != os.geteuid():
+        raise unusable(folder, f"it belongs to user {found.st_uid}", states.INSUFFICIENT_PRIVILEGE)
+    if found.st_mode & 0o077:
+        raise unusable(folder, f"others may use it (mode {found.st_mode & 0o777:o})", states.INSUFFICIENT_PRIVILEGE)
+    return folder
+
+
+def unusable(folder: Path, why: str, sqlstate: str = states.IO_ERROR) -> OperationalError:
+    """The error of a folder by way of which nothing can be shared."""
+    return OperationalError(
+        f"databases cannot be shared by way of {folder}: {why}",
+        sqlstate=sqlstate,
+        hint=f"it must be a folder of this user with mode 700; the environment variable {FOLDER_VARIABLE} names another one",
+    )
+
+
+def listen_as(name: SharedName) -> socket.socket:
+    """A socket that listens for who asks for the name. Whoever calls this has the name's lock, so a file that is there is a dead process's.
+
+    Raises:
+        OperationalError: the system refuses (58030).
+    """
+    path = shared_file(name, "sock")
+    listening = socket.socket(socket.AF_UNIX)
+    try:
+        path.unlink(missing_ok=True)
+        listening.bind(str(path))
+        listening.listen(BACKLOG)
+    except OSError as error:
+        listening.close()
+        raise unusable(path.parent, error.strerror or str(error)) from error
+    return listening
+
+
+def connect_as(name: SharedName, timeout_s: float) -> socket.socket:
+    """A connection to the process that has the database of that name.
+
+    Raises:
+        OperationalError: there is none, or it takes no connection in time (08001); it is another user's (42501).
+    """
+    path = shared_file(name, "sock")
+    connected = socket.socket(socket.AF_UNIX)
+    try:
+        connected.settimeout(timeout_s)
+        connected.connect(str(path))
+    except (FileNotFoundError, ConnectionRefusedError) as error:
+        connected.close()
+        raise nobody_has(name) from error
+    except OSError as error:
+        connected.close()
+        raise OperationalError(
+            f"{name}: the process that has this database takes no connection: {error.strerror or error}",
+            sqlstate=states.CANNOT_CONNECT,
+            retryable=True,
+        ) from error
+    if is_strangers(connected):
+        connected.close()
+        raise OperationalError(f"{name} belongs to another user", sqlstate=states.INSUFFICIENT_PRIVILEGE)
+    return connected
+
+
+def nobody_has(name: SharedName) -> OperationalError:
+    """The error of a name that no process has."""
+    return OperationalError(
+        f"no process of this user shares a database named {name.dbname!r}",
+        sqlstate=states.CANNOT_CONNECT,
+        hint=OPEN_AGAIN,
+    )
+
+
+def is_strangers(connected: socket.socket) -> bool:
+    """Whether the process at the other end of a Unix socket is neither this user's nor root's. Systems that do not tell leave it to the folder."""
+    if not hasattr(socket, "SO_PEERCRED") or connected.family != socket.AF_UNIX:
+        return False
+    _, user, _ = _PEER.unpack(connected.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _PEER.size))
+    return user not in (0, os.geteuid())

@@ -1,0 +1,193 @@
+"""One process, one node: cluster listener and SQL service, from one configuration file, until it is told to stop.
+
+The order of things matters. The SQL port is taken first, so that a port in use is found before other nodes see this one.
+The listener gets a thread; when it ends by itself (another process has this node's id, the dictionary differs, the
+cluster was stopped) the process ends too, with its reason. On SIGTERM, SIGINT and SIGHUP the service ends first: statements
+that run are stopped, open transactions rolled back, clients told; then the node leaves, handing leadership over, so that
+the others go on without waiting for a time-out.
+"""
+
+import signal
+import sys
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from queue import Empty, SimpleQueue
+from types import FrameType
+from typing import Any, Final
+
+from exdbsql.api import open_durable, open_in_memory
+from exdbsql.cluster.information import NodeInfo
+from exdbsql.cluster.threads.switch_interval import switch_interval
+from exdbsql.common.address import parse_address
+from exdbsql.daemon.config import NodeConfig
+from exdbsql.daemon.log_writer import Output
+from exdbsql.database.database import Database
+from exdbsql.database.startup_schema import load_startup_schema
+from exdbsql.server.service import SqlService
+
+if sys.platform != "win32":
+    import resource
+
+SWITCH_INTERVAL_S: Final = 0.001
+"""How long a statement's thread may hold the interpreter while the listener waits: the default, 5 ms, is much for a
+heartbeat or a commit of another node."""
+
+FILES_BESIDE_CLIENTS: Final = 256
+"""Open files that a node needs for itself: other nodes, logs, modules."""
+
+START_TIMEOUT_S: Final = 5.0
+"""How long a client's first statement on a replicated table waits while the node is not a member yet."""
+
+
+def serve(config: NodeConfig, *, say: Callable[[str], None] | None = None) -> None:
+    """Run a node until SIGTERM, SIGINT or SIGHUP, or until the cluster is stopped. Call it in the main thread.
+
+    Args:
+        config: what :func:`~exdbsql.daemon.config.load_config` gave.
+        say: gets lines for people; standard output where it is None.
+
+    Raises:
+        Error: the node cannot start or go on: a schema with a mistake, a port in use, an id that is taken, another
+            dictionary than the cluster's. The message says which.
+    """
+    if say is not None:
+        NodeProcess(config, say).run()
+        return
+    with Output() as output:
+        NodeProcess(config, output.say).run()
+
+
+class NodeProcess:
+    """The parts of a running node."""
+
+    def __init__(self, config: NodeConfig, say: Callable[[str], None]) -> None:
+        self._config = config
+        self._say = say
+        # An Event has a lock, on which a signal that comes beside another one would wait for ever.
+        self._end: SimpleQueue[None] = SimpleQueue()
+        self._failure: BaseException | None = None
+        self.database = open_configured(config, self._notify)
+        self.service = SqlService(
+            self.database,
+            parse_address(config.sql.listen, lowest_port=0),
+            workers=config.sql.workers,
+            max_connections=config.sql.max_connections,
+            frame_limit=config.sql.max_frame_size,
+            server_files=config.sql.server_files,
+        )
+
+    def run(self) -> None:
+        """Serve until the end; see :func:`serve`."""
+        try:
+            switch_interval.lower(self, SWITCH_INTERVAL_S)
+            self._serve()
+        finally:
+            switch_interval.restore(self)
+
+    def _serve(self) -> None:
+        wanted = self._config.sql.max_connections
+        self.service.max_connections = min(wanted, allow_clients(wanted))
+        with _signals(self._stop_on_signal):
+            self.service.start()
+            self._greet()
+            listener = threading.Thread(target=self._listen, name="exdbsql-listener", daemon=True)
+            if self.database.replication is not None:
+                listener.start()
+            try:
+                self._wait_for_end()
+            finally:
+                self.service.stop()
+                self.database.close()
+                if listener.ident is not None:
+                    listener.join(10.0)
+        if self._failure is not None:
+            raise self._failure
+        self._say(f"{self._name} has stopped")
+
+    @property
+    def _name(self) -> str:
+        node_id = self.database.node_id
+        return self.database.name if node_id is None else f"{self.database.name}, node {node_id},"
+
+    def _greet(self) -> None:
+        self._say(f"{self._name} serves SQL at {self.service.address}")
+        cluster = self._config.cluster
+        if cluster is not None:
+            self._say(f"{self._name} takes part in its cluster at {cluster.nodes[cluster.nodeId].addr}")
+        clients = self.service.max_connections
+        if clients < self._config.sql.max_connections:
+            self._say(
+                f"{self._name} takes at most {clients} clients: the system allows it too few open files for max_connections"
+            )
+
+    def _listen(self) -> None:
+        connection = self.database.connect()
+        try:
+            connection.listen()
+        except BaseException as error:  # noqa: BLE001 - whatever it is, it ends the process, which raises it
+            self._failure = error
+        finally:
+            self._end.put(None)
+
+    def _wait_for_end(self) -> None:
+        while True:
+            with suppress(Empty):  # a bound, because a wait without one holds signals up on some systems
+                return self._end.get(timeout=1.0)
+
+    def _stop_on_signal(self, number: int, frame: FrameType | None) -> None:
+        self._end.put(None)
+
+    def _notify(self, code: int, node: NodeInfo) -> None:
+        self._say(f"node {node.node_id} at {node.addr} {'connected' if code == 0 else 'disconnected'}")
+
+
+def open_configured(config: NodeConfig, notify: Callable[[int, NodeInfo], None] | None = None) -> Database:
+    """The database of a configuration, with its cluster node where it has one; nothing listens yet.
+
+    Raises:
+        Error: the schema, or a parameter, is wrong.
+    """
+    name = config.database.name
+    dictionary = load_startup_schema(config.resolve(config.database.schema_file))
+    section, cluster = config.database, config.cluster
+    open_it = open_durable if section.is_disk else open_in_memory
+    return open_it(
+        name,
+        dictionary,
+        None if cluster is None else cluster.parameters(notify, config.resolve),
+        None if section.state_dir is None else config.resolve(section.state_dir),
+        section.db_segment_size or None,
+        section.is_debug,
+        **({} if cluster is None else {"start_timeout_s": START_TIMEOUT_S}),
+    )
+
+
+def allow_clients(wanted: int) -> int:
+    """Raise this process's limit of open files, as far as the system lets it, to what so many clients take; how many it then has room for.
+
+    Each client takes one, and the usual limit of 1024 is below the usual `max_connections`. A node without any left could not take the connections
+    of other nodes.
+    """
+    if sys.platform == "win32":
+        return wanted
+    files = wanted + FILES_BESIDE_CLIENTS
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if soft == resource.RLIM_INFINITY or soft >= files:
+        return wanted
+    soft = files if hard == resource.RLIM_INFINITY else min(files, hard)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
+    return max(soft - FILES_BESIDE_CLIENTS, soft // 2)
+
+
+@contextmanager
+def _signals(handler: Callable[[int, FrameType | None], Any]) -> Iterator[None]:
+    numbers = [signal.SIGTERM, signal.SIGINT]
+    if hasattr(signal, "SIGHUP") and signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # as nohup has it
+        numbers.append(signal.SIGHUP)
+    before = [signal.signal(number, handler) for number in numbers]
+    try:
+        yield
+    finally:
+        for number, old in zip(numbers, before, strict=True):
+            signal.signal(number, old)

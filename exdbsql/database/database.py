@@ -1,0 +1,280 @@
+"""An open database of this process: engine, statements, sessions, and where there is one the node of a cluster.
+
+Made by :func:`exdbsql.open_database`. This is where a commit and a DDL statement part ways: locally, or through the
+replicated log (:mod:`exdbsql.replication.replicator`). A database that is in no cluster, and a transaction that touched no
+replicated table, take the local way without a look at the network.
+"""
+
+from time import monotonic
+from typing import Final, Self
+
+from exdbsql.cluster.features import EXTENDED_DDL
+from exdbsql.cluster.threads import callbacks
+from exdbsql.commands.statement_cache import DdlText, StatementCache
+from exdbsql.common.forking import close_in_children, hint_after_fork
+from exdbsql.dbapi.async_connection import AsyncConnection
+from exdbsql.dbapi.connection import Connection
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.durability.storage import Storage
+from exdbsql.engine.query.definitions.corrected_definitions import corrected_feature
+from exdbsql.engine.query.definitions.new_expressions import new_expression
+from exdbsql.engine.query.parser.nesting import with_room
+from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
+from exdbsql.engine.txn.single_change import SingleChange
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.replication.replicator import Replication
+from exdbsql.schema.base.locks import new_reentrant_lock
+from exdbsql.schema.ddl.features import new_feature
+from exdbsql.schema.errors import IntegrityError, InterfaceError
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.session.session import Session
+from exdbsql.session.watchdog import StatementWatch
+
+_END_TIMEOUT_S: Final = 5.0
+"""How long `close` waits for what other threads run to stop."""
+
+
+class Database:
+    """An open database.
+
+    Attributes:
+        name: its `dbname`.
+        engine: tables and transactions.
+        statements: the statements that were prepared.
+        watch: over statements of sessions that have set a limit.
+        replication: the node's part in a cluster, or None.
+        storage: where it is kept, or None where it lives in memory alone.
+        waits_at_commit: a commit waits, for the cluster or for the disk: it is something that the session does.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        engine: Engine,
+        replication: Replication | None = None,
+        storage: Storage | NodeStorage | None = None,
+    ) -> None:
+        self.name = name
+        self.engine = engine
+        engine.name = name
+        self.statements = StatementCache(engine)
+        self.watch = StatementWatch()
+        self.replication = replication
+        self.storage = storage
+        self.waits_at_commit = replication is not None or storage is not None
+        self._sessions: set[Session] = set()
+        self._lock = new_reentrant_lock()  # a forgotten connection may be collected, and forgets its session, inside it
+        self._closed = False
+        close_in_children(self)
+
+    @property
+    def dictionary(self) -> Dictionary:
+        """The dictionary as it is now."""
+        return self.engine.dictionary
+
+    @property
+    def node_id(self) -> int | None:
+        """The node's id in its cluster, or None."""
+        return None if self.replication is None else self.replication.node_id
+
+    def connect(self) -> Connection:
+        """A new connection; one thread uses it at a time.
+
+        Raises:
+            InterfaceError: the database is closed.
+        """
+        return Connection(self.open_session())
+
+    def connect_async(self) -> AsyncConnection:
+        """A new connection for the tasks of the event loop that runs in this thread; not awaited.
+
+        Raises:
+            InterfaceError: the database is closed; no loop runs here.
+        """
+        return AsyncConnection(self.connect())
+
+    def open_session(self) -> Session:
+        """A new session: what a connection stands on.
+
+        Raises:
+            InterfaceError: the database is closed.
+        """
+        session = Session(self)
+        with self._lock:
+            if self._closed:
+                raise InterfaceError(f"the database {self.name} is closed", sqlstate="08003", hint=hint_after_fork())
+            self._sessions.add(session)
+        return session
+
+    def forget(self, session: Session) -> None:
+        """A session has ended."""
+        with self._lock:
+            self._sessions.discard(session)
+
+    def follow_early_data(self) -> None:
+        """The node may send the rows of large transactions early now, or no longer."""
+        early = None if self.replication is None else self.replication.log.early
+        with self._lock:
+            for session in list(self._sessions):
+                session.block.early = early
+
+    def sessions_with_writes(self, *, other_than: Session) -> int:
+        """How many other sessions have an open transaction that changed something."""
+        with self._lock:
+            return sum(session.block.has_writes for session in list(self._sessions) if session is not other_than)
+
+    @property
+    def n_sessions(self) -> int:
+        """How many sessions are open."""
+        return len(self._sessions)
+
+    # --- changes -----------------------------------------------------------------------------------------------------
+
+    def commit(self, transaction: Transaction, *, sync: bool = True) -> None:
+        """Commit; the transaction is over either way.
+
+        Args:
+            transaction: what to commit.
+            sync: whether to wait until a durable database has it on the disk.
+
+        Raises:
+            ConflictError, IntegrityError: what others committed is in the way. The former where ON CONFLICT would have dealt with it.
+            OperationalError: the disk refuses: :meth:`Storage.settle`.
+            NoQuorumError, CommitOutcomeUnknownError, ClusterStoppedError: see :meth:`Replication.commit`.
+        """
+        try:
+            if self.replication is None:
+                transaction.commit()
+            else:
+                self.replication.commit(transaction)
+        except IntegrityError as error:
+            if type(transaction) is not SingleChange and was_looked_for(error, transaction.arbiters):
+                raise unique_conflict(error) from error
+            raise
+        if self.storage is not None:
+            self.storage.settle(wait=sync)
+
+    def require_quorum(self) -> None:
+        """Refuse the first write to a replicated table where its commit could not succeed.
+
+        Raises:
+            NoQuorumError: says the sum of ranks.
+            ClusterStoppedError: the cluster runtime has stopped.
+        """
+        if self.replication is not None:
+            self.replication.require_quorum()
+
+    def supports_level(self, level: int) -> bool:
+        """Whether all members are known to support a level of :mod:`exdbsql.cluster.features`; true without a cluster."""
+        return self.replication is None or bool(self.replication.node.supports_level(level))
+
+    def require_level(self, level: int, feature: str) -> None:
+        """Call this before proposing a log entry that needs a feature level. The first call activates the level.
+
+        Raises:
+            NotSupportedError: a member is not known to support the level; the message names `feature`.
+            NoQuorumError: the activation cannot be committed.
+        """
+        if self.replication is not None and not self.replication.is_detached:
+            self.replication.wait_member()
+            self.replication.node.require_level(level, feature)
+
+    def wait_ready(self) -> None:
+        """Before the first use of a replicated table: wait until this node has the cluster's rows.
+
+        Raises:
+            NoQuorumError: it does not become a member in time; says what it waits for.
+        """
+        if self.replication is not None:
+            self.replication.wait_ready()
+
+    @property
+    def is_joining(self) -> bool:
+        """Whether the node has yet to become a member of its cluster."""
+        return self.replication is not None and not self.replication.is_ready
+
+    @property
+    def is_at_hand(self) -> bool:
+        """Whether no statement has to wait: not for the node to become a member of its cluster, nor for a large commit that is being applied."""
+        replication = self.replication
+        is_member = replication is None or replication.is_ready or replication.is_detached
+        return is_member and not self.engine.commit_lock.locked()
+
+    def require_ddl_level(self, ddl: DdlText, dictionary: Dictionary) -> bool:
+        """Call `require_level` if a statement over `dictionary` needs EXTENDED_DDL, and return whether it does."""
+        if self.replication is None:
+            return False
+        feature = with_room(
+            lambda: (
+                new_feature(ddl.text, dictionary)
+                or corrected_feature(ddl.statement, dictionary)
+                or new_expression(ddl.statement, dictionary)
+            )
+        )
+        if feature is not None:
+            self.require_level(EXTENDED_DDL, feature)
+        return feature is not None
+
+    def execute_ddl(self, ddl: DdlText) -> None:
+        """Run a DDL statement as a transaction of its own, on all nodes where there are several.
+
+        Raises:
+            ProgrammingError: the dictionary does not allow it.
+            IntegrityError: a unique index over rows that are not.
+            Error: the cluster's, as for a commit.
+        """
+        if self.replication is None:
+            self.engine.execute_ddl(ddl.statement, ddl.text)
+        else:
+            self.engine.check_ddl_growth(ddl.statement)
+            self.replication.execute_ddl(ddl.text, extended=self.require_ddl_level(ddl, self.dictionary))
+        if self.storage is not None:
+            self.storage.settle()
+        self.statements.forget()
+
+    # --- the end -----------------------------------------------------------------------------------------------------
+
+    def close(self) -> None:
+        """End all sessions, rolling back what is open, and let the rows go. Closing twice is no error.
+
+        Where the node is still in its cluster, it leaves as if it had crashed: the others notice at once, and its rank
+        is missed. ``con.stop()`` is the orderly end.
+
+        Raises:
+            ClusterError: the caller is a callback of the cluster; nothing has happened.
+        """
+        if self.replication is not None:
+            callbacks.refuse("close()")
+        with self._lock:
+            if self._closed:
+                return
+            self._closed = True
+            sessions = list(self._sessions)
+        for session in sessions:  # all at once: none goes on while others are waited for
+            session.wind_up()
+        deadline = monotonic() + _END_TIMEOUT_S
+        for session in sessions:
+            session.end(deadline - monotonic())
+        if self.replication is not None:
+            self.replication.close()
+        self.engine.close()
+        if self.storage is not None:
+            self.storage.close()
+
+    def after_fork(self) -> None:
+        """In a forked process: close without a word."""
+        self._lock = new_reentrant_lock()
+        self._closed = True
+        for session in list(self._sessions):
+            session.after_fork()
+        if self.replication is not None:
+            self.replication.after_fork()
+        if self.storage is not None:
+            self.storage.after_fork()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()

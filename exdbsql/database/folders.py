@@ -1,0 +1,94 @@
+"""Durable databases by their folder: ``connect("path/to/folder")``.
+
+One process has a folder open at a time, and in it one database serves all connections: `connect` a second time gives another session of
+the same one, as programs expect that use a connection per thread. It is closed with its last session.
+
+A folder is made where there is none. One that holds something else is refused, because whoever names it has most likely mistyped.
+"""
+
+from pathlib import Path
+from typing import Any, Final
+
+from exdbsql.common.address import parse_address
+from exdbsql.database.database import Database
+from exdbsql.dbapi.connection import Connection
+from exdbsql.engine.durability.storage import Storage
+from exdbsql.engine.log.wal import is_free
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.locks import new_reentrant_lock
+from exdbsql.schema.errors import InterfaceError, OperationalError
+
+TARGETS: Final = "connect() opens a database in memory, connect('path/to/folder') a durable one, connect('exdb://host:port/') a node over the network"
+
+
+class _FolderDatabase(Database):
+    """A database that is closed with its last session."""
+
+    def __init__(self, path: Path) -> None:
+        storage = Storage.open(path)
+        super().__init__(path.name or str(path), storage.engine, storage=storage)
+        self._path = path
+
+    def forget(self, session: Any) -> None:
+        with _guard:  # first, as `connect_folder` does: a connection may be collected at any moment
+            super().forget(session)
+            if self.n_sessions:
+                return
+            _open.pop(self._path, None)
+            self.close()
+
+    def after_fork(self) -> None:
+        super().after_fork()
+        _open.clear()
+
+
+_open: dict[Path, _FolderDatabase] = {}
+_guard = new_reentrant_lock()
+
+
+def connect_folder(target: str | Path) -> Connection:
+    """A connection to the durable database in a folder, which is made where there is none.
+
+    Raises:
+        InterfaceError: the target is no folder, or one with other things in it; says what was probably meant.
+        OperationalError: 55006, another process has it open; XX001, its files are damaged; 53100, 58030.
+    """
+    path = _checked(target)
+    with _guard:
+        database = _open.get(path)
+        if database is None:
+            database = _open[path] = _FolderDatabase(path)
+        return database.connect()
+
+
+def _checked(target: str | Path) -> Path:
+    """The folder's own path, links followed."""
+    text = str(target)
+    if ":memory:" in text or "\0" in text:
+        raise InterfaceError(f"{text!r} is no folder", hint="connect() opens a database in memory")
+    try:
+        path = Path(target).expanduser().resolve()
+        if not path.exists():
+            _refuse_address(text)
+            return path
+        if not path.is_dir():
+            raise InterfaceError(f"{text!r} is a file, and a database is kept in a folder", hint=TARGETS)
+        if not is_free(path):
+            raise InterfaceError(
+                f"the folder {text!r} holds other things and no database",
+                hint="Name a folder that is empty, or one that does not exist: it is made.",
+            )
+        return path
+    except (OSError, RuntimeError) as problem:  # RuntimeError: "~somebody" without a home
+        raise OperationalError(f"cannot open {text!r}: {problem}", sqlstate=states.IO_ERROR) from problem
+
+
+def _refuse_address(text: str) -> None:
+    """Whoever writes ``host:port`` wants a node, and no new folder of that name."""
+    try:
+        address = parse_address(text)
+    except InterfaceError:
+        return
+    raise InterfaceError(
+        f"there is no folder {text!r}", hint=f"connect('exdb://{address}/') opens a node over the network"
+    )

@@ -1,0 +1,186 @@
+"""Start-up schemas: a dump or an application's schema file becomes a dictionary with seed data.
+
+The script runs in a private in-memory database, so each statement means what it means in a session. The definitions
+and contents of that database are the result. Plain DDL is only parsed: it may use functions that the application
+registers after it has opened the database.
+"""
+
+import logging
+import re
+from dataclasses import dataclass, field, fields
+from pathlib import Path
+from typing import Any, Final
+
+from exdbsql.commands.control import parse_control
+from exdbsql.commands.copy.statement import Copy
+from exdbsql.common.interface import IDLE
+from exdbsql.database.database import Database
+from exdbsql.database.script_reader import ScriptReader
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.ddl.alterations import single_steps
+from exdbsql.engine.durability.seed import Seed
+from exdbsql.engine.query.definitions.date_literals import may_have_styled_dates, with_iso_dates
+from exdbsql.engine.txn.sequences import restarted_by
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.statements import StatementText, first_keywords, split_statements
+from exdbsql.schema.ddl.files import definitions_in, schema_text
+from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
+from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.session.session import Session
+
+log = logging.getLogger("exdbsql")
+
+_IGNORED_COMMAND: Final = re.compile(
+    r"\\(restrict|unrestrict|echo|qecho|timing|pset|(un)?set\s+(ON_ERROR_STOP|ECHO|QUIET|VERBOSITY))\b"
+)
+_CONNECT: Final = re.compile(r"\\(c|connect)\b")
+_DATABASE_STATEMENTS: Final = frozenset((verb, "DATABASE") for verb in ("CREATE", "DROP", "ALTER"))
+_COPY_LINE: Final = re.compile(r", line (\d+)")
+
+
+@dataclass(frozen=True, slots=True)
+class SeededDictionary(Dictionary):
+    """The dictionary of a start-up schema that inserts rows or sets sequences."""
+
+    seed: Seed | None = field(default=None, compare=False, repr=False)
+
+    def changed(self, **parts: Any) -> Dictionary:
+        """Always refused, because the rows would no longer match the definitions."""
+        raise NotSupportedError("a dictionary with seed rows cannot be changed", hint="Add the DDL to the schema file.")
+
+
+def split_seed(dictionary: Dictionary) -> tuple[Dictionary, Seed | None]:
+    """The definitions alone, and the seed data if there is any."""
+    if isinstance(dictionary, SeededDictionary):
+        return Dictionary(**_definitions(dictionary)), dictionary.seed
+    return dictionary, None
+
+
+def _definitions(dictionary: Dictionary) -> dict[str, Any]:
+    return {part.name: getattr(dictionary, part.name) for part in fields(Dictionary)}
+
+
+def load_startup_schema(source: str | Path) -> Dictionary:
+    """Read a start-up schema from a file or a text. Errors carry the file, line and column."""
+    with schema_text(source) as text:
+        dictionary = _plain_definitions(text, source)
+        if dictionary is not None:
+            seed = _restarted_sequences(text)
+        else:
+            with Database("schema", Engine(Dictionary())) as database:
+                _Script(database.open_session(), text).run()
+                seed, dictionary = Seed.of(database.engine), database.dictionary
+    return dictionary if seed is None else SeededDictionary(**_definitions(dictionary), seed=seed)
+
+
+def _plain_definitions(text: str, source: str | Path) -> Dictionary | None:
+    """The dictionary of a script that is plain DDL, or None if the script needs a session."""
+    if all(is_ddl(first_keywords(one.text, 1)) for one in iter(ScriptReader(text).next_statement, None)):
+        try:
+            return None if _has_styled_dates(text) else definitions_in(text, source)
+        except Error as error:  # a session also accepts forms such as OWNER TO and CREATE TABLE AS
+            if error.sqlstate not in (sqlstate.SYNTAX_ERROR, sqlstate.FEATURE_NOT_SUPPORTED):
+                raise
+    return None
+
+
+def _has_styled_dates(ddl: str) -> bool:
+    """Whether a session would rewrite a date constant to ISO 8601, or report an error in a script that may have one."""
+    if not may_have_styled_dates(ddl):
+        return False
+    dictionary = Dictionary()
+    try:
+        for text, _ in split_statements(ddl):
+            if with_iso_dates(text, dictionary) != text:
+                return True
+            dictionary = dictionary.with_all(parse_ddl(text, dictionary.types))
+    except Error:
+        return True
+    return False
+
+
+def _restarted_sequences(ddl: str) -> Seed | None:
+    """The effect of RESTART clauses, which is not part of a dictionary."""
+    if "restart" not in ddl.lower():
+        return None
+    dictionary = Dictionary()
+    upcoming: dict[int, int] = {}
+    for statement in parse_ddl(ddl):
+        for step, made in single_steps(dictionary, statement):
+            upcoming |= restarted_by(step, made)
+            dictionary = made
+    sequences = {name: upcoming[one.id] for name, one in dictionary.sequences.items() if one.id in upcoming}
+    return Seed({}, sequences) if sequences else None
+
+
+class _Script:
+    """One run of a script, which stops at the first error."""
+
+    def __init__(self, session: Session, text: str) -> None:
+        session.autocommit = True
+        self._session = session
+        self._text = text
+        self._reader = ScriptReader(text)
+
+    def run(self) -> None:
+        transaction_start = 0
+        while (statement := self._reader.next_statement()) is not None:
+            if self._session.transaction_state == IDLE:
+                transaction_start = statement.offset
+            try:
+                self._execute(statement.text)
+            except Error as error:
+                self._locate(error, statement)
+                raise
+            for notice in self._session.take_notices():
+                log.info("start-up schema: %s", notice)
+        if self._session.transaction_state != IDLE:
+            raise ProgrammingError(
+                "the schema ends without committing this transaction",
+                sqlstate=sqlstate.ACTIVE_SQL_TRANSACTION,
+                hint="Add COMMIT, or check whether the file is truncated.",
+                position=transaction_start,
+                statement=self._text,
+            )
+
+    def _execute(self, sql: str) -> None:
+        words = first_keywords(sql)
+        if _IGNORED_COMMAND.match(sql) or words == ("SET", "CLIENT_ENCODING"):  # the text is already decoded
+            return
+        if _CONNECT.match(sql) or words in _DATABASE_STATEMENTS:
+            if self._session.engine.dictionary.relation_names():
+                raise NotSupportedError(
+                    "a start-up schema defines one database",
+                    hint="Commands that create, alter, drop or select a database must precede the first table.",
+                )
+            log.info("start-up schema: ignored %s", sql)
+        elif sql.startswith("\\"):
+            raise NotSupportedError(f"the command {sql.split()[0]} is not supported in a start-up schema")
+        elif words[:1] == ("COPY",) and _reads_stdin(sql):
+            self._copy(sql)
+        else:
+            self._session.run(sql)
+
+    def _copy(self, sql: str) -> None:
+        data = self._reader.copy_data()
+        copy = self._session.copy_in(sql)
+        try:
+            copy.write(data.text)
+            copy.finish()
+        except Error as error:
+            if line := _COPY_LINE.search(error.context or ""):
+                rest = data.text.split("\n", int(line[1]) - 1)[-1]
+                error.position, error.statement = data.offset + len(data.text) - len(rest), self._text
+            raise
+
+    def _locate(self, error: Error, statement: StatementText) -> None:
+        """Make the position of the error relative to the whole script."""
+        if error.statement is not self._text:
+            within = error.position if error.statement in (None, statement.text) else None
+            error.position, error.statement = statement.offset + (within or 0), self._text
+
+
+def _reads_stdin(sql: str) -> bool:
+    statement = parse_control(sql)
+    return isinstance(statement, Copy) and statement.is_from and statement.file is None

@@ -1,0 +1,156 @@
+"""The cluster's calls of an :class:`~exdbsql.dbapi.async_connection.AsyncConnection`.
+
+Most of them wait for other nodes, for as long as it takes. So each runs in a thread of its own, and a task that is cancelled leaves it alone:
+what it does to the cluster it does in any case, as if a thread had been hit by Ctrl-C. Over the network it has the connection's turn until it ends,
+for there a connection does one thing at a time.
+"""
+
+import asyncio
+import contextlib
+import threading
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Coroutine, Sequence
+from typing import Any, TypeVar
+
+from exdbsql.cluster.information import ClusterInfo, ExchangeReport, NodeInfo
+from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
+from exdbsql.dbapi.connection import Connection
+from exdbsql.session.session import Session
+
+T = TypeVar("T")
+
+
+class AsyncClusterCalls(ABC):
+    """Those of :class:`Connection`, under their names; what they mean, give and raise is told there."""
+
+    _connection: Connection
+    _loop: asyncio.AbstractEventLoop
+    _here: Session | None
+    _turn: asyncio.Lock
+    _left: asyncio.Task[Any] | None = None
+    """What was last left to itself, because the task that waited for it was cancelled."""
+
+    async def listen(self) -> None:
+        """As :meth:`Connection.listen`, in a thread of its own; ends when the cluster runtime has stopped."""
+        await self._call(self._connection.listen)
+
+    async def stop(self) -> None:
+        """As :meth:`Connection.stop`."""
+        await self._call(self._connection.stop)
+
+    async def barrier(self) -> None:
+        """As :meth:`Connection.barrier`."""
+        await self._call(self._connection.barrier)
+
+    async def attach(self, params: ClusterParams | None = None, *, on_local_changes: str = "error") -> list[str]:
+        """As :meth:`Connection.attach`."""
+        return await self._call(lambda: self._connection.attach(params, on_local_changes=on_local_changes))
+
+    async def detach(self) -> None:
+        """As :meth:`Connection.detach`."""
+        await self._call(self._connection.detach)
+
+    async def force_recovery(self) -> str:
+        """As :meth:`Connection.force_recovery`."""
+        return await self._call(self._connection.force_recovery)
+
+    async def remove_node(self, node_id: int) -> None:
+        """As :meth:`Connection.remove_node`."""
+        await self._call(lambda: self._connection.remove_node(node_id))
+
+    async def set_rank(self, node_id: int, rank: int) -> None:
+        """As :meth:`Connection.set_rank`."""
+        await self._call(lambda: self._connection.set_rank(node_id, rank))
+
+    async def info(self) -> ClusterInfo:
+        """As :meth:`Connection.info`."""
+        return await self._call(self._connection.info)
+
+    async def active_nodes(self) -> list[NodeInfo]:
+        """As :meth:`Connection.active_nodes`."""
+        return await self._call(self._connection.active_nodes)
+
+    async def get_window(self) -> ClusterWindow:
+        """As reading :attr:`Connection.window`."""
+        return await self._call(lambda: self._connection.window)
+
+    async def set_window(self, window: ClusterWindow) -> None:
+        """As setting :attr:`Connection.window`."""
+        await self._call(lambda: setattr(self._connection, "window", window))
+
+    async def scatter(
+        self, tables: Sequence[str] | None = None, nodes: Sequence[int] | None = None, *, on_conflict: str = "error"
+    ) -> ExchangeReport:
+        """As :meth:`Connection.scatter`."""
+        return await self._call(lambda: self._connection.scatter(tables, nodes, on_conflict=on_conflict))
+
+    async def gather(
+        self, tables: Sequence[str] | None = None, nodes: Sequence[int] | None = None, *, on_conflict: str = "error"
+    ) -> ExchangeReport:
+        """As :meth:`Connection.gather`."""
+        return await self._call(lambda: self._connection.gather(tables, nodes, on_conflict=on_conflict))
+
+    async def transaction_status(self, transaction_id: str) -> str:
+        """As :meth:`Connection.transaction_status`."""
+        return await self._call(lambda: self._connection.transaction_status(transaction_id))
+
+    @abstractmethod
+    def _check_loop(self) -> None:
+        """Raise InterfaceError where this is not the connection's loop."""
+
+    async def _call(self, work: Callable[[], T]) -> T:
+        self._check_loop()
+        if self._here is not None:
+            return await self._run_beside(work)
+        return await self._in_turn_to_its_end(self._run_beside(work))
+
+    async def _in_turn_to_its_end(self, work: Coroutine[Any, Any, T]) -> T:
+        """Have `work` done in the connection's turn, which lasts until it ends, also where the task that asked for it is cancelled before."""
+        try:
+            await self._turn.acquire()
+        except BaseException:
+            work.close()
+            raise
+        call = self._loop.create_task(work)
+        call.add_done_callback(self._call_ended)
+        try:
+            return await asyncio.shield(call)
+        except asyncio.CancelledError:
+            self._left = call
+            raise
+
+    def _call_ended(self, call: asyncio.Task[Any]) -> None:
+        self._turn.release()
+        if not call.cancelled():
+            call.exception()  # perhaps nobody else asks for it
+
+    @property
+    def _is_held_up(self) -> bool:
+        """Whether something over the network has the turn that nobody waits for any more, and that may never end."""
+        return self._here is None and self._left is not None and not self._left.done()
+
+    async def _run_beside(self, work: Callable[[], T]) -> T:
+        """In a thread of its own."""
+        self._connection._check_open()
+        loop = self._loop
+        future: asyncio.Future[T] = loop.create_future()
+
+        def settle(value: T | None, error: BaseException | None) -> None:
+            if future.done():
+                return
+            if error is None:
+                future.set_result(value)  # type: ignore[arg-type]  # the value is there where no error is
+            else:
+                future.set_exception(error)
+
+        def run() -> None:
+            value, error = None, None
+            try:
+                value = work()
+            except BaseException as problem:  # noqa: BLE001  it is raised where it was awaited
+                error = problem
+            with contextlib.suppress(RuntimeError):  # the loop has ended meanwhile
+                loop.call_soon_threadsafe(settle, value, error)
+
+        threading.Thread(target=run, name="exdbsql-async-call", daemon=True).start()
+        return await future

@@ -1,0 +1,342 @@
+"""Connections for asyncio: :class:`AsyncConnection`, the same as :class:`~exdbsql.dbapi.connection.Connection` with calls that are awaited.
+
+Names and meaning are those of the plain connection, as psycopg 3 has it for its own
+(https://www.psycopg.org/psycopg3/docs/advanced/async.html). What differs is where things run:
+
+- A statement that surely ends soon (it reads or changes rows by their keys, see :mod:`exdbsql.engine.query.short_statements`) and a commit of few rows
+  run in the loop's own thread, as fibers (:mod:`exdbsql.cluster.threads.fibers`): a commit that waits for the cluster holds up nobody, and a
+  hundred of them cost no change of threads.
+- Everything else of a database in this process, and all of a remote one, runs in a thread that the connection has for itself.
+
+One task uses a connection at a time; others wait for their turn. A task that is cancelled stops its statement. Its commit it does not
+stop: that ends by itself, one way or the other, as it does when Ctrl-C hits a thread that commits.
+"""
+
+import asyncio
+import contextlib
+import inspect
+import sys
+from asyncio import _get_running_loop
+from collections.abc import Awaitable, Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextvars import ContextVar
+from types import TracebackType
+from typing import Any, Final, NoReturn, Self, TypeVar
+
+from exdbsql.cluster.threads import fibers
+from exdbsql.cluster.threads.fibers import Fiber, Fibers
+from exdbsql.common.interface import DISCONNECTED
+from exdbsql.common.result import Parameters
+from exdbsql.dbapi.async_cluster_calls import AsyncClusterCalls
+from exdbsql.dbapi.async_cursor import AsyncCursor
+from exdbsql.dbapi.connection import Connection
+from exdbsql.dbapi.retry import check_arguments, pauses, run_transaction, within_another
+from exdbsql.dbapi.row_factories import RowFactory
+from exdbsql.schema.errors import InterfaceError, OperationalError
+from exdbsql.session.session import Session
+
+T = TypeVar("T")
+
+_THREAD_NAME: Final = "exdbsql-async"
+_SHARE: Final = 128
+"""Statements that end at once, one after another, before the loop comes round: else a task of nothing but these would hear of no timeout,
+and let no other task run."""
+_CANCEL_AGAIN_S: Final = 0.05
+"""How long to wait for a statement that was told to stop before it is told again: it may not have begun then."""
+
+_within: Final[ContextVar[tuple[object, ...]]] = ContextVar("exdbsql_within", default=())
+"""The calls of `run_transaction` in which the caller is, or was begun: a task has this from whoever made it, and may outlive that."""
+
+
+class AsyncConnection(AsyncClusterCalls):
+    """One session with a database, for the tasks of one event loop. Made by :func:`exdbsql.connect_async` and :meth:`Database.connect_async`.
+
+    Raises:
+        InterfaceError: no event loop runs in this thread.
+    """
+
+    def __init__(self, connection: Connection) -> None:
+        try:
+            loop = asyncio.get_running_loop()
+        except RuntimeError:
+            raise InterfaceError(
+                "an AsyncConnection is made where an event loop runs", hint="call it within asyncio.run()"
+            ) from None
+        self._connection = connection
+        session = self._session = connection.session
+        self._here = session if isinstance(session, Session) else None
+        self._turn = asyncio.Lock()
+        self._transaction = asyncio.Lock()
+        self._transaction_call: object = None
+        self._share = _SHARE
+        self._threads: ThreadPoolExecutor | None = None
+        self._loop = loop
+        self._fibers: Fibers | None = fibers.borrow(loop)
+
+    # --- where things run --------------------------------------------------------------------------------------------
+
+    def answers_at_once(self, sql: str, parameters: Parameters = None) -> bool:
+        """Whether this statement may run here and now: it is the connection's turn, and there is nothing to wait for."""
+        self._share -= 1
+        session = self._here
+        return (
+            session is not None
+            and self._share > 0
+            and not self._turn.locked()
+            and _get_running_loop() is self._loop
+            and session.answers_at_once(sql, parameters)
+        )
+
+    async def run(self, work: Callable[[], T], *, statement: tuple[str, Parameters] | None = None) -> T:
+        """In this connection's turn: for cursors. `statement` is what `work` runs, where that is one, with its parameters."""
+        self._check_loop()
+        if self._share <= 0:
+            self._share = _SHARE
+            await asyncio.sleep(0)
+        async with self._turn:
+            session = self._here
+            if session is not None and statement is not None and session.is_short(*statement):
+                return await self._in_fiber(work)
+            return await self._in_thread(work)
+
+    def _check_loop(self) -> None:
+        """Raise InterfaceError where this is not the connection's loop: nothing of it may be touched elsewhere."""
+        if _get_running_loop() is not self._loop:
+            raise InterfaceError(
+                "an AsyncConnection is for the event loop in which it was made, and this is another one",
+                hint="connect within each loop: database.connect_async()",
+            )
+
+    async def _in_fiber(self, work: Callable[[], T]) -> T:
+        self._connection._check_open()
+        assert self._fibers is not None
+        return await self._fibers.run(work)
+
+    async def _in_thread(self, work: Callable[[], T]) -> T:
+        """In the thread of this connection. A cancellation stops the statement there, and waits for its end."""
+        self._connection._check_open()
+        if self._threads is None:
+            self._threads = ThreadPoolExecutor(1, _THREAD_NAME)
+        future = self._loop.run_in_executor(self._threads, work)
+        try:
+            return await asyncio.shield(future)
+        except asyncio.CancelledError:
+            while not future.done():
+                self._session.cancel()  # not the connection, which refuses while it closes
+                with contextlib.suppress(asyncio.CancelledError):
+                    await asyncio.wait([future], timeout=_CANCEL_AGAIN_S)
+            future.exception()  # nobody else asks for it
+            raise
+
+    # --- statements --------------------------------------------------------------------------------------------------
+
+    def cursor(self, row_factory: RowFactory | None = None) -> AsyncCursor:
+        """As :meth:`Connection.cursor`; not awaited."""
+        return AsyncCursor(self, self._connection.cursor(row_factory))
+
+    async def execute(self, sql: str, parameters: Parameters = None) -> AsyncCursor:
+        """Run one statement on a new cursor, and return that."""
+        return await self.cursor().execute(sql, parameters)
+
+    async def executemany(self, sql: str, parameters: Sequence[Any]) -> AsyncCursor:
+        """The same for :meth:`AsyncCursor.executemany`."""
+        return await self.cursor().executemany(sql, parameters)
+
+    async def commit(self) -> None:
+        """Commit the open transaction, if there is one; errors as :meth:`Connection.commit`."""
+        self._check_loop()
+        async with self._turn:
+            if self._here is None:
+                await self._in_thread(self._connection.commit)
+                return
+            if self._fibers is not None and self._here.commits_soon:
+                await self._fibers.run(self._connection.commit)
+                return
+        await self._in_turn_to_its_end(self._in_thread(self._connection.commit))
+
+    async def rollback(self) -> None:
+        """Undo the open transaction, if there is one."""
+        self._check_loop()
+        async with self._turn:
+            if self._here is not None:
+                self._connection.rollback()
+            else:
+                await self._in_thread(self._connection.rollback)
+
+    async def set_autocommit(self, value: bool) -> None:
+        """Set `autocommit`."""
+
+        def work() -> None:
+            self._connection.autocommit = value
+
+        self._check_loop()
+        async with self._turn:
+            if self._here is not None:
+                work()
+            else:
+                await self._in_thread(work)
+
+    async def run_transaction(
+        self,
+        work: Callable[[Self], Awaitable[T]],
+        *,
+        retries: int = 10,
+        isolation: str | None = None,
+        first_pause_s: float = 0.002,
+        longest_pause_s: float = 1.0,
+    ) -> T:
+        """Run an asynchronous function as one transaction, and commit it; again where another try may succeed.
+
+        Tasks that call this for one connection take turns, each with a whole transaction. Everything else is as in
+        :meth:`Connection.run_transaction`.
+        """
+        self._check_loop()
+        self._connection._check_open()
+        check_arguments(work, retries, isolation, first_pause_s, longest_pause_s)
+        waits = pauses(retries, first_pause_s, longest_pause_s)
+        bridge = _Bridge(self)
+
+        def once() -> T:
+            begun = work(self)
+            if not inspect.isawaitable(begun):
+                raise InterfaceError(
+                    "run_transaction: expected an asynchronous function", hint="async def work(con): ..."
+                )
+            return _fiber().ask(begun)
+
+        within = _within.get()
+        if self._transaction_call in within:  # it would wait for itself
+            raise within_another()
+        async with self._transaction:
+            call = self._transaction_call = object()
+            before = _within.set((*within, call))
+            try:
+                return await self._in_fiber(lambda: run_transaction(bridge, once, isolation, waits, bridge.resume))
+            finally:
+                _within.reset(before)
+                self._transaction_call = None
+
+    def cancel(self) -> None:
+        """Stop the statement that runs now; not awaited. It raises OperationalError (57014) where it is awaited."""
+        self._connection.cancel()
+
+    async def close(self) -> None:
+        """Roll back what is open, and end the session.
+
+        Raises:
+            InterfaceError: the connection is closed already; or this is another loop.
+        """
+        self._check_loop()
+        if self._is_held_up:  # its end is that of the connection; the node rolls back what is open
+            self._connection.close()
+            self._let_go()
+            return
+        async with self._turn:
+            self._connection._check_open()
+            try:
+                await self._in_thread(self._connection.close)
+            finally:
+                self._let_go()
+
+    def _let_go(self) -> None:
+        threads, self._threads = self._threads, None
+        if threads is not None:
+            threads.shutdown(wait=False)
+        borrowed, self._fibers = self._fibers, None
+        if borrowed is not None:
+            fibers.give_back(borrowed)
+
+    def __del__(self) -> None:
+        """A connection that was forgotten gives back what it has of the loop, in the loop's thread; at the end of the program nobody wants it."""
+        borrowed: Fibers | None = getattr(self, "_fibers", None)
+        if borrowed is not None and not sys.is_finalizing():
+            try:
+                self._loop.call_soon_threadsafe(fibers.give_back, borrowed)
+            except RuntimeError:  # it is closed
+                fibers.give_back(borrowed)
+
+    # --- what can be asked -------------------------------------------------------------------------------------------
+
+    @property
+    def closed(self) -> bool:
+        """Whether `close` was called."""
+        return self._connection.closed
+
+    @property
+    def autocommit(self) -> bool:
+        """Whether each statement is a transaction of its own; :meth:`set_autocommit` changes it."""
+        return self._connection.autocommit
+
+    @property
+    def transaction_state(self) -> str:
+        """ "idle", "open", "failed" or "disconnected"."""
+        return self._connection.transaction_state
+
+    @property
+    def target_description(self) -> tuple[str, int | None]:
+        """The database's name, and the node's id where it is in a cluster."""
+        return self._connection.target_description
+
+    def take_notices(self) -> list[str]:
+        """Return and clear the notices received so far; see :meth:`Connection.take_notices`."""
+        return self._connection.take_notices()
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError("a connection cannot be copied or pickled; connect again")
+
+    async def __aenter__(self) -> Self:
+        self._connection._check_open()
+        return self
+
+    async def __aexit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        try:
+            ends_by_closing = kind is not None and self._is_held_up
+            if not (self._connection.closed or ends_by_closing or self._connection.transaction_state == DISCONNECTED):
+                if kind is None:
+                    await self.commit()
+                else:
+                    with contextlib.suppress(OperationalError):  # it is lost; what the block has raised says more
+                        await self.rollback()
+        finally:
+            if not self._connection.closed:
+                await self.close()
+
+
+class _Bridge:
+    """A connection as :mod:`exdbsql.dbapi.retry` knows it, for code that runs in a fiber: what is awaited, the fiber's coroutine awaits."""
+
+    def __init__(self, connection: AsyncConnection) -> None:
+        self._connection = connection
+
+    @property
+    def autocommit(self) -> bool:
+        return self._connection.autocommit
+
+    @property
+    def transaction_state(self) -> str:
+        return self._connection.transaction_state
+
+    def execute(self, sql: str) -> object:
+        return _fiber().ask(self._connection.execute(sql))
+
+    def commit(self) -> None:
+        _fiber().ask(self._connection.commit())
+
+    def rollback(self) -> None:
+        _fiber().ask(self._connection.rollback())
+
+    def transaction_status(self, transaction_id: str) -> str:
+        return _fiber().ask(self._connection.transaction_status(transaction_id))
+
+    def resume(self) -> bool:
+        """Go on at another node."""
+        resume: Callable[[], bool] | None = getattr(self._connection._connection.session, "resume", None)
+        return resume is not None and _fiber().ask(self._connection.run(resume))
+
+
+def _fiber() -> Fiber:
+    fiber = fibers.current()
+    assert fiber is not None
+    return fiber

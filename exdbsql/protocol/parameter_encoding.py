@@ -1,0 +1,68 @@
+"""What a client makes of a program's statements and parameters before they are sent."""
+
+import re
+from collections.abc import Sequence
+from typing import Any, Final
+
+from exdbsql.engine.query.semantics.parameters import no_sequence
+from exdbsql.protocol.messages import COMMITTING, NAMED
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import InterfaceError, InternalError, ProgrammingError
+from exdbsql.schema.types import codec
+
+_SPACE: Final = r"(?:\s|--[^\r\n]*[\r\n]|/\*.*?\*/)"
+_COMMIT: Final = re.compile(rf"{_SPACE}*(?:commit|end)\b", re.IGNORECASE | re.DOTALL)
+_CHANGE: Final = re.compile(
+    rf"{_SPACE}*(?:(?:insert\s+into|update|delete\s+from|merge\s+into)\s+([^\s(]+)|(with\s+[^\s(]+))",
+    re.IGNORECASE | re.DOTALL,
+)
+
+
+def may_commit(operation: str, arguments: Sequence[Any], *, alone: bool) -> bool:
+    """Whether a request may commit something, so that its outcome is not known where its answer is lost; `alone`: each
+    statement is a transaction of its own."""
+    if operation == "commit":
+        return True
+    if operation.removesuffix(NAMED) not in COMMITTING:
+        return False
+    return alone or (operation == "execute" and _COMMIT.match(arguments[0]) is not None)
+
+
+def changed_by(sql: str) -> str | None:
+    """What a statement that may change rows says of which, for who remembers something of the table; None of any other."""
+    found = _CHANGE.match(sql)
+    return None if found is None else found[found.lastindex or 0].lower()
+
+
+def check_text(sql: object) -> None:
+    """Refuse what is no text of a statement; InterfaceError."""
+    if not isinstance(sql, str):
+        raise InterfaceError(f"a statement is a str, not {type(sql).__name__}")
+
+
+def sendable(parameters: Any) -> Any:
+    """Parameters as the codec takes them: a list, a dict or None."""
+    if parameters is None or isinstance(parameters, (list, tuple, dict)):
+        return parameters
+    if isinstance(parameters, (str, bytes, set, frozenset)) or not hasattr(parameters, "__len__"):
+        raise no_sequence(parameters)
+    return dict(parameters) if hasattr(parameters, "keys") else list(parameters)
+
+
+def packed(rows: Sequence[Any]) -> bytes:
+    """Rows of parameters as one piece.
+
+    Raises:
+        ProgrammingError: a value that is none of SQL's.
+    """
+    try:
+        return codec.pack_rows(rows)
+    except InternalError as error:
+        raise no_sql_value(error) from error
+
+
+def no_sql_value(error: InternalError) -> ProgrammingError:
+    """The error of a parameter that the codec does not take."""
+    return ProgrammingError(
+        f"a parameter is no SQL value: {error.message.rpartition(': ')[2]}", sqlstate=states.DATATYPE_MISMATCH
+    )

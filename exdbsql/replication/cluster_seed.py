@@ -1,0 +1,78 @@
+"""How a new cluster commits its seed data exactly once.
+
+While the log has no command, a node with seed data does not become ready and proposes the data as one transaction.
+Several nodes may do so, each with its own values for now() and random(). The transaction creates and drops a sequence,
+which uses up an object id and so changes the fingerprint of the dictionary. Every later proposal carries the original
+fingerprint and fails certification. The entry is an ordinary transaction with DDL, so it needs no feature level.
+"""
+
+from typing import Final
+
+from exdbsql.cluster.host.node import COMMAND_LIMIT
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.ddl.ddl_commits import fingerprint
+from exdbsql.engine.durability.seed import Seed
+from exdbsql.engine.txn.commits import DefinitionChange, PreparedCommit
+from exdbsql.engine.txn.write_set import write_set_of
+from exdbsql.replication import commit_ids
+from exdbsql.replication.state_machine import transaction_command
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import NotSupportedError, OperationalError
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import TableKind
+
+_TOKEN: Final = bytes(commit_ids.NAME_BYTES)
+
+
+class ClusterSeed:
+    """The seed data of one node.
+
+    Raises:
+        NotSupportedError: the data has rows for a DISTRIBUTED table.
+    """
+
+    def __init__(self, seed: Seed, dictionary: Dictionary) -> None:
+        for name in seed.tables:
+            if dictionary.tables[name].kind is TableKind.DISTRIBUTED:
+                raise NotSupportedError(
+                    f'the start-up schema of a cluster cannot insert rows into the DISTRIBUTED table "{name}"',
+                    detail="Each node would insert its own copy, and the copies would conflict in SCATTER and GATHER.",
+                    hint="Insert the rows on one node after the cluster has started, and SCATTER them.",
+                )
+        self.data = seed
+        self._digest = dictionary.digest()
+        self._command: bytes | None = None
+
+    def pending_command(self, engine: Engine) -> bytes | None:
+        """The command that inserts the data, or None if `engine` is not at the start of a log with these definitions.
+
+        Raises:
+            OperationalError: the rows exceed the memory limit (53200) or the size of a transaction (54000).
+        """
+        if engine.applied_position:
+            self._command = None
+        elif self._command is None and engine.dictionary.digest() == self._digest:
+            self._command = self._make_command(engine)
+        return self._command
+
+    def _make_command(self, engine: Engine) -> bytes:
+        dictionary = engine.dictionary
+        definitions = DefinitionChange(
+            fingerprint(dictionary), _use_up_an_id(dictionary), self.data.sequences_by_id(engine), dictionary
+        )
+        rows = write_set_of(self.data.changes(engine, {TableKind.REPLICATED}), 0)
+        command = transaction_command(_TOKEN, PreparedCommit(rows, definitions=definitions))
+        if len(command) > COMMAND_LIMIT:
+            raise OperationalError(
+                f"the seed rows take {len(command)} bytes, but a transaction in a cluster is limited to {COMMAND_LIMIT}",
+                sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED,
+                hint="Start the cluster with the definitions only, and load the rows with exdbsql shell -f.",
+            )
+        return command
+
+
+def _use_up_an_id(dictionary: Dictionary) -> tuple[str, ...]:
+    name, taken = "exdbsql_seed", dictionary.relation_names() | dictionary.types.keys()
+    while name in taken:
+        name += "_"
+    return f"CREATE SEQUENCE {name}", f"DROP SEQUENCE {name}"

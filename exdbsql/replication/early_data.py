@@ -1,0 +1,332 @@
+"""EARLY_DATA_SEND: the rows of a large transaction travel while it still runs, before its commit is decided.
+
+After a statement that has left many new rows in the transaction's buffer, these go into the replicated log as *parts*.
+A part changes no table: every node puts it by, under the transaction's token. The commit then carries what the parts do
+not say already (rows that came or changed since, keys that were taken back) and the number of parts, and each node puts the
+whole together and certifies it as any other write set. So a verdict still depends on the log alone (R2); parts that are
+missing there make the commit void, alike on every node, and the origin does not propose it before it has seen its parts
+come out of the log. The origin does not read its own parts again: they are what it has sent.
+
+Parts of a transaction that was rolled back are dropped by an entry; those whose origin crashed go with the first part of its next life, after
+`KEPT_POSITIONS` entries of the log, or when all parts together pass `KEPT_BYTES`, the oldest first.
+"""
+
+import itertools
+import secrets
+import weakref
+from collections import OrderedDict
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from itertools import islice
+from typing import Any, Final, Protocol
+
+from exdbsql.cluster.state_machine import Part
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn.commits import changes_of
+from exdbsql.engine.txn.overlay import Overlay
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.write_set import TableWrites, WriteSet, key_from_wire, rows_by_key
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import Error, OperationalError, ProtocolError
+from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.types import codec
+
+FROM_ROWS: Final = 100
+"""So many new rows are worth a part. The first one has no more, the next ones as many as make `PART_BYTES`, at most `MOST_ROWS`."""
+PART_BYTES: Final = 128 * 1024
+MOST_ROWS: Final = 10_000
+WAITING_PARTS: Final = 32
+"""So many parts may be on their way before the transaction waits for the oldest."""
+KEPT_POSITIONS: Final = 100_000
+KEPT_BYTES: Final = 256 * 1024 * 1024
+SENT_BYTES: Final = KEPT_BYTES // 2
+"""So much of one transaction goes ahead: with more, its own parts would push each other out, at every try. The rest is for its commit."""
+
+PART: Final = "part"
+COMMIT: Final = "commit of parts"
+DROP: Final = "drop parts"
+
+
+_NODE_BYTES: Final = 4
+_LIFE_BYTES: Final = 8
+
+
+def new_life(node_id: int) -> bytes:
+    """What the tokens of a node's transactions begin with, from now until it sends ahead anew: the node, and a random number."""
+    return node_id.to_bytes(_NODE_BYTES, "big") + secrets.token_bytes(_LIFE_BYTES - _NODE_BYTES)
+
+
+class Sending(Protocol):
+    """A command on its way into the log."""
+
+    def wait(self, timeout_s: float | None = None) -> bool:
+        """Wait for its outcome."""
+        ...
+
+    @property
+    def result(self) -> object:
+        """What applying it gave, or an error."""
+        ...
+
+
+class Sender(Protocol):
+    """Puts commands into the log without waiting."""
+
+    def send_ahead(self, command: bytes) -> Sending: ...
+
+
+@dataclass(slots=True)
+class _SentRows:
+    """What has gone ahead of one table's rows.
+
+    Attributes:
+        rewritten: of the buffer when the first part left.
+        chunks: the rows of each part.
+        count: of these rows.
+    """
+
+    rewritten: int
+    chunks: list[dict[Key, Row | None]] = field(default_factory=list)
+    count: int = 0
+
+    def all(self) -> dict[Key, Row | None]:
+        """The rows by key."""
+        rows: dict[Key, Row | None] = {}
+        for chunk in self.chunks:
+            rows.update(chunk)
+        return rows
+
+    def missing(self, writes: Mapping[Key, Row | None], *, same: bool) -> list[tuple[Key, Row | None]]:
+        """What `writes` has under other keys. `same`: they begin with what has gone ahead."""
+        if same:
+            items = reversed(writes.items())  # type: ignore[call-overload]  # the mapping is a dictionary
+            new = list(islice(items, len(writes) - self.count))
+            new.reverse()
+            return new
+        known = self.all()
+        return [(key, row) for key, row in writes.items() if key not in known]
+
+
+@dataclass(slots=True, weakref_slot=True)
+class _Sent:
+    """What has gone ahead of one transaction.
+
+    Attributes:
+        data_bytes: of all its parts.
+        same: at its end, the tables whose buffers still begin with what has gone ahead.
+        whole: the transaction's write set, once its commit is proposed; `rest` what the commit carries of that.
+    """
+
+    token: bytes
+    tables: dict[int, _SentRows] = field(default_factory=dict)
+    sendings: list[Sending] = field(default_factory=list)
+    rows_per_part: int = FROM_ROWS
+    data_bytes: int = 0
+    same: set[int] = field(default_factory=set)
+    whole: WriteSet | None = None
+    rest: tuple[list[Any], bytes] | None = None
+
+    def arrived(self) -> bool:
+        """Wait until all parts came out of the log; whether they did."""
+        for sending in self.sendings:
+            sending.wait()
+        return not any(isinstance(sending.result, Exception) for sending in self.sendings)
+
+    def command(self, token: bytes, write_set: WriteSet) -> list[Any]:
+        """The commit, with what the parts do not say."""
+        rest, taken_back = [], []
+        for writes in write_set.tables:
+            sent = self.tables.pop(writes.table_id, _SentRows(0))
+            gone: list[Key] = []
+            if writes.table_id in self.same:
+                new = dict(sent.missing(writes.rows, same=True))
+            else:
+                known = sent.all()
+                new = {key: row for key, row in writes.rows.items() if key not in known or known[key] is not row}
+                gone = [key for key in known if key not in writes.rows]
+            rest.append(TableWrites(writes.table_id, writes.shape, new))
+            taken_back.append([writes.table_id, gone])
+        left = WriteSet(write_set.snapshot_position, tuple(rest), write_set.guards).to_bytes()
+        self.whole, self.rest = write_set, (taken_back, left)
+        return [COMMIT, token, self.token, len(self.sendings), taken_back, left]
+
+
+class EarlyData:
+    """The origin's side: what of which transaction has gone ahead. Any thread may call, one at a time for a transaction.
+
+    Args:
+        sender: puts the parts into the log.
+        life: what `new_life` gave.
+    """
+
+    def __init__(self, sender: Sender, life: bytes) -> None:
+        self._sender = sender
+        self._life = life
+        self._numbers = itertools.count()
+        self._sent: dict[Transaction, _Sent] = {}
+        self._ending: weakref.WeakValueDictionary[bytes, _Sent] = weakref.WeakValueDictionary()
+
+    def after_statement(self, transaction: Transaction) -> None:
+        """Send what is new, if it is much. Errors of the network are found at the commit, which then carries everything."""
+        if transaction.catalog is not None:
+            return
+        sent = self._sent.get(transaction)
+        if sent is not None and sent.data_bytes >= SENT_BYTES:
+            return
+        for store, writes in changes_of(transaction):
+            if store.kind is not TableKind.REPLICATED:
+                continue
+            known = None if sent is None else sent.tables.get(store.definition.id)
+            if len(writes) < (0 if known is None else known.count) + FROM_ROWS:
+                continue
+            if sent is None:
+                sent = self._sent[transaction] = _Sent(self._life + next(self._numbers).to_bytes(8, "big"))
+            self._send_new(sent, transaction.by_table[store])
+
+    def _send_new(self, sent: _Sent, overlay: Overlay) -> None:
+        table_id, writes = overlay.store.definition.id, overlay.writes
+        known = sent.tables.get(table_id)
+        if known is None:
+            known = sent.tables[table_id] = _SentRows(overlay.rewritten)
+        new = known.missing(writes, same=known.rewritten == overlay.rewritten)
+        done = 0
+        while done < len(new) and sent.data_bytes < SENT_BYTES:
+            some = dict(new[done : done + sent.rows_per_part])
+            done += len(some)
+            data = codec.pack([table_id, list(some), list(some.values())])
+            if len(sent.sendings) >= WAITING_PARTS:
+                sent.sendings[-WAITING_PARTS].wait()
+            sent.sendings.append(self._sender.send_ahead(codec.pack([PART, sent.token, data])))
+            known.chunks.append(some)
+            known.count += len(some)
+            sent.data_bytes += len(data)
+            sent.rows_per_part = max(1, min(MOST_ROWS, len(some) * PART_BYTES // len(data)))
+
+    def take(self, transaction: Transaction) -> _Sent | None:
+        """The transaction is about to commit, or over."""
+        sent = self._sent.pop(transaction, None)
+        if sent is not None:
+            self._ending[sent.token] = sent
+            for store, overlay in transaction.by_table.items():
+                known = sent.tables.get(store.definition.id)
+                if known is not None and known.rewritten == overlay.rewritten:
+                    sent.same.add(store.definition.id)
+        return sent
+
+    def own(self, token: bytes, taken_back: list[Any], rest: bytes) -> WriteSet | None:
+        """The write set of a commit that this node has just proposed, told by what it carries; None for any other."""
+        sent = self._ending.get(token)
+        return None if sent is None or sent.rest != (taken_back, rest) else sent.whole
+
+    def drop(self, sent: _Sent | None) -> None:
+        """Nobody will ask for these parts."""
+        if sent is not None:
+            self._sender.send_ahead(codec.pack([DROP, sent.token]))
+
+
+@dataclass(slots=True)
+class _Kept:
+    position: int
+    data: list[bytes]
+
+
+class Parts:
+    """Every node's side: parts that were applied, by token. A part of the replicated state (R2)."""
+
+    def __init__(self) -> None:
+        self._kept: OrderedDict[bytes, _Kept] = OrderedDict()
+        self._bytes = 0
+
+    def __len__(self) -> int:
+        return len(self._kept)
+
+    def add(self, position: int, token: bytes, data: bytes) -> Part:
+        """Put a part by."""
+        kept = self._kept.get(token)
+        if kept is None:
+            self._drop_former_lives(token)
+            kept = self._kept[token] = _Kept(position, [])
+        kept.position = position
+        kept.data.append(data)
+        self._bytes += len(data)
+        self._kept.move_to_end(token)
+        while self._kept:
+            oldest, first = next(iter(self._kept.items()))
+            if first.position >= position - KEPT_POSITIONS and self._bytes <= KEPT_BYTES:
+                break
+            self.drop(oldest)
+        return Part()
+
+    def _drop_former_lives(self, token: bytes) -> None:
+        """A node begins a transaction: what it had under way in an earlier life is void by now."""
+        node, life = token[:_NODE_BYTES], token[:_LIFE_BYTES]
+        for former in [one for one in self._kept if one.startswith(node) and not one.startswith(life)]:
+            self.drop(former)
+
+    def drop(self, token: bytes) -> Part:
+        """Forget the parts of a transaction."""
+        kept = self._kept.pop(token, None)
+        if kept is not None:
+            self._bytes -= sum(map(len, kept.data))
+        return Part()
+
+    def take(self, token: bytes, count: int) -> list[bytes] | Error:
+        """The parts of a commit, which nobody will ask for again; the error that makes it void where some are missing."""
+        kept = self._kept.get(token)
+        self.drop(token)
+        if kept is None or len(kept.data) != count:
+            return OperationalError(
+                "rows that were sent ahead of this commit were given up",
+                sqlstate=states.SERIALIZATION_FAILURE,
+                hint="run the transaction again",
+                retryable=True,
+            )
+        return kept.data
+
+    def chunks(self) -> Iterator[bytes]:
+        """For a snapshot: how many chunks there are, then as many; later changes do not disturb it."""
+        rows = [[token, kept.position, data] for token, kept in self._kept.items() for data in kept.data]
+        return itertools.chain([codec.pack([PART, len(rows)])], map(codec.pack, rows))
+
+    @classmethod
+    def from_chunks(cls, chunks: Iterator[bytes]) -> "Parts":
+        """What `chunks` gave, taken off the beginning of a snapshot. Raises ProtocolError."""
+        made = cls()
+        try:
+            kind, count = codec.unpack(next(chunks))
+            if kind != PART:
+                raise ValueError("the snapshot begins with something else")
+            for _ in range(count):
+                token, position, data = codec.unpack(next(chunks))
+                kept = made._kept.setdefault(token, _Kept(position, []))
+                kept.data.append(data)
+                made._bytes += len(data)
+        except (ValueError, TypeError, StopIteration) as problem:
+            raise ProtocolError(f"these bytes are no snapshot: {problem}") from problem
+        return made
+
+
+def put_together(parts: list[bytes], taken_back: list[Any], rest: WriteSet) -> WriteSet:
+    """The write set of a commit. Raises ProtocolError."""
+    tables = _read_parts(parts, taken_back)
+    whole = []
+    for writes in rest.tables:
+        rows = tables.pop(writes.table_id, {})
+        rows.update(writes.rows)
+        whole.append(TableWrites(writes.table_id, writes.shape, rows))
+    return WriteSet(rest.snapshot_position, tuple(whole), rest.guards)
+
+
+def _read_parts(parts: list[bytes], taken_back: list[Any]) -> dict[int, dict[Key, Row | None]]:
+    """By table, the rows of all parts but those that were taken back. Raises ProtocolError."""
+    tables: dict[int, dict[Key, Row | None]] = {}
+    try:
+        for data in parts:
+            table_id, keys, rows = codec.unpack_tuples(data)
+            tables.setdefault(table_id, {}).update(rows_by_key(keys, rows))
+        for table_id, keys in taken_back:
+            for key in map(key_from_wire, keys):
+                tables.get(table_id, {}).pop(key, None)
+    except (TypeError, ValueError) as problem:
+        raise ProtocolError(f"these bytes are no rows: {problem}") from problem
+    return tables

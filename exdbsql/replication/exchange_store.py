@@ -1,0 +1,60 @@
+"""The engine's DISTRIBUTED tables in the form that the cluster asks for.
+
+Engine and cluster do not know each other, so each has a class of its own for what travels; this is where one becomes the
+other. Everything else is passed on.
+"""
+
+from collections.abc import Callable, Sequence
+
+from exdbsql.cluster.state_machine import TableShipment, Vector
+from exdbsql.engine.replication.distributed import Exchange
+
+
+class ClusterExchangeStore:
+    """The :class:`~exdbsql.cluster.state_machine.ExchangeStore` over an engine.
+
+    Args:
+        exchange: the engine's part.
+        sync: returns when the disk of a durable node has what the engine has written; None in memory.
+    """
+
+    def __init__(self, exchange: Exchange, sync: Callable[[], None] | None = None) -> None:
+        self.vectors = exchange.vectors
+        self.distributed_tables = exchange.distributed_tables
+        self.forget_tombstones = exchange.forget_tombstones
+        self.kept = exchange.kept
+        self._exchange = exchange
+        self._sync = sync
+
+    def keep(self, operation: str) -> bool:
+        """A prepared operation has to outlive this process, if the node is durable."""
+        if self._sync is None:
+            return True
+        is_written = self._exchange.keep(operation)
+        if is_written:
+            self._sync()
+        return is_written
+
+    def finish(self, operation: str, commit: bool) -> None:
+        """The verdict: take the rows, or drop them. Whoever asked for them hears of it when a crash cannot take them back."""
+        self._exchange.finish(operation, commit)
+        if commit and self._sync is not None:
+            self._sync()
+
+    def changes_unknown_to(self, table: str, vector: Vector) -> TableShipment:
+        """All rows and tombstones of `table` that `vector` does not cover. A durable node has them on its disk before others do: a commit that it
+        had to take up once more from the log would get other dots (R10)."""
+        shipment = self._exchange.changes_unknown_to(table, vector)
+        if self._sync is not None:
+            self._sync()
+        return TableShipment(shipment.table, shipment.vector, shipment.changes, shipment.form)
+
+    def prepare(
+        self, operation: str, shipped: Sequence[tuple[int, Sequence[TableShipment]]], keep: str | None
+    ) -> list[dict[str, int]]:
+        """Validate incoming rows and set their keys aside until the verdict."""
+        return self._exchange.prepare_all(operation, shipped, keep)
+
+    def has_tombstones(self, table: str) -> bool:
+        """Whether deleted rows of a table are remembered."""
+        return self._exchange.tombstones(table) > 0

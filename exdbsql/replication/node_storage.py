@@ -1,0 +1,611 @@
+"""Where a durable node of a cluster keeps its part of the replicated log, and the rows that are its own.
+
+The cluster says what of the log has to be on the disk and when (:mod:`exdbsql.cluster.replica.disk`); the engine writes the changes of LOCAL and
+DISTRIBUTED tables (:mod:`exdbsql.engine.log.redo`). Both go into one write-ahead log, for the order between them matters: a local change is of tables as
+the entries before it have made them. Beside the records of the engine there are::
+
+    ["save", term, vote, its incarnation, first index, entries, committed, cluster]
+    ["prepared", position, token, changes, texts] the own part of a commit that is on its way through the log, and its DDL
+    ["dropped", position, token]                  that commit is void
+    ["joined", position]                          changes to replicated tables before this have been dealt with
+
+A checkpoint begins with ``["node", schema, base, is alone, has changed alone, id]``: the schema as the program gave it, the definitions
+that the log begins from, and whose it is. Then come the replicated state (``["state", index, term, configuration]``, ``["piece", bytes]``) and the log behind it, if there
+is any, and last an image of the own tables.
+
+A start reads all that, and does it again in order: state, entries, and between them the own changes. So the node shows its rows at once, with
+or without the others.
+
+Three times the log does not say what the engine holds:
+
+- *Alone*: the node has left its cluster, and its replicated tables are its own for the time being. The image is then of all tables.
+- *Replaced*: the state of another node has taken the place of what was here. Until that is written down as a whole, the disk holds what was
+  before, and the engine writes nothing: what changes now would not fit that. A member has it down before it says another word. A node that joins
+  does a moment after it is synchronised; if it dies before, it comes back as one that has lost its memory (R6), with its own rows as they
+  were. Who commits own rows meanwhile waits for it (`settle`); where it does not come, because the cluster has no quorum, all is written as if
+  the node were alone.
+- Changes to replicated tables that were made alone, and that no attach has dealt with when the node starts in its cluster: they are
+  written to a file, as SQL, and the log has the say.
+"""
+
+import logging
+from collections import deque
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
+from contextlib import ExitStack, suppress
+from functools import partial
+from itertools import chain
+from pathlib import Path
+from time import monotonic, sleep
+from typing import Any, Final, Protocol
+
+from exdbsql.cluster.core.entries import Entry
+from exdbsql.cluster.core.message_codec import configuration_from_wire, configuration_to_wire, entries_to_wire
+from exdbsql.cluster.core.ready import Checkpoint, Save, Saved, SnapshotData
+from exdbsql.cluster.replica.disk import replay
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.durability.checkpoints import Checkpoints, Content
+from exdbsql.engine.durability.image import ALL, OWN, image, load
+from exdbsql.engine.durability.seed import Seed
+from exdbsql.engine.durability.storage import compare_schema
+from exdbsql.engine.log.redo import Redo, Replay, changes_to_wire, read
+from exdbsql.engine.log.wal import NODE_FORMAT, WriteAheadLog, is_left
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn.commits import Changes, PreparedCommit
+from exdbsql.replication.discarded_rows import save_replicated, write_script
+from exdbsql.replication.local_changes import LocalChange, script_of
+from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
+from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.sqlstate import IO_ERROR, OBJECT_NOT_IN_PREREQUISITE_STATE
+from exdbsql.schema.types.codec import pack, unpack
+
+log = logging.getLogger("exdbsql.cluster")
+
+SYNCHRONISED_S: Final = 1.0
+"""A node that joins is synchronised within this time, in s, or else waits for others."""
+
+PATIENCE_S: Final = 30.0
+"""For how long a commit waits, in s, until the state that a node has taken over is on its disk."""
+
+
+class Joined(Protocol):
+    """What this needs of the node's replication."""
+
+    @property
+    def keeps_rows(self) -> bool:
+        """Whether own rows wait for their tables to be made."""
+        ...
+
+    def expect(self, token: bytes, prepared: PreparedCommit) -> None:
+        """A commit of a former life may still come with the log."""
+        ...
+
+    def drop(self, token: bytes) -> None:
+        """It is void."""
+        ...
+
+    def with_own_part(self) -> Iterable[tuple[bytes, PreparedCommit]]:
+        """Commits under way of which only this node has a part, by token."""
+        ...
+
+
+class _Superseded(Exception):
+    """What was to be written is not needed any more."""
+
+
+class NodeStorage:
+    """The disk of one node: a :class:`~exdbsql.cluster.replica.disk.LogDisk` for the cluster, and what the engine writes to.
+
+    Attributes:
+        engine: the database, with the definitions that the log begins from; the cluster's replica and `start` fill it.
+        is_starting: what the disk holds is being done again.
+        is_alone: the replicated tables are of no log, but this node's own.
+        has_changed_alone: their rows were changed since, and no attach has dealt with that.
+    """
+
+    def __init__(
+        self,
+        folder: Path,
+        node_id: int,
+        schema: Dictionary,
+        memory_limit: int | None = None,
+        debug: bool = False,
+        seed: Seed | None = None,
+    ) -> None:
+        """Open the folder, or make it; `bind`, the cluster's node, and `start` have to follow.
+
+        Args:
+            folder: of this node alone.
+            node_id: its id.
+            schema: what the program believes that the definitions are.
+            memory_limit, debug: as of the engine.
+            seed: its rows of LOCAL tables are part of the first checkpoint of a new node.
+
+        Raises:
+            OperationalError: 55006, another process has it open; 55000, it is another node's; XX001, its files are damaged; 53100, 58030.
+        """
+        self.is_starting = True
+        self._node_id = node_id
+        self._log = WriteAheadLog(folder, NODE_FORMAT)
+        self._checkpoints = Checkpoints(self._log)
+        self._given_schema = schema
+        self.is_alone = self.has_changed_alone = self._is_replaced = False
+        self._saved: Saved | None = None
+        self._hard = (0, -1, 0)
+        self._next_index = 1
+        self._image: Iterator[bytes] | None = None
+        self._own: deque[Sequence[Any]] = deque()
+        self._former_changes: dict[tuple[int, Key], Row | None] = {}
+        self._keeps_log = self._is_over = False
+        self._replication: Joined
+        self._under_way: Callable[[], Iterable[tuple[bytes, PreparedCommit]]] = tuple
+        try:
+            is_new = self._log.is_new
+            if is_new:
+                _tell_of_others(folder)
+            else:
+                self._read_files()
+            begins = is_new or self._is_blank()
+            if begins:
+                self._schema, self._base, self._image = schema.to_sql(), schema, None
+            self.engine = Engine(self._base, memory_limit=memory_limit, debug=debug)
+            if begins and seed is not None:
+                seed.load_rows(self.engine, OWN)
+            self._redo = Redo(self.engine, self._log)
+            if is_new:
+                self._log.begin_first_segment()
+            if begins:
+                self._checkpoints.write_whole(self._without_log)
+        except BaseException:
+            self._log.let_go()
+            raise
+
+    # ---- what the disk holds ----
+
+    @property
+    def has_log(self) -> bool:
+        """Whether it holds a part of the cluster's log: then the node has rows to show."""
+        return self._saved is not None
+
+    def read(self) -> Saved | None:
+        """For the cluster: what is saved of its log."""
+        return self._saved
+
+    def _read_files(self) -> None:
+        records = self._log.checkpoint()
+        _, self._schema, base, self.is_alone, self.has_changed_alone, *of_node = unpack(next(records))
+        if of_node not in ([], [self._node_id]):  # formerly it did not say whose it is
+            raise self._of_another_node(of_node[0])
+        self._base = dictionary_from_wire(base)
+        snapshot, save = self._read_state(records)
+        saved = replay(snapshot, chain(save, self._saves()))
+        if saved is None or self.is_alone or not saved.cluster:
+            return
+        committed = max([saved.committed, *(record[1] for record in self._own)])  # who has applied an entry knew that
+        self._saved, self._keeps_log = saved._replace(committed=committed), True
+        self._hard = (saved.term, saved.voted_for, saved.voted_incarnation)
+        self._next_index = (0 if saved.snapshot is None else saved.snapshot.log_index) + len(saved.entries) + 1
+
+    def _is_blank(self) -> bool:
+        """Whether the node was in no cluster yet, and has no rows: then a schema file that was corrected since is as good as the first one."""
+        if self.has_log or self.is_alone or self._own or self._image is None:
+            return False
+        looked_at = []
+        for packed in self._image:
+            looked_at.append(packed)
+            kind = unpack(packed)[0]
+            if kind in ("rows", "end"):
+                self._image = chain(looked_at, self._image)
+                return bool(kind == "end")
+        self._image = iter(looked_at)
+        return False
+
+    def _of_another_node(self, owner: int) -> OperationalError:
+        """With a copy of another member's disk this node would have promised what that one has, and not what it has itself."""
+        return OperationalError(
+            f"{self._log.folder} has what node {owner} has kept, and this is node {self._node_id}",
+            sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE,
+            hint="Give the node its own folder, or an empty one: it gets the rows from the others then.",
+        )
+
+    def _read_state(self, records: Iterator[bytes]) -> tuple[SnapshotData | None, list[Save]]:
+        """The replicated state of a checkpoint and the log behind it; its image is kept for later."""
+        index, term, configuration = 0, 0, None
+        pieces: list[bytes] = []
+        save: list[Save] = []
+        for packed in records:
+            kind, *parts = unpack(packed)
+            if kind == "state":
+                index, term, configuration = parts[0], parts[1], configuration_from_wire(parts[2])
+            elif kind == "piece":
+                pieces.append(parts[0])
+            elif kind == "save":
+                save.append(_read_save(read(packed)))
+            elif kind in ("prepared", "shipped"):
+                self._own.append(read(packed))
+            else:
+                self._image = iter([packed, *records])
+        if configuration is None:
+            return None, save
+        return SnapshotData(index, term, configuration, tuple(pieces)), save
+
+    def _saves(self) -> Iterator[Save]:
+        """What was saved since; everything else goes to `_own`."""
+        for packed in self._log.records():
+            record = read(packed)
+            if record[0] == "save":
+                yield _read_save(record)
+            else:
+                self._own.append(record)
+
+    # ---- a start: what the disk holds is done again ----
+
+    def bind(self, replication: Joined) -> None:
+        """Who is told of commits that were under way."""
+        self._replication = replication
+        self._under_way = replication.with_own_part
+
+    def restored(self) -> None:
+        """The replicated state of the checkpoint is there: add the rows that are this node's own."""
+        chunks, self._image = self._image, None
+        if chunks is not None:
+            load(self.engine, chunks)
+
+    def play_before(self, index: int) -> None:
+        """The entry at `index` is applied next: do what lay before it."""
+        self.restored()
+        own = self._own
+        while own and own[0][1] < index:
+            self._play(own.popleft())
+
+    def _play(self, record: Sequence[Any]) -> None:
+        kind, _, *parts = record
+        if kind == "prepared":
+            token, *of_it = parts
+            self._replication.drop(token)  # a checkpoint may have repeated it
+            prepared = Replay(self.engine).prepare(*of_it)
+            if prepared is not None:
+                self._replication.expect(token, prepared)
+        elif kind == "dropped":
+            self._replication.drop(parts[0])
+        elif kind == "joined":
+            self._former_changes.clear()
+            self.has_changed_alone = False
+        elif self.is_alone or kind not in ("row", "rows"):
+            self.has_changed_alone = self.has_changed_alone or self._changes_replicated(record)
+            Replay(self.engine).play(record)
+        else:
+            self._play_own_rows(record)
+
+    def _changes_replicated(self, record: Sequence[Any]) -> bool:
+        """Whether a record of a node that is alone changes rows of replicated tables."""
+        kind, tables = record[0], self.engine.tables_by_id
+        changed = [record[2]] if kind == "row" else [change[0] for change in record[2]] if kind == "rows" else []
+        return any(one in tables and tables[one].kind is TableKind.REPLICATED for one in changed)
+
+    def _play_own_rows(self, record: Sequence[Any]) -> None:
+        """Of a member that was cut off and told to leave: what it changed of replicated tables meanwhile is not the log's."""
+        changes = [(record[2], (record[3],), (record[4],))] if record[0] == "row" else record[2]
+        own = []
+        for table_id, keys, rows in changes:
+            if self.engine.tables_by_id[table_id].kind is TableKind.REPLICATED:
+                for key, row in zip(keys, rows, strict=True):
+                    self._former_changes[table_id, key] = row
+            else:
+                own.append((table_id, keys, rows))
+        more = record[3:] if record[0] == "rows" else ((),)
+        Replay(self.engine).play(["rows", record[1], own, *more])
+
+    def start(self, *, detached: bool) -> None:
+        """The replica has done what it had saved: do the rest, and write from now on.
+
+        Args:
+            detached: the node starts outside of its cluster.
+
+        Raises:
+            ProgrammingError: 42P15, the node was made from another schema, and has others now; names what differs.
+            OperationalError: 55000, `detached`, and the disk has the node's part of the log; XX001, 58030.
+        """
+        if detached and self.has_log:
+            raise OperationalError(
+                "the disk of this node holds its part of the cluster's log, so it cannot start outside of the cluster",
+                sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE,
+                hint="Start it as a member, and detach() then.",
+            )
+        self.play_before(1 << 63)
+        compare_schema(self._schema, self.engine.dictionary, self._given_schema, self._log.folder)
+        if detached:
+            self.erase()
+        self._saved, self.is_starting = None, False
+        self.engine.redo = self._redo
+        if detached:
+            self.engine.exchange.drop_kept()
+        else:
+            self._write_new_dots()
+            self._save_former_changes()
+
+    def _write_new_dots(self) -> None:
+        """What the log has just told to be committed got its dots in this life, if the disk lacked what the former one had made of it. Others may
+        hear of them from now on, so the next life must not give further ones (R10)."""
+        engine = self.engine
+        with engine.commit_lock:
+            stores = [(store, store.distributed) for store in engine.tables.values() if store.distributed is not None]
+            found = [(store, dots.unknown_to({**dots.vector, engine.origin: 0})) for store, dots in stores]
+            made = [(store, keyed) for store, keyed in found if keyed]
+            if made:
+                changes: Changes = [(store, {key: store.rows.get(key) for key, _ in keyed}) for store, keyed in made]
+                self._redo.rows(changes, engine.head[1], made)
+
+    def _save_former_changes(self) -> None:
+        """What was changed alone, and no attach has dealt with, is not lost without a word."""
+        folder, path = self._log.folder.parent, None
+        if self.has_changed_alone:
+            path = save_replicated(self.engine, folder)
+            self.has_changed_alone = False
+            self._checkpoints.write_whole(self._without_log)
+        tables = self.engine.tables_by_id
+        changes = [
+            LocalChange(store, key, before, row)
+            for (table_id, key), row in self._former_changes.items()
+            if (store := tables.get(table_id)) is not None and (before := store.rows.get(key)) != row
+        ]
+        if changes:
+            path = write_script(folder, "local changes", script_of(changes))
+            self.joined()
+        self._former_changes.clear()
+        if path is not None:
+            log.warning("what this node had changed of replicated tables while it was detached is saved in %s", path)
+
+    def joined(self) -> None:
+        """The node attaches again, and what it had changed alone has been dealt with."""
+        engine = self.engine
+        with engine.commit_lock:
+            self.has_changed_alone = False
+            if engine.redo is not None:
+                self._log.append(pack(["joined", engine.head[1]]))
+
+    # ---- commits ----
+
+    def settle(self, *, wait: bool = True) -> None:
+        """After a commit; as :meth:`exdbsql.engine.durability.storage.Storage.settle`."""
+        if self._is_replaced and self.engine.redo is None:
+            self._wait_whole()
+        if wait:
+            self.sync()
+        if self.is_alone and self._checkpoints.is_due:
+            self._checkpoints.begin(self._without_log)
+        if self._checkpoints.is_under_way:
+            self._checkpoints.go_on()
+
+    def sync(self) -> None:
+        """Return when the disk has what the engine has written; errors as of `settle`."""
+        self._log.sync(self._redo.written)
+
+    def _wait_whole(self) -> None:
+        """What this node holds is on no disk yet: return when it is."""
+        begun = monotonic()
+        while self._is_replaced and self.engine.redo is None:
+            waited = monotonic() - begun
+            if self._is_over or waited > PATIENCE_S:
+                raise OperationalError(
+                    "what this node has taken over from its cluster is not on its disk yet, nor is this commit",
+                    sqlstate=IO_ERROR,
+                    hint="SHOW CLUSTER tells what the node waits for.",
+                )
+            if waited > SYNCHRONISED_S and not (self._keeps_log or self._replication.keeps_rows):
+                self._write_as_alone()
+            sleep(0.002)
+
+    def _write_as_alone(self) -> None:
+        with ExitStack() as held, suppress(_Superseded):
+
+            def make() -> Content:
+                held.enter_context(self.engine.commit_lock)
+                if self._keeps_log or self._replication.keeps_rows or self.engine.redo is not None:
+                    raise _Superseded  # by the checkpoint that this was to wait for
+                return (
+                    self._log.begin_segment(),
+                    self._head(is_alone=True),
+                    _alone(self._prepared(), image(self.engine, ALL)),
+                )
+
+            self._checkpoints.write_whole(make)
+            self.engine.redo = self._redo
+
+    def keep_prepared(self, token: bytes, prepared: PreparedCommit) -> None:
+        """A commit is about to be proposed whose other part only this node has: have both or none, whatever comes.
+
+        Raises:
+            OperationalError: 53100, 58030; nothing has been proposed.
+        """
+        engine, is_written = self.engine, False
+        while not is_written:
+            if self._is_replaced and engine.redo is None:
+                self._wait_whole()  # else the next life would begin with what was before, and know nothing of this
+            with engine.commit_lock:
+                if engine.redo is not None:
+                    self._log.append(_prepared_record(engine.head[1], token, prepared))
+                is_written = engine.redo is not None or not self._is_replaced  # another state may have come meanwhile
+        self._log.sync()
+
+    def drop_prepared(self, token: bytes) -> None:
+        """It is void."""
+        engine = self.engine
+        with engine.commit_lock:
+            if engine.redo is not None:
+                self._log.append(pack(["dropped", engine.head[1], token]))
+
+    # ---- the cluster's log: a `LogDisk` ----
+
+    def save(self, save: Save) -> None:
+        """Write what the cluster asks for, and sync."""
+        if save.snapshot is not None:
+            taken = save.snapshot
+            place = Checkpoint(
+                taken.log_index, taken.term, taken.configuration, iter(taken.chunks), save._replace(snapshot=None)
+            )
+            self._write_whole(place)
+            return
+        if self.is_alone:
+            self.replaced()
+        if self._is_replaced:
+            self.replaced()
+            return
+        engine = self.engine
+        hard = (save.term, save.voted_for, save.voted_incarnation)
+        with engine.commit_lock:
+            self._log.append(_save_record(save))
+        if save.entries or hard != self._hard or save.first_index != self._next_index:
+            self._log.sync()
+        self._hard, self._next_index, self._keeps_log = hard, save.first_index + len(save.entries), True
+        if self._checkpoints.is_under_way:
+            self._checkpoints.go_on()
+
+    @property
+    def wants_checkpoint(self) -> bool:
+        """Whether the disk should have the state as it is now."""
+        if self._is_replaced:
+            return not self._replication.keeps_rows
+        return not self.is_alone and self._checkpoints.is_due
+
+    def begin_checkpoint(self, checkpoint: Checkpoint) -> None:
+        """Begin it; or write it at once, where the disk holds something else until then."""
+        if self._is_replaced:
+            self._write_whole(checkpoint)
+        else:
+            self._checkpoints.begin(partial(self._beside_commits, checkpoint))
+
+    def work(self) -> None:
+        """Write some of a checkpoint that is under way."""
+        if self._checkpoints.is_under_way:
+            self._checkpoints.go_on()
+
+    def erase(self) -> None:
+        """The node is off the list: from now on its replicated tables are its own."""
+        if not self.is_alone:
+            self.has_changed_alone, self.is_alone = False, True
+            self._checkpoints.write_whole(self._without_log)
+            self._is_replaced = self._keeps_log = False
+
+    def replaced(self) -> None:
+        """The rows here give way to those of the cluster: write nothing until all of that is there."""
+        with self.engine.commit_lock:
+            self.is_alone, self.has_changed_alone, self._is_replaced = False, False, True
+            self.engine.redo = None
+
+    # ---- checkpoints ----
+
+    def _write_whole(self, checkpoint: Checkpoint) -> None:
+        """Nobody commits meanwhile: if the node dies before it is whole, the disk has the state before, and no change of now fits that."""
+        with ExitStack() as held:
+
+            def make() -> Content:
+                held.enter_context(self.engine.commit_lock)
+                return self._with_log(checkpoint)
+
+            try:
+                self._checkpoints.write_whole(make)
+            except BaseException:  # it ends the node
+                self._is_over = True
+                raise
+            self.is_alone = self._is_replaced = False
+            self._keeps_log = True
+            self.engine.redo = self._redo
+
+    def _beside_commits(self, checkpoint: Checkpoint) -> Content:
+        with self.engine.commit_lock:
+            return self._with_log(checkpoint)
+
+    def _with_log(self, checkpoint: Checkpoint) -> Content:
+        """The caller has the commit lock."""
+        engine, save = self.engine, checkpoint.save
+        file = self._log.begin_segment()
+        own = image(engine, OWN)
+        prepared = self._prepared()
+        self._hard = (save.term, save.voted_for, save.voted_incarnation)
+        self._next_index = save.first_index + len(save.entries)
+        return file, self._head(), _records(checkpoint, prepared, own)
+
+    def _without_log(self) -> Content:
+        engine = self.engine
+        with engine.commit_lock:
+            file = self._log.begin_segment()
+            own = _alone(self._prepared(), image(engine, ALL))
+            if not self.is_starting:
+                engine.redo = self._redo
+        return file, self._head(), own
+
+    def _prepared(self) -> list[bytes]:
+        """Commits whose other part is on its way through the log, or was when this node left its cluster; and exchanges whose verdict is."""
+        position = self.engine.head[1]
+        commits = [_prepared_record(position, token, prepared) for token, prepared in self._under_way()]
+        return commits + self.engine.exchange.kept_records()
+
+    def _head(self, *, is_alone: bool = False) -> bytes:
+        is_alone = is_alone or self.is_alone
+        base = dictionary_to_wire(self._base)
+        return pack(["node", self._schema, base, is_alone, self.has_changed_alone, self._node_id])
+
+    # ---- the end ----
+
+    def close(self) -> None:
+        """Write what is not written yet, and let the folder go. Closing twice is no error."""
+        self._is_over = True
+        self._checkpoints.abandon()
+        with self.engine.commit_lock:
+            self.engine.redo = self._redo  # which refuses from now on: a commit that comes too late is on no disk
+            self._log.close()
+
+    def after_fork(self) -> None:
+        """In a forked process: the files are the parent's."""
+        self.engine.redo = None
+        self._log.let_go()
+
+
+def _tell_of_others(folder: Path) -> None:
+    """A node that begins with nothing where another one has kept what it has, and does not run, may have been given a wrong id: then the
+    cluster waits for what lies here, or begins anew without it."""
+    others = [other.name for other in sorted(folder.parent.glob("node-*/")) if other != folder and is_left(other)]
+    if others:
+        log.warning("%s is new, and beside it lies %s: is this node's id the right one?", folder, ", ".join(others))
+
+
+def _save_record(save: Save) -> bytes:
+    hard = (save.term, save.voted_for, save.voted_incarnation)
+    return pack(["save", *hard, save.first_index, entries_to_wire(save.entries), save.committed, save.cluster])
+
+
+def _read_save(record: Sequence[Any]) -> Save:
+    _, term, voted_for, voted_incarnation, first, entries, committed, cluster = record
+    kept = tuple(Entry(*entry) for entry in entries)
+    return Save(term, voted_for, voted_incarnation, first, kept, None, committed, cluster)
+
+
+def _prepared_record(position: int, token: bytes, prepared: PreparedCommit) -> bytes:
+    texts = () if prepared.definitions is None else prepared.definitions.texts
+    return pack(["prepared", position, token, changes_to_wire(prepared.kept_changes), texts])
+
+
+def _alone(prepared: Iterable[bytes], rows: Generator[bytes, None, None]) -> Generator[bytes, None, None]:
+    """A checkpoint of a node that is alone, behind its head."""
+    try:
+        yield from prepared
+        yield from rows
+    finally:
+        rows.close()
+
+
+def _records(
+    checkpoint: Checkpoint, prepared: Iterable[bytes], own: Generator[bytes, None, None]
+) -> Generator[bytes, None, None]:
+    """A checkpoint that has the cluster's state, behind its head."""
+    try:
+        place = configuration_to_wire(checkpoint.configuration)
+        yield pack(["state", checkpoint.log_index, checkpoint.term, place])
+        for piece in checkpoint.pieces:
+            yield pack(["piece", piece])
+        yield _save_record(checkpoint.save)
+        yield from prepared
+        yield from own
+    finally:
+        own.close()

@@ -1,0 +1,492 @@
+"""One node's commits, from the thread that commits to the log and back; and whether the node is in its cluster at all.
+
+The life of a commit:
+
+1. A transaction that changed no replicated table commits locally; no message is sent, no quorum asked.
+2. Otherwise the engine prepares it (:meth:`Replication.commit`): a conflict with what is applied already is found here, for free,
+   and its LOCAL and DISTRIBUTED rows are reserved.
+3. The write set goes to the log, with a token that only this process knows.
+4. Every node applies the entry in log order (:mod:`exdbsql.replication.state_machine`) and reaches the same verdict (R2). On the node where it
+   began, the token leads back to what was prepared, and its other rows become visible in the same step.
+5. The verdict is the outcome that the committing thread waited for.
+
+A node that is outside of its cluster commits locally, whatever was changed (:mod:`exdbsql.replication.detachment`).
+"""
+
+import contextlib
+import itertools
+import logging
+import pathlib
+import secrets
+from collections.abc import Callable
+from functools import partial
+from typing import Any, Final
+
+from exdbsql.cluster.parameters import ClusterParams, ModeMask
+from exdbsql.cluster.state_machine import Origin
+from exdbsql.cluster.state_machine import transaction_id as proposal_id
+from exdbsql.common.forking import let_go
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.txn.commits import PreparedCommit
+from exdbsql.engine.txn.serializable import SerializableTransaction
+from exdbsql.engine.txn.single_change import SingleChange
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.replication import commit_ids, early_data
+from exdbsql.replication.detachment import Detachment, KeptTables, refuse_ddl
+from exdbsql.replication.discarded_rows import GivenUp
+from exdbsql.replication.in_doubt_recovery import FormerLives
+from exdbsql.replication.logged_sequences import LoggedSequences
+from exdbsql.replication.node_interface import Node
+from exdbsql.replication.node_local_writes import with_own_part
+from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.replication.state_machine import AppliedLog, closing_command, ddl_command, transaction_command
+from exdbsql.schema.errors import ClusterError, CommitOutcomeUnknownError, Error, NoQuorumError
+from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.types import codec
+
+_NEVER_REACHED: Final = 2**62
+"""A number that no incarnation gives to a proposal."""
+
+
+class Replication:
+    """See the module. `attach_node` completes it, because node and state machine need each other.
+
+    Args:
+        engine: the database below.
+        node_id: this node's id.
+        max_rows, max_bytes: of one chunk of a snapshot; 0 bytes: a bound of ours.
+        start_timeout_s: how long the first use of a replicated table waits for the node to become a member.
+
+    Attributes:
+        log: the state machine for the cluster node.
+        storage: the disk of a durable node, or None.
+        is_ready: the node has rows to show: it has been a synchronised member of a quorum, or its disk had them. Before that a read
+            would find empty tables that are not empty.
+    """
+
+    def __init__(
+        self,
+        engine: Engine,
+        node_id: int,
+        *,
+        max_rows: int = 100,
+        max_bytes: int = 0,
+        start_timeout_s: float = 60.0,
+        storage: NodeStorage | None = None,
+    ) -> None:
+        self.node_id = node_id
+        self.storage = storage
+        self.is_ready = self._is_member = False
+        self._engine = engine
+        self._start_timeout_s = start_timeout_s
+        self._node: Node | None = None
+        self._prepared: dict[bytes, PreparedCommit] = {}
+        self._unknown: dict[str, bytes] = {}
+        self._tokens = itertools.count()
+        self._places: dict[bytes, int] = {}
+        """Of commits under way that have a part on the disk of this node alone, by token."""
+        self._free_places: list[int] = []
+        self._new_places = itertools.count()
+        self._process = commit_ids.new_process()
+        self._detachment: Detachment | None = None
+        self._has_former_changes = False
+        """Replicated rows were changed in a former life outside of the cluster, and it is not known any more which."""
+        self._save_folder: pathlib.Path | None = None
+        self._kept = KeptTables(engine)
+        self._former_lives = FormerLives(engine, self._kept, self._prepared, storage)
+        self.log = AppliedLog(engine, node_id, self._prepared, self._kept, storage)
+        self.log.bound_chunks(max_rows, max_bytes)
+        engine.sequence_log = LoggedSequences(self._ask)
+        engine.enter_cluster(node_id, secrets.randbits(32))
+        if storage is not None:
+            storage.bind(self._former_lives)
+
+    def attach_node(
+        self,
+        node: Node,
+        *,
+        detached: bool = False,
+        save_folder: pathlib.Path | None = None,
+        send_early: bool = False,
+        awaits_seed: bool = False,
+    ) -> None:
+        """The cluster node that carries the commands.
+
+        Args:
+            node: the node.
+            detached: it starts outside of its cluster.
+            save_folder: where to save what the node gives up when it joins.
+            send_early: send rows of large transactions while they run.
+            awaits_seed: the log on the disk does not have the seed rows yet.
+        """
+        self._node = node
+        self._send_early(send_early)
+        self._save_folder = self._kept.save_folder = save_folder
+        if self.storage is not None:
+            self.is_ready = self.storage.has_log and not awaits_seed
+            self.storage.start(detached=detached)
+            self.log.starting = None
+            if self.storage.is_alone and not detached:
+                self.node.begin_anew(self._save_for_another)
+        if detached:
+            self._has_former_changes = self.storage is not None and self.storage.has_changed_alone
+            self._detachment = Detachment(self._engine)
+
+    def _save_for_another(self, another: bool) -> None:
+        """The node was outside of its cluster when it ended, and joins. Where that is another cluster, nobody else may have its rows."""
+        given_up = GivenUp(self._engine, self._save_folder, discard=True)
+        given_up.before_replacing(another)
+        for path in given_up.files:
+            logging.getLogger("exdbsql").warning(
+                "the rows of the cluster that this node had left are saved in %s", path
+            )
+
+    def _send_early(self, whether: bool) -> None:
+        if whether != (self.log.early is not None):
+            self.log.early = early_data.EarlyData(self.node, early_data.new_life(self.node_id)) if whether else None
+
+    @property
+    def node(self) -> Any:
+        """The cluster node."""
+        assert self._node is not None, "attach_node comes before the first use"
+        return self._node
+
+    @property
+    def holds_up_writes(self) -> bool:
+        """Whether a write waits until the node is a member; its disk may have rows to show before."""
+        return not self._is_member and self._detachment is None
+
+    def wait_ready(self) -> None:
+        """Wait, once in the node's life, until it is a synchronised member of a quorum.
+
+        Raises:
+            NoQuorumError: it is not within the time; says what it waits for.
+            Error: why the node cannot take part.
+        """
+        if not self.is_ready:
+            self.wait_member()
+
+    def wait_member(self) -> None:
+        """As `wait_ready`, also where the disk had rows to show: for whoever wants to write. Errors are the same."""
+        if not self._is_member and self._detachment is None:
+            self.node.wait_ready(self._start_timeout_s)
+            self.is_ready = self._is_member = True
+
+    def synchronised(self) -> None:
+        """The cluster's node is a synchronised member, and nobody has been told yet. Called again and again while it is one.
+
+        From now on it has rows to show, whether somebody has asked for them by then or not: it may be the one that is left over.
+        """
+        self._former_lives.end()
+        self.is_ready = self._is_member = True
+
+    # --- outside of the cluster ---------------------------------------------------------------------------------------
+
+    @property
+    def is_detached(self) -> bool:
+        """Whether the node is outside of its cluster by its own wish, and every commit is local."""
+        return self._detachment is not None
+
+    def detach(self) -> None:
+        """Leave without waiting for the others; nothing happens where that was done already."""
+        self.node.detach()
+        self._engine.exchange.drop_kept()  # where the node has not listened yet, nobody else does that
+        if self._detachment is None:
+            self._detachment = Detachment(self._engine)
+
+    def attach(self, params: ClusterParams | None, *, discard: bool) -> list[pathlib.Path]:
+        """Join again, and wait until this node is synchronised.
+
+        Args:
+            params: with what to join; None: as before.
+            discard: local changes to replicated tables are saved and given up; else they are a reason to refuse.
+
+        Returns:
+            The files with what was given up.
+
+        Raises:
+            ClusterError: not detached; local changes would be lost; another cluster answers.
+            ClusterStoppedError: the runtime has stopped.
+            NoQuorumError: not synchronised in time; the node goes on trying.
+            Error: why the node was not let in; it is detached as before. All name the files with what was given up.
+        """
+        self.node.refuse_when_over()  # before anything is given up
+        detachment = self._detachment
+        if detachment is None:
+            if not self.node.is_detached:
+                raise ClusterError(f"node {self.node_id} is attached already")
+            detachment = Detachment(
+                self._engine
+            )  # the others have taken this node off the list, and it has heard of it
+        given_up = GivenUp(self._engine, self._save_folder, discard=discard)
+        if self._has_former_changes:
+            given_up.save_former_changes()
+            self._has_former_changes = False
+        given_up.add(detachment.end(discard_to=given_up.folder))
+        self.is_ready = self._is_member = False
+        self._detachment = None
+        if self.storage is not None:
+            self.storage.joined()
+        try:
+            self._join(params, given_up.before_replacing, takes_another=discard)
+        except Error as error:
+            given_up.name_in(error)
+            raise
+        return given_up.files
+
+    def _join(
+        self, params: ClusterParams | None, before_replacing: Callable[[bool], None], *, takes_another: bool
+    ) -> None:
+        try:
+            self.node.attach(params, self._start_timeout_s, before_replacing, takes_another=takes_another)
+        except NoQuorumError:
+            raise
+        except BaseException:
+            if self.node.is_detached:
+                self._detachment = Detachment(self._engine)
+            raise
+        finally:
+            if self._detachment is None and params is not None:
+                self.log.bound_chunks(params.sync_msg_objects, params.sync_msg_size)
+                self._send_early(bool(params.mode_mask & ModeMask.EARLY_DATA_SEND))
+        self.wait_ready()
+
+    # --- this node's changes -----------------------------------------------------------------------------------------
+
+    def require_quorum(self) -> None:
+        """See :meth:`Database.require_quorum`."""
+        if self._detachment is None:
+            self.wait_member()
+            self.node.require_quorum()
+
+    def commit(self, transaction: Transaction) -> None:
+        """Commit a transaction; it is over either way.
+
+        Raises:
+            ConflictError: another transaction changed the same rows first.
+            IntegrityError: a constraint, because of what others committed meanwhile.
+            NoQuorumError: not committed, and never will be.
+            CommitOutcomeUnknownError: cannot be known yet; :meth:`transaction_status` resolves it.
+            ClusterStoppedError: the runtime has stopped; not committed.
+        """
+        name = commit_ids.current.get()
+        is_local = self._detachment is not None or not _goes_through_log(transaction)
+        ahead = None if self.log.early is None else self.log.early.take(transaction)
+        if is_local and self.log.early is not None:
+            self.log.early.drop(ahead)
+        if is_local and name is not None and commit_ids.is_bound(name) and transaction.has_writes:
+            transaction.rollback()  # its client believes that the log has it, or nobody
+            raise commit_ids.has_left()
+        if self._detachment is not None:
+            if self.storage is not None and self.storage.is_alone and _goes_through_log(transaction):
+                self.storage.has_changed_alone = True
+            self._detachment.commit(transaction)
+            return
+        if self._unknown:
+            self._resolve_unknown()
+        if is_local:
+            if not self._is_member and self.storage is not None and isinstance(transaction, SerializableTransaction):
+                self._wait_for_former_life(transaction)
+            transaction.commit()
+            return
+        token = name or self._process + next(self._tokens).to_bytes(8, "big")
+        try:
+            self.require_quorum()
+            if type(transaction) is SingleChange:  # it sets nothing aside that an interrupt could lose
+                prepared = self._prepared[token] = self._engine.prepare_commit(transaction)
+            else:
+                prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
+            if ahead is not None and prepared.definitions is None and ahead.arrived():
+                command = codec.pack(ahead.command(token, prepared.write_set))
+            else:
+                command = transaction_command(token, prepared)
+                if self.log.early is not None:
+                    self.log.early.drop(ahead)
+            if self.storage is not None and prepared.kept_changes:
+                self.storage.keep_prepared(token, prepared)
+                command = with_own_part(self._take_place(token), token, command)
+        except BaseException:  # an interrupt too: nothing has been proposed
+            transaction.rollback()
+            self._settle(token, committed=False)
+            if self.log.early is not None:
+                self.log.early.drop(ahead)
+            raise
+        outcome = self._submit(command, token)
+        if outcome is not None and isinstance(outcome, Error):
+            self._settle(token, committed=False)
+            raise outcome
+        self._settle(token, committed=True)
+
+    def _wait_for_former_life(self, transaction: Transaction) -> None:
+        """Before a SERIALIZABLE transaction changes own tables: a commit that this node had under way when it ended may be about to come, and
+        has read them. What that was the disk does not tell."""
+        if transaction.has_writes:
+            try:
+                self.wait_member()
+            except BaseException:
+                transaction.rollback()
+                raise
+
+    def _take_place(self, token: bytes) -> int:
+        """Among the commits under way that have a part on this disk alone; until `_settle`. See :mod:`exdbsql.replication.node_local_writes`."""
+        try:
+            place = self._free_places.pop()
+        except IndexError:
+            place = next(self._new_places)
+        self._places[token] = place
+        return place
+
+    def _submit(self, command: bytes, token: bytes) -> object:
+        """Propose, and keep or drop what was prepared as the outcome says.
+
+        An interrupt (Ctrl-C, a cancelled task) in between leaves it prepared: the entry may be on its way, and its turn comes in `apply`, or
+        in `_end_unheard`.
+        """
+        try:
+            return self.node.submit(command, unheard=lambda outcome: self._end_unheard(token, outcome))
+        except CommitOutcomeUnknownError as error:
+            self._unknown[error.transaction_id] = token
+            raise
+        except Error:
+            self._settle(token, committed=False)
+            raise
+
+    def _end_unheard(self, token: bytes, outcome: object) -> None:
+        """The end of a commit that nobody waits for any more."""
+        if isinstance(outcome, CommitOutcomeUnknownError):
+            self._unknown[outcome.transaction_id] = token
+        else:
+            self._settle(token, committed=not isinstance(outcome, Error))
+
+    def _settle(self, token: bytes, *, committed: bool) -> None:
+        """The verdict is known. `apply` has met it already, unless it never came, or came in another node's snapshot."""
+        prepared = self._prepared.pop(token, None) if token in self._prepared else None
+        if prepared is not None:
+            if committed:
+                self._engine.commit_prepared_locally(prepared)
+            else:
+                self._engine.abort_prepared(prepared)
+                if self.storage is not None and prepared.kept_changes:
+                    self.storage.drop_prepared(token)
+        place = self._places.pop(token, None) if self._places else None
+        if place is not None:
+            self._free_places.append(place)
+
+    def _resolve_unknown(self) -> None:
+        """Let go of the keys that commits of unknown outcome have set aside, where the outcome is known by now."""
+        for transaction_id in list(self._unknown):
+            with contextlib.suppress(Error):
+                self.transaction_status(transaction_id)
+
+    def read_mark(self) -> None:
+        """Wait until this node has applied everything that was committed anywhere by now.
+
+        Raises:
+            NoQuorumError: that cannot be known now.
+        """
+        if self._detachment is None:
+            self.wait_member()
+            self.node.read_mark()
+
+    def wait_applied_everywhere(self) -> None:
+        """Wait until all active nodes have applied what is committed here. A node that leaves meanwhile stops waiting."""
+        if self._detachment is None:
+            with contextlib.suppress(ClusterError):
+                self.node.wait_applied_everywhere()
+
+    def execute_ddl(self, text: str, *, extended: bool = False) -> None:
+        """Put a DDL statement into the log. `extended` means that it needs the feature level EXTENDED_DDL.
+
+        Raises:
+            ProgrammingError, IntegrityError: what applying it found.
+            DdlNotSupportedError: DDL whose verdict would depend on rows that only one node has.
+            Error: the cluster's, as for a commit.
+        """
+        if self._detachment is not None:
+            raise refuse_ddl()
+        self.require_quorum()
+        outcome = self.node.submit(ddl_command(text, extended=extended))
+        if isinstance(outcome, Error):
+            raise outcome
+
+    def _ask(self, command: bytes) -> object:
+        """Put a command into the log in the middle of a statement."""
+        self.require_quorum()
+        return self.node.ask(command)
+
+    def transaction_status(self, transaction_id: str) -> str:
+        """ "committed", "void" or "unknown"; once it is known, the keys that were set aside are free again. A commit by a bound name that has not
+        come yet never will: the question is put into the log (:mod:`exdbsql.replication.commit_ids`)."""
+        name = commit_ids.read_name(transaction_id)
+        if isinstance(name, commit_ids.BoundName):
+            return self._status_of_bound(name)
+        if name is not None:
+            return self.log.named.status(name)
+        status: str = self.node.transaction_status(transaction_id)
+        if status != "unknown":
+            token = self._unknown.pop(transaction_id, None)
+            if token is not None:
+                self._settle(token, committed=status == "committed")
+        return status
+
+    def _status_of_bound(self, name: commit_ids.BoundName) -> str:
+        status = self._look_up(name)
+        if status == commit_ids.ABSENT:
+            with contextlib.suppress(Error):  # there is no quorum: it stays unknown
+                self.node.require_quorum()
+                self.node.ask(closing_command(name, filter(self._is_over, self.log.named.closed_lives())))
+            status = self._look_up(name)
+        return commit_ids.UNKNOWN if status == commit_ids.ABSENT else status
+
+    def _look_up(self, name: commit_ids.BoundName) -> str:
+        """ "committed", "void" (it has not come, and never will), "absent" (it has not come) or "unknown"."""
+        # what an incarnation that is over never got to is void, and what it did get to has been applied by then; so with a closed name
+        is_settled = self._is_over((name.node_id, name.incarnation)) or self.log.named.is_closed(name.name)
+        status = self.log.named.status_of_bound(name)
+        return "void" if is_settled and status == commit_ids.ABSENT else status
+
+    def _is_over(self, life: commit_ids.Life) -> bool:
+        """Whether nothing that this incarnation of a node proposes is applied any more."""
+        return bool(self.node.transaction_status(proposal_id(Origin(*life, _NEVER_REACHED))) == "void")
+
+    def bound_name(self, transaction: Transaction, session_number: int) -> tuple[bytes, str] | None:
+        """What the name of this transaction's commit begins with, and what its client is told of it. None where it may be committed
+        without the log, as far as can be said by now."""
+        place = self.place if _goes_through_log(transaction) else None
+        return None if place is None else self.name_at(place, session_number)
+
+    @property
+    def place(self) -> tuple[int, int] | None:
+        """The node's incarnation, and up to where it has applied the log; None while it is not in its cluster."""
+        if not self.is_ready or self._detachment is not None:
+            return None
+        place: tuple[int, int] = self.node.place
+        return place
+
+    def name_at(self, place: tuple[int, int], session_number: int) -> tuple[bytes, str]:
+        """The same for whatever goes through the log from this place on."""
+        session = commit_ids.bound_session(session_number, place[0])
+        return session, commit_ids.bound_text(self.node_id, *place, session)
+
+    def after_fork(self) -> None:
+        """In a forked process: have nothing open, so that the others see the end of the parent."""
+        if self._node is not None:
+            let_go(self._node.descriptors())
+
+    def close(self) -> None:
+        """Leave; nothing that was prepared will be applied any more in this life. (In the next one it may be: others may have it in their logs, so
+        the disk goes on to know of it.)"""
+        self.node.close()
+        for token in list(self._prepared):
+            prepared = self._prepared.pop(token, None)
+            if prepared is not None:
+                self._engine.abort_prepared(prepared)
+
+
+def _goes_through_log(transaction: Transaction) -> bool:
+    """Whether committing it takes the log: it has changed replicated tables, or definitions."""
+    if type(transaction) is SingleChange:  # to ask it for more would make another of it
+        store: TableStore = transaction.single[2]
+        return store.kind is REPLICATED
+    return transaction.catalog is not None or REPLICATED in transaction.written_kinds

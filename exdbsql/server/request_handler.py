@@ -1,0 +1,290 @@
+"""The server's end of one connection, without a socket: requests in, replies out.
+
+It owns a session of the database and the results that the client has not read to the end. Its calls come from the
+threads of the service's pool, or from fibers in its loop, one at a time.
+"""
+
+import itertools
+from collections.abc import Mapping
+from typing import Any, Final
+
+from exdbsql.commands.copy.copy_in import CopyIn
+from exdbsql.commands.copy.copy_out import CopyOut
+from exdbsql.common.interface import IDLE, OPEN
+from exdbsql.common.result import Answer, Row
+from exdbsql.protocol import messages
+from exdbsql.protocol.messages import FAILED, NAMED, NOT_LOGGED, OK
+from exdbsql.protocol.remote_calls import serve_call
+from exdbsql.replication import commit_ids
+from exdbsql.replication.replicator import Replication
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import Error, InternalError, OperationalError, ProtocolError
+from exdbsql.schema.model.dictionary import dictionary_to_wire
+from exdbsql.schema.types import codec
+from exdbsql.schema.types.value_size import rows_fit
+from exdbsql.session.session import Session
+
+MAX_OPEN_RESULTS: Final = 100
+MAX_PAGE_ROWS: Final = 100_000
+
+
+class ServerSession:
+    """Carries out the requests of one client.
+
+    Args:
+        session: the session in the database.
+        frame_limit: bytes that one frame may have.
+        names: what the names of its commits begin with; None: there is no cluster to ask for them.
+        replication: the cluster's, where there is one.
+
+    Attributes:
+        ending: why the service stops what runs; None while it does not.
+    """
+
+    def __init__(
+        self, session: Session, frame_limit: int, names: bytes | None = None, replication: Replication | None = None
+    ) -> None:
+        self.session = session
+        self.ending: Error | None = None
+        self._names = names
+        self._replication = replication
+        self._number = commit_ids.new_session_number()
+        self._bound: bytes | None = None
+        """What the name of the open transaction's commit begins with, as the last reply has told; None where it may be committed
+        without the log."""
+        self._alone: tuple[bytes, int, int] | None = None
+        """The same for statements that commit by themselves; with the node's incarnation, and how far the log was."""
+        self._told: Mapping[str, str] | None = {}
+        self._frame_limit = frame_limit
+        self._results: dict[int, tuple[list[Row], int]] = {}
+        self._result_ids = itertools.count(1)
+        self._copy_in: CopyIn | None = None
+        self._copy_out: CopyOut | None = None
+
+    def is_short(self, operation: str, arguments: list[Any]) -> bool:
+        """Whether a request surely ends soon, and waits for nothing but the cluster's answer to a commit."""
+        match operation:
+            case "execute" | "execute+":
+                return isinstance(arguments[0], str) and self.session.is_short(*arguments[:2])
+            case "commit":
+                return self.session.commits_soon
+        return operation in ("rollback", "autocommit", "close", "fail")
+
+    def reply(self, request_id: int, operation: str, arguments: list[Any]) -> bytes:
+        """Carry out one request; never raises, an error is a reply too."""
+        names = self._bound or self._names
+        try:
+            if operation[-1] == NAMED:
+                operation = operation[:-1]
+                if not self._is_in_cluster or not self._is_logged(operation, arguments):
+                    return self._frame(request_id, NOT_LOGGED, self._is_in_cluster)
+                assert self._alone is not None
+                names = self._alone[0]
+            commit_ids.current.set(names and commit_ids.name_of(names, request_id))
+            return self._frame(request_id, OK, self._carry_out(operation, arguments))
+        except Error as error:
+            if self.ending is not None and error.sqlstate == states.QUERY_CANCELED:
+                error = self.ending
+            return self._frame(request_id, FAILED, messages.error_to_wire(error))
+        except Exception as error:  # noqa: BLE001 - a bug in one request must not take the client's connection down
+            bug = InternalError(f"a bug of exdbsql: {type(error).__name__}: {error}")
+            return self._frame(request_id, FAILED, messages.error_to_wire(bug))
+
+    @property
+    def _is_in_cluster(self) -> bool:
+        """Whether the node is in the cluster, and in the life, whose names the client has been told."""
+        place = None if self._replication is None else self._replication.place
+        return place is not None and self._alone is not None and place[0] == self._alone[1]
+
+    def _is_logged(self, operation: str, arguments: list[Any]) -> bool:
+        if operation == "copydone":
+            return self._incoming.is_logged
+        sql, parameters = arguments[:2]
+        if operation != "execute":
+            rows = codec.unpack_rows(parameters) if operation == "executemany" else parameters
+            parameters = rows[0] if rows else None
+        return self.session.is_logged(sql, parameters)
+
+    def refuse(self, request_id: int, error: Error) -> bytes:
+        """The reply to a request that is not carried out."""
+        return self._frame(request_id, FAILED, messages.error_to_wire(error))
+
+    def _frame(self, request_id: int, status: int, payload: Any) -> bytes:
+        message = [request_id, status, payload, self._state(), self.session.take_notices()]
+        own = self._own_state()
+        if own != self._told:
+            message.append(own)
+        frame = messages.encode(message, self._frame_limit)
+        self._told = own
+        return frame
+
+    def _state(self) -> str:
+        """The transaction's state; with what makes its commit's name, where that is bound."""
+        state, transaction = self.session.transaction_state, self.session.block.transaction
+        bound = None
+        if state == OPEN and transaction is not None and self._replication is not None:
+            bound = self._replication.bound_name(transaction, self._number)
+        if bound is None:
+            self._bound = None
+            return self._idle_state() if state == IDLE and self.session.autocommit else state
+        self._bound, told = bound
+        return f"{state} {told}"
+
+    def _idle_state(self) -> str:
+        """With what makes the names of statements that commit by themselves, where that is new, or so old that nodes may have forgotten others."""
+        replication = self._replication
+        place = None if replication is None else replication.place
+        if replication is None or place is None:
+            return IDLE
+        alone = self._alone
+        if alone is not None and place[0] == alone[1] and place[1] - alone[2] < commit_ids.KEPT // 4:
+            return IDLE
+        session, told = replication.name_at(place, self._number)
+        self._alone = session, *place
+        return f"{IDLE} {told}"
+
+    def _own_state(self) -> Mapping[str, str] | None:
+        """What another session would need to be like this one: settings; None where they would not do."""
+        settings, block = self.session.settings, self.session.block
+        temporary, transaction = block.temporary, block.transaction
+        if settings.before is not None or temporary.catalog is not None:
+            return None
+        if transaction is not None and temporary.changed_by(transaction):
+            return None
+        return settings.values.session
+
+    def _carry_out(self, operation: str, arguments: list[Any]) -> Any:
+        session = self.session
+        match operation:
+            case "execute":
+                sql, parameters, page_rows = arguments
+                return self._answer(session.run(sql, parameters), page_rows)
+            case "executemany":
+                sql, rows = arguments
+                return self._answer(session.run_many(sql, codec.unpack_rows(rows)), 0)
+            case "executenamed":
+                return self._answer(session.run_many(*arguments), 0)
+            case "next":
+                return self._next_page(*arguments)
+            case "copyin":
+                self._copy_in = session.copy_in(*arguments)
+            case "copydata":
+                self._incoming.write(_text_or_bytes(*arguments))
+            case "copyrows":
+                self._incoming.write_rows(codec.unpack_rows(*arguments))
+            case "copydone":
+                incoming, self._copy_in = self._incoming, None
+                return self._answer(incoming.finish(), 0)
+            case "copyfail":
+                if self._copy_in is not None:
+                    self._copy_in.abort(*arguments)
+                    self._copy_in = None
+            case "copyout":
+                self._copy_out = session.copy_out(*arguments)
+                return messages.columns_to_wire(self._copy_out.columns)
+            case "copynext":
+                return self._next_of_copy()
+            case "fail":
+                session.block.fail()
+            case "close":
+                self._results.pop(arguments[0], None)
+            case "autocommit":
+                session.autocommit = arguments[0]
+            case "commit":
+                session.commit()
+            case "rollback":
+                session.rollback()
+            case "dictionary":
+                return dictionary_to_wire(session.dictionary)
+            case "call":
+                return serve_call(session.cluster, *arguments)
+            case _:
+                raise ProtocolError(f"{operation} is not for the session")
+        return None
+
+    # --- COPY --------------------------------------------------------------------------------------------------------
+
+    @property
+    def _incoming(self) -> CopyIn:
+        if self._copy_in is None:
+            raise ProtocolError("no COPY FROM is under way")
+        return self._copy_in
+
+    def _next_of_copy(self) -> list[Any]:
+        """A part of the text, and behind the last the answer; parts of bounded size, the client asks for each."""
+        outgoing = self._copy_out
+        if outgoing is None:
+            raise ProtocolError("no COPY TO is under way")
+        part = outgoing.read()
+        if part:
+            return [part, None]
+        self._copy_out = None
+        return [b"", self._answer(outgoing.finish(), 0)]
+
+    # --- results -----------------------------------------------------------------------------------------------------
+
+    def _answer(self, answer: Answer, page_rows: int) -> list[Any]:
+        """Shape, count, the first page, and the id under which the rest can be had (0: there is no rest)."""
+        shape, rows, count, _ = answer
+        if rows is None:
+            return [messages.shape_to_wire(shape), count, None, 0]
+        page, end = self._page(rows, 0, page_rows)
+        result_id = 0
+        if end < len(rows):
+            result_id = next(self._result_ids)
+            self._keep(result_id, rows, end)
+        return [messages.shape_to_wire(shape), count, page, result_id]
+
+    def _keep(self, result_id: int, rows: list[Row], position: int) -> None:
+        if len(self._results) >= MAX_OPEN_RESULTS:
+            del self._results[next(iter(self._results))]
+        self._results[result_id] = rows, position
+
+    def _next_page(self, result_id: int, page_rows: int) -> list[Any]:
+        """The next page, and whether it was the last."""
+        found = self._results.get(result_id)
+        if found is None:
+            raise OperationalError(
+                "this result is no longer open",
+                sqlstate="24000",
+                hint=f"a connection keeps {MAX_OPEN_RESULTS} results that were not read to the end",
+            )
+        rows, position = found
+        page, end = self._page(rows, position, page_rows)
+        if end < len(rows):
+            self._results[result_id] = rows, end
+        else:
+            del self._results[result_id]
+        return [page, end >= len(rows)]
+
+    def _page(self, rows: list[Row], start: int, page_rows: int) -> tuple[bytes, int]:
+        """Packed rows from `start`, as many as asked for and as fit into half a frame, and where they end."""
+        wanted = min(max(1, page_rows), MAX_PAGE_ROWS)
+        limit = self._frame_limit // 2
+        while True:
+            part = rows[start : start + wanted]
+            if len(part) > 1 and not rows_fit(part, limit):  # rows that share a value take far more when packed
+                wanted = len(part) // 2
+                continue
+            page = codec.pack_rows(part)
+            if len(page) <= limit:
+                return page, start + len(part)
+            if wanted == 1:
+                raise OperationalError(
+                    f"a row of {len(page)} bytes does not fit into a message",
+                    sqlstate=states.PROGRAM_LIMIT_EXCEEDED,
+                    hint="raise max_frame_size in the node's configuration",
+                )
+            wanted = max(1, min(wanted, len(part)) * limit // len(page) // 2)
+
+    def close(self) -> None:
+        """Roll back and end."""
+        self._results.clear()
+        self._copy_in = self._copy_out = None
+        self.session.close()
+
+
+def _text_or_bytes(data: Any) -> str | bytes:
+    if isinstance(data, (str, bytes)):
+        return data
+    raise ProtocolError("the data of a COPY are text or bytes")

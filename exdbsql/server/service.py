@@ -1,0 +1,188 @@
+"""The SQL service of a node: many clients, one event loop, a bounded pool of threads for statements.
+
+Rules:
+
+1. The loop runs what surely ends soon (:meth:`ServerSession.is_short`), as fibers (:mod:`exdbsql.cluster.threads.fibers`), so that a commit that waits for
+   the cluster holds up nobody; a change of threads would cost more than the work. Everything else is the pool's, which never touches a socket.
+2. A thousand idle clients cost their sockets and a few objects each (:mod:`exdbsql.server.client_connection`).
+3. The calls of the cluster (barrier, stop, …) may wait for other nodes, so they have threads of their own, as many as there are clients: they
+   use up neither those of the statements nor each other's.
+
+There is no authentication and no encryption yet: whoever can connect may do everything, so the configuration binds to
+loopback unless it is told otherwise.
+"""
+
+import asyncio
+import contextlib
+import errno
+import socket
+import threading
+from collections.abc import Callable
+from typing import Any, Final
+
+from exdbsql.cluster.threads.descriptors import descriptors_of
+from exdbsql.cluster.threads.fibers import Fibers
+from exdbsql.commands.setting_definitions import SERVER_VERSION
+from exdbsql.common.address import Address, SharedName
+from exdbsql.common.forking import close_in_children, let_go
+from exdbsql.common.shared_socket import BACKLOG, is_strangers, listen_as
+from exdbsql.common.workers import Workers
+from exdbsql.database.database import Database
+from exdbsql.protocol import messages
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import Error, OperationalError
+from exdbsql.server.client_connection import ClientLink
+
+CLOSING_TIMEOUT_S: Final = 5.0
+LAST_STATEMENTS_S: Final = 1.0
+"""For statements that were stopped in vain all that time: ALTER CLUSTER STOP, which waits for other nodes, or a function that does not return."""
+
+
+class SqlService:
+    """Listens at an address and serves a database. `start` and `stop` may be called from any thread.
+
+    Args:
+        database: what is served.
+        address: where to listen; port 0 takes a free one. A SharedName: at the Unix socket of that name.
+        workers: statements that run at the same time.
+        max_connections: clients at the same time.
+        frame_limit: bytes that one message may have.
+        server_files: whether clients may COPY from and to files of this machine.
+    """
+
+    def __init__(
+        self,
+        database: Database,
+        address: Address | SharedName,
+        *,
+        workers: int = 32,
+        max_connections: int = 2000,
+        frame_limit: int = messages.DEFAULT_FRAME_LIMIT,
+        server_files: bool = False,
+    ) -> None:
+        self.database = database
+        self.address = address
+        self.max_connections = max_connections
+        self.frame_limit = frame_limit
+        self.server_files = server_files
+        self.statements = Workers(workers, "exdbsql-statement")
+        self.calls = Workers(max_connections, "exdbsql-call")
+        self.links: set[ClientLink] = set()
+        self.is_stopping = False
+        self._loop = asyncio.new_event_loop()
+        self._thread = threading.Thread(target=self._run, name="exdbsql-service", daemon=True)
+        self._server: asyncio.Server | None = None
+        self.fibers: Fibers | None = None
+
+    def start(self) -> None:
+        """Listen, and serve in a thread of the service's own.
+
+        Raises:
+            OperationalError: the address cannot be listened at (58030), because the port is in use for example.
+        """
+        close_in_children(self)
+        self._thread.start()
+        try:  # all in that thread: this one may have a loop that runs
+            self._server = asyncio.run_coroutine_threadsafe(self._listen(), self._loop).result()
+        except BaseException:
+            self._loop.call_soon_threadsafe(self._loop.stop)
+            self._thread.join()
+            raise
+
+    def after_fork(self) -> None:
+        """In a forked process: have neither the port nor the clients."""
+        let_go([*descriptors_of(self._loop), *([] if self.fibers is None else self.fibers.descriptors())])
+
+    async def _listen(self) -> asyncio.Server:
+        self.fibers = Fibers(self._loop)
+        if isinstance(self.address, SharedName):
+            return await self._loop.create_unix_server(
+                lambda: ClientLink(self), sock=listen_as(self.address), backlog=BACKLOG
+            )
+        host, port = self.address.host, self.address.port
+        try:
+            server = await self._loop.create_server(lambda: ClientLink(self), host, port, backlog=BACKLOG)
+        except OSError as error:
+            reason = "the port is in use" if error.errno == errno.EADDRINUSE else error.strerror or str(error)
+            raise OperationalError(
+                f"cannot serve SQL at {self.address}: {reason}",
+                sqlstate=states.IO_ERROR,
+                hint="stop what listens there, or give another address as sql.listen",
+            ) from error
+        self.address = Address(host, server.sockets[0].getsockname()[1])
+        return server
+
+    def _run(self) -> None:
+        asyncio.set_event_loop(self._loop)
+        self._loop.run_forever()
+        if self.fibers is not None:
+            self.fibers.close()
+        self._loop.close()
+
+    def stop(self) -> None:
+        """Take no more clients, stop the statements that run, close every connection, end the threads."""
+        if not self._thread.is_alive():
+            return
+        asyncio.run_coroutine_threadsafe(self._close(), self._loop).result()
+        self._loop.call_soon_threadsafe(self._loop.stop)
+        self._thread.join()
+        self.statements.end(wait=True, timeout_s=LAST_STATEMENTS_S)
+        self.calls.end(wait=False)
+        for link in list(self.links):
+            link.let_go()
+
+    async def _close(self) -> None:
+        self.is_stopping = True
+        assert self._server is not None
+        self._server.close()
+        for link in list(self.links):
+            link.end(self.farewell())
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(CLOSING_TIMEOUT_S):
+                while self.links:
+                    await asyncio.sleep(0.01)
+        for link in self.links:
+            link.cut_off()
+
+    def farewell(self) -> Error:
+        """What clients are told when the service ends."""
+        return OperationalError(
+            "the node is shutting down",
+            sqlstate=states.ADMIN_SHUTDOWN,
+            retryable=True,
+            hint="connect to another node, and run the transaction again",
+        )
+
+    def greeting(self) -> dict[str, Any]:
+        """What a client is told when it has introduced itself."""
+        return {
+            "server": SERVER_VERSION,
+            "database": self.database.name,
+            "node_id": self.database.node_id,
+            "limit": self.frame_limit,
+        }
+
+    def refusal(self, connected: socket.socket) -> Error | None:
+        """Why a client that has just connected is not taken, or None."""
+        if self.is_stopping:
+            return self.farewell()
+        if len(self.links) >= self.max_connections:
+            return OperationalError(
+                f"the node has too many connections: it takes {self.max_connections}",
+                sqlstate="53300",
+                retryable=True,
+                hint="max_connections under [sql] in its configuration, and the limit of open files, say how many.",
+            )
+        if is_strangers(connected):
+            return OperationalError("this database belongs to another user", sqlstate=states.INSUFFICIENT_PRIVILEGE)
+        return None
+
+    def run_later(self, work: Callable[[], None], *, may_wait: bool) -> None:
+        """Have the pool do something."""
+        with contextlib.suppress(RuntimeError):  # the pool is shut down: the service has ended
+            (self.calls if may_wait else self.statements).submit(work)
+
+    def in_loop(self, callback: Callable[..., None], *arguments: Any) -> None:
+        """From the pool: have the loop do something."""
+        with contextlib.suppress(RuntimeError):  # the loop is closed: the service has ended
+            self._loop.call_soon_threadsafe(callback, *arguments)

@@ -1,0 +1,305 @@
+"""A database that several processes of one machine use by its name: ``open_database(..., is_shm=True)``.
+
+Rows are Python objects, and those cannot lie in memory that processes share. So one process has the database, and the others are its clients:
+
+1. Whoever opens the name first has it, in its own memory, and serves it at a Unix socket (:mod:`.shared_socket`), with the SQL service that a node has.
+   This needs threads, which the library starts by itself here: one for the service's loop, and some for statements that take long, all daemons.
+2. Whoever opens it later is *attached*. Its connections are those of :func:`exdbsql.connect` to a node over the network, without the network.
+3. The lock (:mod:`.name_lock`) decides between two that open at the same moment: the other one waits until the first serves. What a dead process left is
+   taken over.
+4. The database ends with the process that has it, or with its `close`. The attached get an OperationalError, and their `SharedDatabase` stays without a
+   database, even when somebody opens the name again: that one is empty, and to go on with it in silence would be wrong. Opening again is for the program.
+5. Whoever attaches must mean the same database: the same schema (the one that it was opened with, or the one that is in force now), the same node
+   where it is one of a cluster, as durable as it is. The other parameters are the first one's.
+6. A forked child of the process that has the database is attached to it.
+"""
+
+import contextlib
+import secrets
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any, Final, Self
+from weakref import WeakSet
+
+from exdbsql.client.hosts import Hosts
+from exdbsql.client.options import ClientOptions
+from exdbsql.client.remote_session import RemoteSession
+from exdbsql.common.address import SharedName, Target
+from exdbsql.common.forking import close_in_children, hint_after_fork
+from exdbsql.common.shared_socket import OPEN_AGAIN, shared_file, unusable
+from exdbsql.database.database import Database
+from exdbsql.dbapi.async_connection import AsyncConnection
+from exdbsql.dbapi.connection import Connection
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import Error, InterfaceError, InvalidParameterError, OperationalError, ProtocolError
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.difference import Sides
+from exdbsql.server.name_lock import NameLock, holder_of
+from exdbsql.server.service import SqlService
+
+OPENING_TIMEOUT_S: Final = 30.0
+"""How long to wait for a process that has the name and does not serve it yet."""
+
+_PAUSE_S: Final = 0.005
+_NOT_THERE: Final = frozenset({states.CANNOT_CONNECT, states.CONNECTION_FAILURE, states.ADMIN_SHUTDOWN})
+
+
+@dataclass(frozen=True, slots=True)
+class Wanted:
+    """What a program that opens a database means by it.
+
+    Attributes:
+        dictionary: its schema.
+        node_id: the node that it is in its cluster; None where the program does not say.
+        is_disk: whether it is durable.
+    """
+
+    dictionary: Dictionary
+    node_id: int | None
+    is_disk: bool
+
+
+class SharedService(SqlService):
+    """The service of the process that has a shared database; `end` closes that, too.
+
+    Args:
+        name: the database's.
+        lock: the right to it.
+        database: the database.
+        wanted: how it was opened.
+    """
+
+    def __init__(self, name: SharedName, lock: NameLock, database: Database, wanted: Wanted) -> None:
+        super().__init__(database, name, server_files=True)
+        self._name = name
+        self._lock = lock
+        self._file = shared_file(name, "sock")
+        self.identity = secrets.token_hex(8)
+        self._terms = {
+            "identity": self.identity,
+            "schema": wanted.dictionary.digest(),
+            "is_disk": wanted.is_disk,
+        }
+
+    def greeting(self) -> dict[str, Any]:
+        """Also how the database was opened, and which of those that had the name it is."""
+        return {**super().greeting(), "shared": self._terms}
+
+    def farewell(self) -> Error:
+        """What attached processes are told."""
+        return OperationalError(
+            f"the process that had the database {self._name.dbname} has closed it",
+            sqlstate=states.ADMIN_SHUTDOWN,
+            hint=OPEN_AGAIN,
+        )
+
+    def end(self) -> None:
+        """Serve no longer, close the database, and let others have the name: in this order."""
+        try:
+            self.stop()
+            if self._lock.is_there:
+                with contextlib.suppress(OSError):  # whoever opens the name next removes it
+                    self._file.unlink()
+            self.database.close()
+        finally:
+            self._lock.give_back()
+
+
+class SharedDatabase:
+    """A database that other processes of this machine may open, too. Made by :func:`exdbsql.open_database` with ``is_shm=True``.
+
+    Attributes:
+        name: its `dbname`.
+        node_id: the node's id in its cluster, or None.
+    """
+
+    def __init__(self, name: str, identity: str, node_id: int | None, service: SharedService | None = None) -> None:
+        self.name = name
+        self.node_id = node_id
+        self._identity = identity
+        self._service = service
+        self._sessions: WeakSet[RemoteSession] = WeakSet()
+        self._closed = False
+        close_in_children(self)
+
+    @property
+    def is_here(self) -> bool:
+        """Whether this process has the database, so that it ends with it; else it is attached to the one that has."""
+        return self._service is not None
+
+    @property
+    def dictionary(self) -> Dictionary:
+        """The dictionary as it is now. An attached process asks for it, with the errors of `connect`."""
+        self._check_open()
+        if self._service is not None:
+            return self._service.database.dictionary
+        session = self._attached_session()
+        try:
+            return session.dictionary()
+        finally:
+            session.close()
+
+    def connect(self) -> Connection:
+        """A new connection; one thread uses it at a time.
+
+        In an attached process it is like one over the network: `listen`, `create_function` and `create_aggregate` are for the process that has
+        the database, and files of COPY are found from its working folder.
+
+        Raises:
+            InterfaceError: the database is closed.
+            OperationalError: the process that had it has ended or closed it (08001).
+        """
+        self._check_open()
+        if self._service is not None:
+            return self._service.database.connect()
+        return Connection(self._attached_session())
+
+    def connect_async(self) -> AsyncConnection:
+        """A new connection for the tasks of the event loop that runs in this thread; not awaited. Errors as `connect`.
+
+        Raises:
+            InterfaceError: no loop runs here.
+        """
+        return AsyncConnection(self.connect())
+
+    def _attached_session(self) -> RemoteSession:
+        session = _session_with(SharedName(self.name))
+        if session.welcome["shared"]["identity"] != self._identity:
+            session.close()
+            raise _another_has(self.name)
+        self._sessions.add(session)
+        return session
+
+    def _check_open(self) -> None:
+        if self._closed:
+            raise InterfaceError(f"the database {self.name} is closed", sqlstate="08003", hint=hint_after_fork())
+
+    def close(self) -> None:
+        """End the connections of this process. Where it has the database, that ends, for all; else it goes on. Closing twice is no error."""
+        self._closed = True
+        service, self._service = self._service, None
+        if service is not None:
+            service.end()
+        for session in list(self._sessions):
+            session.close()
+
+    def after_fork(self) -> None:
+        """In a forked process: be attached to the parent, or to whom that is attached."""
+        self._service = None
+        self._sessions = WeakSet()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+
+def open_shared(dbname: str, wanted: Wanted, open_here: Callable[[], Database]) -> SharedDatabase:
+    """Attach to the process that has a database, or be the one.
+
+    Args:
+        dbname: its name.
+        wanted: what the caller means by it.
+        open_here: opens it in this process.
+
+    Raises:
+        InvalidParameterError: the database of that name is another one; says what differs.
+        OperationalError: the process that has the name does not serve it in time (08001); the folder cannot be used (42501, 58030).
+        Error: those of `open_here`.
+    """
+    name = SharedName(dbname)
+    path = shared_file(name, "lock")
+    end = time.monotonic() + OPENING_TIMEOUT_S
+    while True:
+        try:
+            lock = NameLock.take(path)
+        except OSError as error:
+            raise unusable(path.parent, error.strerror or str(error)) from error
+        is_kept = False
+        try:
+            # Asked with the lock, too: where somebody has emptied the folder, the lock is on a new file, and who has the database lives.
+            found = _attach(name, wanted)
+            if found is None and lock is not None:
+                found = _serve(name, wanted, lock, open_here)
+                is_kept = True
+            if found is not None:
+                return found
+        finally:
+            if lock is not None and not is_kept:
+                lock.give_back()
+        if time.monotonic() > end:
+            raise OperationalError(
+                f"{holder_of(path)} has the database {dbname}, and has not served it for {OPENING_TIMEOUT_S:g} s",
+                sqlstate=states.CANNOT_CONNECT,
+                retryable=True,
+                hint="it may still be opening it, or be paused",
+            )
+        time.sleep(_PAUSE_S)
+
+
+def _serve(name: SharedName, wanted: Wanted, lock: NameLock, open_here: Callable[[], Database]) -> SharedDatabase:
+    database = open_here()
+    service = SharedService(name, lock, database, wanted)
+    try:
+        service.start()
+    except BaseException:
+        database.close()
+        raise
+    return SharedDatabase(name.dbname, service.identity, database.node_id, service)
+
+
+def _attach(name: SharedName, wanted: Wanted) -> SharedDatabase | None:
+    """The database of the process that serves it, or None where none does."""
+    try:
+        session = _session_with(name)
+    except OperationalError as error:
+        if error.sqlstate in _NOT_THERE and not isinstance(error.__cause__, ProtocolError):  # that: of another version
+            return None
+        raise
+    try:
+        _check_same(name.dbname, session, wanted)
+        return SharedDatabase(name.dbname, session.welcome["shared"]["identity"], session.welcome["node_id"])
+    except OperationalError as error:
+        if error.sqlstate in _NOT_THERE:  # it has ended meanwhile
+            return None
+        raise
+    finally:
+        session.close()
+
+
+def _session_with(name: SharedName) -> RemoteSession:
+    return RemoteSession(Hosts(Target((name,), database=name.dbname), ClientOptions()))
+
+
+def _check_same(dbname: str, session: RemoteSession, wanted: Wanted) -> None:
+    """Refuse a database that is another one than the program means."""
+    terms, node_id = session.welcome["shared"], session.welcome["node_id"]
+    if wanted.node_id is not None and wanted.node_id != node_id:
+        what = "in no cluster" if node_id is None else f"node {node_id} of its cluster"
+        raise InvalidParameterError(
+            f"clusterParams: nodeId is {wanted.node_id}, and the database {dbname} that another process has is {what}",
+            hint="give each node a dbname of its own",
+        )
+    if wanted.is_disk != terms["is_disk"]:
+        kind = "durable" if terms["is_disk"] else "in memory"
+        raise InvalidParameterError(f"is_disk: the database {dbname} that another process has is {kind}")
+    if wanted.dictionary.digest() == terms["schema"]:
+        return
+    lines = wanted.dictionary.difference(session.dictionary(), Sides("in this schema", "in the database"))
+    if lines:
+        raise InvalidParameterError(
+            f"dictionary: the database {dbname} that another process has is of another schema",
+            detail="\n".join(lines),
+            hint=f"give every process the same schema; connect('{SharedName(dbname)}') takes the database as it is",
+        )
+
+
+def _another_has(name: str) -> OperationalError:
+    """The error of a database whose name has another one by now."""
+    return OperationalError(
+        f"the database {name} that this process had opened has ended; another process has opened one of that name since",
+        sqlstate=states.CANNOT_CONNECT,
+        hint="open_database() attaches to that one",
+    )

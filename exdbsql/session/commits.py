@@ -1,0 +1,133 @@
+"""How a session's transactions end."""
+
+from typing import TYPE_CHECKING
+
+from exdbsql.cluster.threads import callbacks
+from exdbsql.commands.settings import Settings
+from exdbsql.common.cancellation import BUSY
+from exdbsql.engine.txn.single_change import SingleChange
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import OperationalError
+from exdbsql.session.concurrency_guard import Turns
+from exdbsql.session.consistency import Guarantees
+from exdbsql.session.transaction_block import TransactionBlock
+
+if TYPE_CHECKING:
+    from exdbsql.database.database import Database
+
+
+class SessionCommits(Turns):
+    """The part of a session that commits and rolls back.
+
+    Attributes:
+        settings: what SET changed.
+        guarantees: what the session asks of the cluster.
+    """
+
+    def __init__(self, database: "Database") -> None:
+        super().__init__(in_cluster=database.replication is not None)
+        self._database = database
+        self._replication = database.replication
+        self.guarantees = Guarantees(database)
+        self.settings = Settings()
+        self.block = TransactionBlock(database.engine, self.settings)
+        self.block.early = None if database.replication is None else database.replication.log.early
+
+    def commit(self) -> None:
+        """Commit the open transaction, if there is one; returns only if it is committed.
+
+        Raises:
+            OperationalError: a statement had failed (25P02); the transaction is rolled back.
+            Error: what :meth:`Database.commit` raises; the transaction is over.
+        """
+        block = self.block
+        transaction = block.transaction
+        if type(transaction) is SingleChange and not (
+            block.failed
+            or block.is_explicit
+            or self._running.thread
+            or self.settings.before is not None
+            or callbacks.inside
+        ):
+            block.transaction = None
+            try:
+                if self._database.waits_at_commit:
+                    self._commit_and_wait(transaction)
+                else:
+                    transaction.commit()
+            finally:
+                if transaction.is_open:  # interrupted before it began
+                    transaction.rollback()
+            return
+        self._check_not_running("commit()")
+        if block.failed:
+            block.rollback()
+            raise OperationalError(
+                "the transaction was rolled back, because a statement in it had failed",
+                sqlstate=states.IN_FAILED_SQL_TRANSACTION,
+            )
+        if (
+            self._running.thread
+        ):  # the session has been ended since, and its transaction rolled back: that is no success
+            raise self._why_not()
+        self._running.thread = BUSY
+        try:
+            self._commit_block()
+        finally:
+            self._running.thread = self._running.at_rest
+
+    def _commit_and_wait(self, transaction: Transaction) -> None:
+        self._running.thread = BUSY
+        try:
+            self.guarantees.commit(transaction)
+        finally:
+            self._running.thread = self._running.at_rest
+
+    def _commit_block(self) -> None:
+        self._running.thread = BUSY
+        block = self.block
+        if block.log is not None:
+            try:
+                block.log.commit(self._commit_transaction)
+            except BaseException:
+                block.rollback()
+                raise
+            block.finish()
+            return
+        before, cursors = self.settings.before, block.held_cursors
+        transaction = block.take()
+        if transaction is not None:
+            try:
+                self._commit_transaction(transaction)
+            except BaseException:
+                block.cursors = cursors
+                if before is not None:
+                    self.settings.go_back(before)
+                raise
+            finally:
+                if transaction.is_open:  # interrupted before it began
+                    transaction.rollback()
+
+    def _commit_transaction(self, transaction: Transaction) -> None:
+        temporary = self.block.temporary
+        before = temporary.catalog
+        try:
+            temporary.commit(transaction, self.guarantees.commit)
+        finally:
+            if temporary.catalog is not before:
+                try:
+                    self.block.definitions_changed()
+                except BaseException:  # interrupted: what is planned next must not see what was
+                    self.block.definitions_changed()
+                    raise
+
+    def rollback(self) -> None:
+        """Undo the open transaction, if there is one."""
+        self._check_not_running("rollback()")
+        self.block.rollback()
+
+    def renew(self) -> None:
+        """Let go of the open transaction's snapshot, as `TransactionBlock.renew`."""
+        self._check_not_running("rollback()")
+        self.block.renew()

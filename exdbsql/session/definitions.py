@@ -1,0 +1,279 @@
+"""What a session sees and plans against, and how it changes definitions.
+
+Most sessions see the database's own. One whose transaction has executed DDL sees what that made of them
+(:mod:`exdbsql.engine.ddl.private_catalog`), one that has temporary tables sees those too (:mod:`exdbsql.engine.ddl.temporary`); then its statements
+are planned for it alone.
+"""
+
+import re
+from collections.abc import Callable, Mapping, Sequence
+from threading import get_ident
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.commands.control import Control, Truncate
+from exdbsql.commands.copy.statement import Copy
+from exdbsql.commands.statement_cache import DdlText, PlannedStatement, StatementCache
+from exdbsql.commands.truncate import named_table
+from exdbsql.engine.ddl.new_columns import needs_transaction
+from exdbsql.engine.ddl.temporary import SessionCatalog, for_temporary
+from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.query.definitions.date_literals import converting_in_session
+from exdbsql.engine.query.functions.user_functions import OwnFunctions
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.errors import DataError, NoQuorumError, NotSupportedError, ProgrammingError
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.values.date_style import DEFAULT
+from exdbsql.session.commits import SessionCommits
+
+if TYPE_CHECKING:
+    from exdbsql.database.database import Database
+
+_NAMES_PUBLIC: Final = re.compile(r"\bpublic\"?\s*\.", re.IGNORECASE)
+
+
+class SessionDefinitions(SessionCommits):
+    """The part of a session that knows definitions.
+
+    Attributes:
+        engine: the database below.
+    """
+
+    def __init__(self, database: "Database") -> None:
+        self.engine = database.engine
+        self._catalog: Catalog = database.engine
+        self._statements = database.statements
+        self._planned = database.statements.planned
+        super().__init__(database)
+        self.block.definitions_changed = self._choose_catalog
+        self.block.dictionary = lambda: self.dictionary
+
+    @property
+    def dictionary(self) -> Dictionary:
+        """The definitions that this session sees: its transaction's own, where that has executed DDL."""
+        return self._catalog.dictionary
+
+    @property
+    def catalog(self) -> Catalog:
+        """The definitions and tables that this session sees."""
+        return self._catalog
+
+    @property
+    def tables(self) -> Mapping[str, TableStore]:
+        """The tables that this session sees."""
+        return self._catalog.tables
+
+    def execute_ddl(self, ddl: DdlText) -> None:
+        """Run a DDL statement, in the transaction where one is open or begins with it.
+
+        Raises:
+            Error: what :meth:`Database.execute_ddl` raises.
+        """
+        try:
+            self._execute_ddl(ddl)
+        except DataError as error:
+            text = converting_in_session(ddl.text, ddl.statement, error)
+            if text is None:
+                raise
+        else:
+            return
+        self._execute_ddl(DdlText(text, parse_ddl(text, self.dictionary.types)[0]))
+
+    def _execute_ddl(self, ddl: DdlText) -> None:
+        block = self.block
+        if self._is_about_temporary(ddl):
+            self.change_as_one(lambda transaction: transaction.execute_ddl(ddl.statement, ddl.text), replicated=False)
+            return
+        if block.alone:
+            if needs_transaction(ddl.statement, self.dictionary):
+                self._database.require_ddl_level(ddl, self.dictionary)
+                self.change_as_one(lambda transaction: transaction.execute_ddl(ddl.statement, ddl.text))
+            else:
+                self._database.execute_ddl(ddl)
+            return
+        self._database.require_quorum()
+        self._database.require_ddl_level(ddl, self.dictionary)
+        self.enter_anew(replicated=True).execute_ddl(ddl.statement, ddl.text)
+        if block.log is not None:
+            block.log.give_up()
+        self._choose_catalog()
+
+    def _is_about_temporary(self, ddl: DdlText) -> bool:
+        """Whether a statement is about temporary tables alone: then it needs no quorum and no log.
+
+        Raises:
+            NotSupportedError: it says ``public.`` where a temporary table hides a permanent one.
+            Error: as :func:`~exdbsql.engine.ddl.temporary.for_temporary`.
+        """
+        transaction = self.block.transaction
+        temporary = self.block.temporary.catalog if transaction is None else transaction.temporary
+        below = self.engine.dictionary if transaction is None else transaction.below
+        found = for_temporary(ddl.statement, temporary, below)
+        if found is not None and self.dictionary.hidden and _NAMES_PUBLIC.search(ddl.text):
+            raise NotSupportedError(
+                "the schema public in a definition, while a temporary table hides a permanent one, is not supported"
+            )
+        return found is not None
+
+    def plan(self, sql: str) -> PlannedStatement:
+        """A query or a change of rows, planned for what this session sees.
+
+        Raises:
+            ProgrammingError: 42601, it is one of the session's own statements.
+            Error: what planning finds.
+        """
+        found = self._prepare(sql)
+        if not isinstance(found, PlannedStatement):
+            raise ProgrammingError("a query or a change of rows was expected", sqlstate=states.SYNTAX_ERROR)
+        return found
+
+    def plan_query(self, sql: str) -> PlannedStatement:
+        """A query without parameters, planned for what this session sees.
+
+        Raises:
+            ProgrammingError: 42601, it gives no rows.
+            Error: what planning finds.
+        """
+        found = self._prepare(sql)
+        if not isinstance(found, PlannedStatement) or not found.gives_rows or found.writes:
+            raise ProgrammingError("a query was expected", sqlstate=states.SYNTAX_ERROR)
+        return found
+
+    def check_preparable(self, sql: str) -> None:
+        """Plan a text for PREPARE, so that what is wrong in it is found now.
+
+        Raises:
+            ProgrammingError: 42601, it is one of the session's own statements.
+            Error: what planning finds.
+        """
+        if not isinstance(self._prepare(sql), PlannedStatement):
+            raise ProgrammingError(
+                "only queries and statements that change rows can be prepared", sqlstate=states.SYNTAX_ERROR
+            )
+
+    def create_function(
+        self, name: str, arguments: Sequence[str], result: str, function: Callable[..., Any], *, strict: bool
+    ) -> None:
+        """A function of the program's, for all sessions of the database."""
+        self._own.add_function(name, arguments, result, function, strict=strict)
+        self._forget_plans()
+
+    def create_aggregate(
+        self, name: str, arguments: Sequence[str], result: str, accumulator: Callable[[], Any]
+    ) -> None:
+        """An aggregate of the program's, for all sessions of the database."""
+        self._own.add_aggregate(name, arguments, result, accumulator)
+        self._forget_plans()
+
+    @property
+    def _own(self) -> OwnFunctions:
+        return self._database.statements.own
+
+    def _forget_plans(self) -> None:
+        for cache in {self._database.statements, self._statements}:
+            cache.forget_plans()
+
+    def forget_plans(self) -> None:
+        """DISCARD PLANS: plan the statements of this session anew."""
+        self._statements.forget_plans()
+
+    def enter_anew(self, *, replicated: bool) -> Transaction:
+        """The block's transaction for a statement that was not planned, with the snapshot that its level and the session's wishes ask for.
+
+        Raises:
+            ConflictError: READ COMMITTED, and what has run cannot be repeated.
+            NoQuorumError: a linearizable read of `replicated` tables is not possible now.
+        """
+        block = self.block
+        self.guarantees.before_statement(block, uses_replicated=replicated)
+        block.enter()
+        if block.log is not None:
+            block.log.follow()
+        return block.enter()  # which may be another one by now
+
+    def change_as_one(self, change: Callable[[Transaction], None], *, replicated: bool = True) -> None:
+        """Run a change of rows that was not planned, in the open transaction or as one of its own; of `replicated` tables or of others alone.
+
+        Raises:
+            Error: what `change` or the commit raises; what it did is undone then.
+        """
+        block, alone = self.block, self.block.alone
+        try:
+            change(self.enter_anew(replicated=replicated))
+            if alone:
+                self._commit_block()
+        except BaseException:
+            if alone:
+                block.rollback()
+            raise
+        finally:
+            self._running.thread = self._running.at_rest
+        if block.log is not None:
+            block.log.give_up()
+        self._choose_catalog()
+
+    def drop_temporary_tables(self) -> None:
+        """DISCARD TEMP."""
+        transaction = self.block.transaction
+        if (self.block.temporary.catalog if transaction is None else transaction.temporary) is not None:
+            self.change_as_one(lambda transaction: transaction.drop_temporary(), replicated=False)
+
+    def _choose_catalog(self) -> None:
+        """Plan the next statements against what the transaction sees."""
+        transaction = self.block.transaction
+        private = None if transaction is None else transaction.catalog
+        temporary = self.block.temporary.catalog if transaction is None else transaction.temporary
+        if private is None and temporary is None and self.date_style is DEFAULT:
+            self._catalog, self._statements = self.engine, self._database.statements
+        else:
+            below = private or self.engine
+            self._catalog = below if temporary is None else SessionCatalog(below, temporary)
+            self._statements = StatementCache(self._catalog, self._database.statements.own)
+        # Shortcuts run outside `carry_out`, where only the default DateStyle is in force.
+        self._planned = self._statements.planned if self.date_style is DEFAULT else {}
+
+    def _prepare(self, sql: str, parameters: Any = None) -> PlannedStatement | Control | DdlText:
+        """Look up or plan; an error here fails the transaction just as one of the running statement does."""
+        found: PlannedStatement | Control | DdlText = self.carry_out(self._look_up, sql, parameters)
+        return found
+
+    def _look_up(self, sql: str, parameters: Any, has_waited: bool = False) -> PlannedStatement | Control | DdlText:
+        """A node that has yet to join its cluster waits here before it touches a replicated table, and before it says that there is no such
+        table or column: the others may have it. Until then statements are not kept, so that later ones pass without a question.
+        """
+        keep = has_waited or not self._database.is_joining
+        running = self._running
+        running.thread = get_ident()
+        try:
+            found = self._statements.prepare(sql, keep=keep, parameters=parameters)
+            missing = "" if keep else self._missing_table(found)
+        except ProgrammingError as error:
+            if error.sqlstate == states.SYNTAX_ERROR:
+                raise
+            self.block.check_not_failed()  # what is missing now may come back with the rollback
+            if keep:
+                raise
+            missing = error.message
+        running.shield()
+        if missing:
+            self._wait_for_definitions(missing)
+            return self._look_up(sql, parameters, has_waited=True)
+        if isinstance(found, PlannedStatement) and found.uses_replicated:
+            self._database.wait_ready()
+        return found
+
+    def _missing_table(self, found: PlannedStatement | Control | DdlText) -> str:
+        """What a COPY or TRUNCATE, which are not planned, will say where there is no such table; else ""."""
+        names = found.tables if isinstance(found, Truncate) else (found.table,) if isinstance(found, Copy) else ()
+        missing = [name for name in names if name and named_table(self.tables, name) is None]
+        return f'relation "{missing[0]}" does not exist' if missing else ""
+
+    def _wait_for_definitions(self, missing: str) -> None:
+        """Until this node knows what its cluster has; `missing` is what it would say now."""
+        try:
+            self._database.wait_ready()
+        except NoQuorumError as error:
+            error.hint = f"The others may have what this node does not know yet: {missing}."
+            raise

@@ -1,0 +1,215 @@
+"""READ COMMITTED, as users of PostgreSQL expect it, without locks.
+
+Each statement sees what was committed when it began. PostgreSQL lets a statement that meets a row which another transaction has
+changed wait, and then work on the newest row. Here nobody waits, so the other may commit in between, and what this transaction
+did to the row is out of date. Then its statements are run again, in their order, on a new snapshot, as if each had waited: WHERE and SET
+are evaluated on the newest rows, and nextval gives again what it gave. Nobody can tell the difference, as long as each gives
+again what it gave before (count of rows, RETURNING, and what was read of tables after changing them); where one does not, the
+program may have acted on the former answer, and the transaction fails with a ConflictError. So that error comes under READ COMMITTED only
+
+- if a row that the transaction has changed was changed by another that committed first, *and*
+- an answer that it had given since its first change would now be another, or was too long to remember (`MAX_ROWS`), *or*
+- the same happened in `ATTEMPTS` runs in a row.
+
+A statement that fails when it runs again fails as it would have after waiting: a unique value that another transaction took
+meanwhile is an IntegrityError, whenever it is found. A single statement with autocommit has given no answer yet, so it always just runs again. Reads before the first change, and reads
+of other tables, are not repeated: no level below REPEATABLE READ promises anything about them.
+"""
+
+import random
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from datetime import date, datetime, time, timedelta
+from decimal import Decimal
+from itertools import chain
+from typing import TYPE_CHECKING, Any, Final
+from uuid import UUID
+
+from exdbsql.cluster.threads import fibers
+from exdbsql.engine.txn.deferral import Deferral
+from exdbsql.engine.txn.session_sequences import GivenValues
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.protocol.parameter_encoding import sendable
+from exdbsql.schema.errors import ConflictError
+from exdbsql.schema.model.dictionary import Dictionary
+
+if TYPE_CHECKING:
+    from exdbsql.commands.statement_cache import PlannedStatement
+    from exdbsql.session.transaction_block import TransactionBlock
+
+ATTEMPTS: Final = 100
+MAX_ROWS: Final = 1000
+"""Rows of an answer that are kept for comparison."""
+
+STALE: Final = object()
+"""In the place of an outcome: nothing was run, because the definitions were replaced after the statement was planned."""
+
+Call = Callable[[Transaction, Any], Any]
+
+
+_UNCHANGING: Final = frozenset(
+    {type(None), bool, int, float, str, bytes, Decimal, UUID, date, datetime, time, timedelta}
+)
+
+
+def kept_rows(rows: Sequence[Any]) -> Sequence[Any]:
+    """Rows of parameters for a statement that may run again, whatever the program does with its own lists meanwhile."""
+    if {*map(type, rows)} <= {tuple, list} and {*map(type, chain.from_iterable(rows))} <= _UNCHANGING:
+        return [*map(tuple, rows)]
+    return [_kept(sendable(row)) for row in rows]
+
+
+def _kept(value: Any) -> Any:
+    match value:
+        case list() | tuple():
+            return tuple(map(_kept, value)) if isinstance(value, tuple) else [*map(_kept, value)]
+        case dict():
+            return {key: _kept(one) for key, one in value.items()}
+        case bytearray() | memoryview():
+            return bytes(value)
+    return value
+
+
+def pause(attempt: int) -> None:
+    """Let the others finish: not at all at first, then up to 20 ms."""
+    if attempt > 2:
+        fibers.sleep(random.uniform(0, min(0.0005 * 2 ** min(attempt, 10), 0.02)))
+
+
+@dataclass(slots=True)  # not frozen: one is made for each statement, and would take three times as long
+class _Entry:
+    """A statement that has run, what nextval had given before it and what it gave to it, and which constraints waited then."""
+
+    planned: "PlannedStatement"
+    call: Call
+    values: Any
+    outcome: Any
+    before: GivenValues
+    given: dict[int, list[Any]]
+    deferral: Deferral
+
+
+class StatementLog:
+    """What a READ COMMITTED transaction has run since its first change."""
+
+    __slots__ = ("_block", "_dictionary", "_entries")
+
+    def __init__(self, block: "TransactionBlock", dictionary: Callable[[], Dictionary]) -> None:
+        self._block = block
+        self._dictionary = dictionary
+        self._entries: list[_Entry | None] = []
+        """None for what cannot be repeated: DDL, and what has given more rows than are kept."""
+
+    def __len__(self) -> int:
+        return len(self._entries)
+
+    def give_up(self) -> None:
+        """Something has run that cannot be repeated."""
+        self._entries.append(None)
+
+    def forget_from(self, length: int) -> None:
+        """The statements from there on were rolled back."""
+        del self._entries[length:]
+
+    def run(self, planned: "PlannedStatement", call: Call, values: Any) -> Any:
+        """Run a statement on a new snapshot; once more where another commit came in its way. STALE where its plan is.
+
+        Raises:
+            ConflictError: what was run before cannot be repeated; see the module.
+        """
+        self.follow()
+        for attempt in range(ATTEMPTS):
+            if planned.dictionary is not self._dictionary():
+                return STALE
+            session = self._block.given_values
+            before = session.copy()
+            given = session.statement = {}
+            try:
+                outcome = call(self._transaction, values)
+            finally:
+                session.statement = None
+            try:
+                if planned.writes:
+                    self._transaction.refresh()
+            except ConflictError as conflict:
+                if attempt == ATTEMPTS - 1:
+                    raise
+                self._repeat(conflict)
+                continue
+            break
+        self._note(_Entry(planned, call, values, outcome, before, given, self._transaction.deferral))
+        return outcome
+
+    @property
+    def _transaction(self) -> Transaction:
+        transaction = self._block.transaction
+        assert transaction is not None
+        return transaction
+
+    def _note(self, entry: _Entry) -> None:
+        planned, outcome = entry.planned, entry.outcome
+        if not planned.writes and not any(store.name in planned.tables for store in self._transaction.by_table):
+            return
+        if isinstance(outcome, list):
+            if len(outcome) > MAX_ROWS:
+                self.give_up()
+                return
+            entry.outcome = outcome.copy()  # the caller may change the list that it got
+        self._entries.append(entry)
+
+    def follow(self) -> None:
+        """A new snapshot for the next statement; raises ConflictError as `run` does."""
+        try:
+            self._transaction.refresh()
+        except ConflictError as conflict:
+            self._repeat(conflict)
+
+    def _repeat(self, conflict: ConflictError) -> None:
+        """Run all statements again, in a transaction that takes the place of the block's.
+
+        Raises:
+            ConflictError: `conflict`, where one of them gives something else than before; the old transaction stays.
+            Error: what one of them raises on the newest rows, a unique value that was taken meanwhile for example.
+        """
+        entries = [entry for entry in self._entries if entry is not None]
+        if len(entries) < len(self) or any(entry.planned.dictionary is not self._dictionary() for entry in entries):
+            raise conflict
+        transaction = self._block.start()
+        former = transaction.former = self._transaction
+        transaction.began_at = former.began_at
+        transaction.is_read_only = False  # it may have become so after its changes
+        try:
+            marks = [transaction.savepoint()]
+            for entry in entries:
+                transaction.given_values = entry.before.again(entry.given)
+                transaction.deferral = entry.deferral
+                if entry.call(transaction, entry.values) != entry.outcome:
+                    raise conflict
+                marks.append(transaction.savepoint())
+        except BaseException:
+            transaction.rollback()
+            raise
+        transaction.given_values = self._block.given_values
+        transaction.deferral, transaction.is_read_only = former.deferral, former.is_read_only
+        transaction.former = None
+        self._block.replace(transaction, marks)
+
+    def commit(self, commit: Callable[[Transaction], None]) -> None:
+        """Commit by calling `commit`; run all statements again, and try once more, where another commit came first.
+
+        Raises:
+            ConflictError: see the module.
+            Error: what `commit` raises.
+        """
+        attempt = 0
+        while True:
+            try:
+                commit(self._transaction)
+            except ConflictError as conflict:
+                attempt += 1
+                if attempt == ATTEMPTS:
+                    raise
+                pause(attempt)
+                self._repeat(conflict)
+            else:
+                return

@@ -1,0 +1,4 @@
+"""SQL tokens, identifiers and low-level support that all layers use.
+
+Within `schema`, it may import `sqlstate`, `errors`.
+"""

@@ -1,0 +1,56 @@
+"""Which version of the coercion rules a logged DDL statement was written under.
+
+A log holds DDL as text. Replaying it validates constraints and computes column values again, and must reach the same
+result as the first time. Version 1 of the rules gave other results for negated patterns with ANY or ALL, for char(n),
+and for floats combined with exact numbers. DDL that is logged now ends with a comment that names version 2. DDL without
+that comment is replayed under version 1. All other statements use version 2. A stored definition that is
+valid only under version 1 keeps that version.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from typing import Any, Final, TypeVar
+
+from exdbsql.schema.base.rule_version import version_1
+from exdbsql.schema.errors import Error
+
+T = TypeVar("T")
+
+_MARK: Final = "\n/* coercion rules 2 */"
+
+
+def uses_old_rules() -> bool:
+    """Whether expressions are bound under version 1."""
+    return version_1.get()
+
+
+@contextmanager
+def old_rules(wanted: bool) -> Iterator[None]:
+    """Bind expressions under version 1 if `wanted`, and otherwise under version 2."""
+    token = version_1.set(wanted)
+    try:
+        yield
+    finally:
+        version_1.reset(token)
+
+
+def bind_stored(bind: Callable[..., T], *arguments: Any, **options: Any) -> T:
+    """Call `bind` for a stored definition, under version 1 if version 2 rejects the definition."""
+    try:
+        return bind(*arguments, **options)
+    except Error:
+        if not uses_old_rules():
+            with old_rules(True), suppress(Error):
+                return bind(*arguments, **options)
+        raise
+
+
+def marked(text: str) -> str:
+    """A DDL statement as it is logged."""
+    return text + _MARK
+
+
+def under_rules_of(texts: Sequence[str], work: Callable[..., T], *arguments: Any, **options: Any) -> T:
+    """Call `work`, which applies the logged DDL `texts`, under the rules that they were written under."""
+    with old_rules(not all(text.endswith(_MARK) for text in texts)):
+        return work(*arguments, **options)

@@ -1,0 +1,45 @@
+"""Taking containers out of the sight of Python's cyclic collector: for what is in no cycle, lives for long, and is many.
+
+The collector untracks a tuple of plain values by itself, but none of a subclass, as named tuples are, and none that leads to a
+dictionary. A full collection visits whatever is tracked: with half a million of them it stops the process for 100 ms.
+
+It is safe for any value: the collector takes what it does not see for reachable, so at worst a cycle through it would not be freed.
+"""
+
+import ctypes
+import gc
+from collections import deque
+from collections.abc import Callable, Iterable
+from typing import Any, Final, cast
+
+from exdbsql.schema.base.c_module import c_calls
+
+IS_QUICK: Final = c_calls is not None
+"""Whether it takes some ns for each container, as in the compiled build, and not the tenth part of a µs."""
+
+_is_tracked: Final = getattr(gc, "is_tracked", None)
+"""Not in other implementations of Python, where `untrack` does nothing."""
+
+
+def _find() -> Callable[[Any], None]:
+    if c_calls is not None:
+        return cast(Callable[[Any], None], c_calls.untrack)
+    try:
+        found = ctypes.pythonapi["PyObject_GC_UnTrack"]
+    except AttributeError:  # another implementation of Python, with another collector
+        return lambda container: None
+    found.argtypes = (ctypes.py_object,)
+    found.restype = None
+    return found
+
+
+untrack: Final = _find()
+"""Take one container away from the collector's sight; nothing happens where it is not in it."""
+
+
+def _one_by_one(containers: Iterable[Any]) -> None:
+    deque(map(untrack, filter(_is_tracked, containers)), 0)  # to ask takes a third of the time that to untrack takes
+
+
+untrack_each: Final[Callable[[Iterable[Any]], None]] = _one_by_one if c_calls is None else c_calls.untrack_each
+"""The same for each of several; others than containers may be among them."""

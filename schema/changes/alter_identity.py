@@ -1,0 +1,80 @@
+"""Applies ADD, SET and DROP IDENTITY to a dictionary."""
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.changes.alter_rules import column_of
+from exdbsql.schema.changes.table_changes import require_sequences_unused, with_own_sequence
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.ddl_actions import AddIdentity, DropIdentity, SetIdentity
+from exdbsql.schema.model.sequences import altered_sequence
+from exdbsql.schema.model.table import Identity, Sequence, Table
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+
+def add_identity(dictionary: "Dictionary", table: Table, action: AddIdentity) -> "Dictionary":
+    """Make the column an identity column with a new sequence. Existing rows keep their values."""
+    column = column_of(table, action.name)
+    if not column.type.is_integer:
+        message = "identity column type must be smallint, integer, or bigint"
+        raise ProgrammingError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+    if not column.not_null:
+        raise _wrong_state(table, column.name, "must be declared NOT NULL before identity can be added")
+    if column.identity is not None:
+        raise _wrong_state(table, column.name, "is already an identity column")
+    if column.default is not None or column.generated is not None:
+        raise _wrong_state(table, column.name, "already has a default value")
+    options = replace(action.options, type=column.type)
+    _, sequence = with_own_sequence(table, column.name, options, dictionary.relation_names())
+    # An identity column finds its sequence by ownership, so the sequence of a former serial column loses its owner.
+    others = {
+        name: replace(other, owned_by=None) if other.owned_by == sequence.owned_by else other
+        for name, other in dictionary.sequences.items()
+    }
+    return dictionary.changed(
+        tables=_with_identity(dictionary, table, column.name, action.identity),
+        sequences={**others, sequence.name: replace(sequence, id=dictionary.next_table_id)},
+        next_table_id=dictionary.next_table_id + 1,
+    )
+
+
+def set_identity(dictionary: "Dictionary", table: Table, action: SetIdentity) -> "Dictionary":
+    """Change the kind of an identity column or the options of its sequence."""
+    sequence = altered_sequence(identity_sequence(dictionary, table, action.name), action.options)
+    return dictionary.changed(
+        tables=_with_identity(dictionary, table, action.name, action.identity or table.column(action.name).identity),
+        sequences={**dictionary.sequences, sequence.name: sequence},
+    )
+
+
+def drop_identity(dictionary: "Dictionary", table: Table, action: DropIdentity) -> "Dictionary":
+    """Make an identity column an ordinary NOT NULL column and drop its sequence."""
+    if action.if_exists and column_of(table, action.name).identity is None:
+        return dictionary
+    dropped = identity_sequence(dictionary, table, action.name).name
+    require_sequences_unused({dropped}, dictionary.tables)
+    return dictionary.changed(
+        tables=_with_identity(dictionary, table, action.name, None),
+        sequences={name: sequence for name, sequence in dictionary.sequences.items() if name != dropped},
+    )
+
+
+def identity_sequence(dictionary: "Dictionary", table: Table, column: str) -> Sequence:
+    """The sequence of an identity column. Any other column raises ProgrammingError 55000."""
+    if column_of(table, column).identity is None:
+        raise _wrong_state(table, column, "is not an identity column")
+    owned = [sequence for sequence in dictionary.sequences.values() if sequence.owned_by == (table.name, column)]
+    return min(owned, key=lambda sequence: sequence.id)
+
+
+def _with_identity(dictionary: "Dictionary", table: Table, name: str, identity: Identity | None) -> dict[str, Table]:
+    columns = tuple(replace(c, identity=identity) if c.name == name else c for c in table.columns)
+    return {**dictionary.tables, table.name: replace(table, columns=columns)}
+
+
+def _wrong_state(table: Table, column: str, problem: str) -> ProgrammingError:
+    message = f'column "{column}" of relation "{table.name}" {problem}'
+    return ProgrammingError(message, sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE)

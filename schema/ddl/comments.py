@@ -1,0 +1,52 @@
+"""COMMENT ON TABLE, COLUMN, CONSTRAINT, INDEX, SEQUENCE, TYPE, VIEW ... IS 'text' or NULL."""
+
+from exdbsql.schema.base.tokens import TokenKind
+from exdbsql.schema.ddl.names import read_relation_name
+from exdbsql.schema.ddl.unsupported import unsupported_object
+from exdbsql.schema.model.ddl_statements import CommentOn, NoEffect
+from exdbsql.schema.model.table import CommentKey
+from exdbsql.schema.types.token_reader import TokenReader
+
+_WHOLE = ("table", "index", "sequence", "type", "view")
+
+
+def read_comment(reader: TokenReader) -> CommentOn | NoEffect:
+    """What follows COMMENT."""
+    reader.expect("on")
+    target = tuple(token.value for token in (reader.peek(), reader.peek(1)) if token is not None)
+    if target in (("schema", "public"), ("extension", "plpgsql")) and reader.accept_new(target[0]):
+        reader.name()
+        _read_text(reader)
+        return NoEffect("COMMENT")
+    if whole := reader.accept_one_of(*_WHOLE):
+        key = CommentKey(whole.value.upper(), read_relation_name(reader))
+    elif reader.accept("column"):
+        key = _read_column(reader)
+    elif reader.accept("constraint"):
+        name = reader.name("a name of a constraint")
+        reader.expect("on")
+        key = CommentKey("CONSTRAINT", read_relation_name(reader), name)
+    else:
+        raise unsupported_object(reader, "COMMENT ON", None)
+    return CommentOn(key, _read_text(reader))
+
+
+def _read_text(reader: TokenReader) -> str | None:
+    reader.expect("is")
+    if reader.accept("null"):
+        return None
+    token = reader.peek()
+    if token is None or token.kind is not TokenKind.STRING:
+        raise reader.syntax_error(expected="a text in single quotes, or NULL")
+    return reader.take().value or None
+
+
+def _read_column(reader: TokenReader) -> CommentKey:
+    names = [reader.name("a table")]
+    while reader.accept_symbol("."):
+        names.append(reader.name("a column"))
+    if len(names) == 3 and names[0] == "public":
+        names = names[1:]
+    if len(names) != 2:
+        raise reader.syntax_error(hint="A column is named as table.column here.")
+    return CommentKey("COLUMN", *names)

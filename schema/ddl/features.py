@@ -1,0 +1,134 @@
+"""Finds what a DDL statement uses that a node of feature level 0 (the first release) rejects.
+
+DDL is replicated as text, and every node parses and applies it. A statement that only some versions accept would
+leave the nodes with different definitions. The names that these functions return are the subjects of error messages.
+"""
+
+import re
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from exdbsql.schema.base.statements import split_tokens
+from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
+from exdbsql.schema.changes.foreign_key_rules import has_unique_key
+from exdbsql.schema.changes.type_rules import enum_of
+from exdbsql.schema.ddl.parser import read_ddl
+from exdbsql.schema.errors import Error
+from exdbsql.schema.model.canonical import type_references
+from exdbsql.schema.model.ddl_actions import SetType
+from exdbsql.schema.model.ddl_statements import (
+    AlterTable,
+    AlterType,
+    CommentOn,
+    CreateIndex,
+    CreateTable,
+    CreateView,
+    DdlStatement,
+    RenameType,
+)
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.table_rules import index_expressions
+from exdbsql.schema.types.token_reader import TokenReader
+
+_EXPRESSIONS: Final = {
+    "regclass in a sequence function": r" (nextval|currval|setval) \( (cast \( )?(\S+|\( \S+ :: text \)) (:: regclass|as regclass \)) [,)]",
+    "the type bpchar without a length": r" :: bpchar (?!\()| cast \([^()]* as bpchar \)",
+    "a precision for the current time": r" (current_timestamp|localtimestamp|localtime) \( \d",
+    "the function date()": r"(^|[-+(,=<>]| (select|where|and|or|by|on|when|then|else)) date \((?![^()]*\) as (\(|not |materialized ))",
+    "a pattern escape function": r"[~*(,] (like_escape|similar_to_escape) \(",
+    "a national character constant": r" N' ",
+    "the operator @": r"(?<!@) @ (?![@?])",
+}
+"""Patterns over an expression's tokens, which are separated by spaces. A quote stands for a string or a quoted name."""
+
+_QUALIFIED_RENAME: Final = "renaming a type that a definition names with its schema"
+
+
+def new_feature(text: str, before: Dictionary) -> str | None:
+    """A feature of the statement that level 0 may lack. A node asks this before it proposes the statement."""
+    (tokens,) = split_tokens(tokenize(text))
+    reader = TokenReader(text, tokens, types=before.types)
+    statement = read_ddl(reader)
+    found = reader.new_syntax or new_definition(statement, before)
+    if found is not None:
+        return found
+    if isinstance(statement, AlterType) and isinstance(statement.action, RenameType):
+        texts = [text for table in before.tables.values() for text in _with_index_expressions(table, before)]
+        if any(_qualifications(texts, statement.name)):
+            return _QUALIFIED_RENAME
+    for token in tokens:
+        if token.kind is not TokenKind.STRING:
+            continue
+        if token.value.lower() in ("now", "today", "tomorrow", "yesterday") and text.startswith("::", token.end):
+            return f"a cast of the constant '{token.value}'"
+        written = text[token.start : token.end]
+        if written[0] != "$" and written.count("\n") > token.value.count("\n"):
+            return "a string constant that continues on another line"
+    return None
+
+
+def new_definition(statement: DdlStatement, before: Dictionary) -> str | None:
+    """A feature that level 0 parses and writes to the log, but rejects when it applies the entry.
+
+    Such an entry must fail in every version, also when an old log is replayed. For the same reason, this function
+    must never name a statement that level 0 accepts.
+    """
+    try:
+        after = before.with_ddl(statement)
+    except Error:
+        return None
+    if after is before:
+        return None
+    expressions: set[str] = set()
+    match statement:
+        case CommentOn(key) if key.kind == "COLUMN" and key.name in after.views:
+            return "a comment on a column of a view"
+        case CommentOn(key) if key.kind == "INDEX" and key.name not in after.indexes:
+            return "a comment on the index of a constraint"
+        case AlterType(name, RenameType()) if _rename_fails_at_level_0(name, before):
+            return _QUALIFIED_RENAME
+        case CreateView(view):
+            expressions = {view.query}
+        case CreateIndex(index):
+            expressions = {text for text, _ in index_expressions(index)}
+        case CreateTable(Table(name=name)) | AlterTable(name) if name in after.tables:
+            table = after.tables[name]
+            if not all(has_unique_key(after.tables[key.parent], key.parent_columns) for key in table.foreign_keys):
+                return "a foreign key to a unique index"
+            expressions = set(_expressions_of(table))
+            if isinstance(statement, AlterTable):
+                expressions -= set(_expressions_of(before.tables[name]))
+                expressions.update(a.using for a in statement.actions if isinstance(a, SetType) and a.using)
+    shapes = [f" {' '.join(_shape(text, token) for token in tokenize(text))} " for text in expressions]
+    return next((name for name, form in _EXPRESSIONS.items() if any(re.search(form, s) for s in shapes)), None)
+
+
+def _rename_fails_at_level_0(name: str, before: Dictionary) -> bool:
+    """Level 0 does not rename ``public.name``. It notices that in views and in the tables that the rename changes."""
+    texts = [view.query for view in before.views.values()]
+    for table in before.tables.values():
+        has_column = any(enum_of(column.type) == before.types[name] for column in table.columns)
+        if has_column or not all(_qualifications(_expressions_of(table), name)):
+            texts += _with_index_expressions(table, before)
+    return any(_qualifications(texts, name))
+
+
+def _qualifications(texts: Iterable[str], name: str) -> list[bool]:
+    return [qualified for text in texts for _, qualified in type_references(text, name)]
+
+
+def _with_index_expressions(table: Table, dictionary: Dictionary) -> list[str]:
+    indexes = [index for index in dictionary.indexes.values() if index.table == table.name]
+    return [*_expressions_of(table), *(text for index in indexes for text, _ in index_expressions(index))]
+
+
+def _expressions_of(table: Table) -> Iterator[str]:
+    yield from (check.expression for check in table.checks)
+    yield from (text for column in table.columns for text in (column.default, column.generated) if text)
+
+
+def _shape(text: str, token: Token) -> str:
+    if token.kind is TokenKind.STRING and text[token.start] in "nN":
+        return "N'"
+    return {TokenKind.STRING: "'", TokenKind.QUOTED_NAME: '"'}.get(token.kind, token.value)

@@ -1,0 +1,121 @@
+"""Schema files: DDL text, in a file or not, to a dictionary, with errors that say file, line and column."""
+
+import os
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Final
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.encodings import BYTE_ORDER_MARK, decode_file, python_encoding
+from exdbsql.schema.ddl.parser import located_ddl, parse_ddl
+from exdbsql.schema.errors import Error, NotSupportedError, OperationalError, ProgrammingError
+from exdbsql.schema.model.ddl_statements import CreateSequence, CreateTable, CreateView, DdlStatement
+from exdbsql.schema.model.dictionary import Dictionary
+
+_CLIENT_ENCODING: Final = re.compile(rb"(?i)\bSET\s+client_encoding\s*(?:=|TO)\s*'?([\w-]+)")
+
+
+def load_schema(source: str | Path) -> Dictionary:
+    """The dictionary that the DDL in `source` makes.
+
+    `source` is a path (a `Path`, or one line that names a file or ends in ``.sql``) or the DDL itself.
+    Raises what `parse_ddl` and
+    `Dictionary.with_ddl` raise, with `file` and `position` set so that the text of the error begins with
+    ``schema.sql:12:5:``; OperationalError where the file cannot be read.
+    """
+    with schema_text(source) as text:
+        return definitions_in(text, source)
+
+
+def definitions_in(text: str, source: str | Path) -> Dictionary:
+    """As `load_schema`, for the text that `schema_text` gave. The line endings of a file do not affect the result."""
+    return _load_text(re.sub(r"\r\n?", "\n", text) if _is_path(source) else text)
+
+
+def canonical(dictionary: Dictionary) -> Dictionary:
+    """The same definitions with the ids that their canonical DDL gives them.
+
+    Nodes that found a cluster compare their dictionaries by that text alone, so their schema files may have the same
+    statements in another order. Ids go into write sets (R2): they must not depend on that order.
+    """
+    return Dictionary().with_all(parse_ddl(dictionary.to_sql()))
+
+
+@contextmanager
+def schema_text(source: str | Path) -> Iterator[str]:
+    """The text of `source`. If `source` is a path, errors raised in the block name the file."""
+    if not _is_path(source):
+        yield str(source).removeprefix(BYTE_ORDER_MARK)
+        return
+    try:
+        yield _read_file(Path(source))
+    except Error as problem:
+        problem.file = str(Path(source))
+        raise
+
+
+def _is_path(source: str | Path) -> bool:
+    if isinstance(source, Path):
+        return True
+    if "\n" in source:
+        return False
+    ends_in_comment = "--" in source and any(mark in source.partition("--")[0] for mark in ";(")
+    is_file = os.path.isfile(source)
+    return is_file or (source.lower().endswith(".sql") and not ends_in_comment)
+
+
+def _read_file(path: Path) -> str:
+    try:
+        text = _decode(path.read_bytes())
+    except UnicodeError as problem:
+        raise ProgrammingError(str(problem), sqlstate=sqlstate.CHARACTER_NOT_IN_REPERTOIRE) from problem
+    except OSError as problem:
+        message = f"cannot read the schema file: {problem.strerror or problem}"
+        raise OperationalError(message, sqlstate=sqlstate.UNDEFINED_FILE) from problem
+    return text if "\n" in text else text.replace("\r", "\n")
+
+
+def _decode(data: bytes) -> str:
+    """Decode as Unicode; if that fails, in the encoding that a dump declares."""
+    if data.startswith((b"PGDMP", b"toc.dat\0", b"\x1f\x8b")):
+        raise NotSupportedError(
+            "the schema file is an archive, not SQL text", hint="Extract it with pg_restore -f or gunzip."
+        )
+    try:
+        return decode_file(data)
+    except UnicodeError:
+        declared = _CLIENT_ENCODING.search(data)
+        encoding = python_encoding(declared[1].decode()) if declared else None
+        if encoding is None or encoding == "utf-8":
+            raise
+        return data.decode(encoding)
+
+
+def _is_temporary(stmt: DdlStatement) -> bool:
+    match stmt:
+        case CreateTable(table):
+            return table.is_temporary
+        case CreateView(view):
+            return view.is_temporary
+        case CreateSequence():
+            return stmt.is_temporary
+    return False
+
+
+def _load_text(text: str) -> Dictionary:
+    dictionary = Dictionary()
+    for stmt, offset in located_ddl(text):
+        try:
+            if _is_temporary(stmt):
+                raise ProgrammingError(
+                    "a schema has no temporary tables, views or sequences: they belong to a session",
+                    sqlstate=sqlstate.INVALID_TABLE_DEFINITION,
+                )
+            dictionary = dictionary.with_ddl(stmt)
+        except Error as problem:
+            if problem.position is None:
+                problem.position, problem.statement = offset, text
+            raise
+    return dictionary

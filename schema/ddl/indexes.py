@@ -1,0 +1,120 @@
+"""CREATE INDEX: columns and expressions, directions, INCLUDE, NULLS NOT DISTINCT, the condition of a partial index.
+
+Every index is an ordered index. The index method, operator classes and storage options are read and not stored.
+"""
+
+from exdbsql.schema.base.tokens import Token
+from exdbsql.schema.ddl.constraints import within
+from exdbsql.schema.ddl.names import read_column_names, read_if_not_exists, read_relation_name
+from exdbsql.schema.ddl.storage import accept_collation, accept_parameters, accept_tablespace, read_qualified_name
+from exdbsql.schema.model.ddl_statements import CreateIndex
+from exdbsql.schema.model.expressions import check_expression
+from exdbsql.schema.model.table import IndexColumn, IndexDef
+from exdbsql.schema.model.table_rules import require_key_column
+from exdbsql.schema.types.token_reader import TokenReader
+
+
+def read_create_index(reader: TokenReader) -> CreateIndex:
+    """What follows CREATE, from [UNIQUE] INDEX on."""
+    unique = reader.accept("unique")
+    reader.expect("index")
+    reader.accept_new("concurrently")
+    if_not_exists = read_if_not_exists(reader)
+    name = "" if reader.next_is("on") and not if_not_exists else reader.name("a name of an index")
+    reader.expect("on")
+    reader.accept_new("only")
+    table = read_relation_name(reader)
+    if reader.accept("using") and not reader.accept_one_of("btree", "hash"):
+        _read_other_method(reader, unique=unique)
+    columns = _read_columns(reader, table)
+    include = tuple(name for name, _ in read_column_names(reader)) if reader.accept("include") else ()
+    nulls_equal = reader.accept("nulls", "not", "distinct")
+    reader.accept("nulls", "distinct")
+    accept_parameters(reader)
+    accept_tablespace(reader)
+    condition = _read_condition(reader, table)
+    return CreateIndex(IndexDef(name, table, columns, unique, condition, include, nulls_equal), if_not_exists)
+
+
+def _read_columns(reader: TokenReader, table: str) -> tuple[IndexColumn, ...]:
+    columns: list[IndexColumn] = []
+    reader.expect_symbol("(")
+    while True:
+        columns.append(_read_column(reader, table, columns))
+        if not reader.accept_symbol(","):
+            break
+    reader.expect_symbol(")")
+    return tuple(columns)
+
+
+def _read_column(reader: TokenReader, table: str, before: list[IndexColumn]) -> IndexColumn:
+    token, following = reader.peek(), reader.peek(1)
+    if token is not None and (token.is_symbol("(") or (following is not None and following.is_symbol("(", "."))):
+        name, expression = "", _read_expression(reader, table, token)
+    else:
+        name, expression = reader.name("a column"), None
+        with reader.at(token):
+            # Whether the column exists is for the dictionary to say; that it comes once is seen here.
+            require_key_column(name, (name,), [column.name for column in before])
+    accept_collation(reader)
+    _accept_operator_class(reader)
+    descending, nulls_swapped = _read_direction(reader)
+    return IndexColumn(name, descending, expression, nulls_swapped)
+
+
+def _read_expression(reader: TokenReader, table: str, token: Token) -> str:
+    """An expression in parentheses, or a call of a function."""
+    start = token.start
+    if not token.is_symbol("("):
+        reader.take()
+        if reader.accept_symbol("."):
+            reader.uses("a qualified function in an index")
+            reader.take()
+    reader.inside_parentheses()
+    with within(reader, start):
+        return check_expression(reader.slice(start, reader.previous_end()), table, None, "index expressions")
+
+
+def _read_direction(reader: TokenReader) -> tuple[bool, bool]:
+    """Whether DESC is said, and whether NULLs are to sort at the other end than that brings."""
+    direction = reader.accept_one_of("asc", "desc")
+    descending = direction is not None and direction.value == "desc"
+    if reader.accept("nulls"):
+        end = reader.accept_one_of("first", "last")
+        if end is None:
+            raise reader.syntax_error(expected="FIRST or LAST")
+        return descending, (end.value == "first") is not descending
+    return descending, False
+
+
+def _read_other_method(reader: TokenReader, *, unique: bool) -> None:
+    token = reader.take()
+    method = f'index method "{token.value}"'
+    if token.value not in ("btree", "hash", "gin", "gist", "spgist", "brin"):
+        raise reader.not_supported(method, at=token, hint="Leave USING out: an index serves equality and ranges.")
+    if unique and token.value != "btree":
+        raise reader.not_supported(f"a unique index with {method}", at=token)
+    reader.uses(method)
+
+
+def _accept_operator_class(reader: TokenReader) -> None:
+    token = reader.peek()
+    if token is None or token.is_symbol(",", ")") or token.is_word("asc", "desc", "nulls"):
+        return
+    name = read_qualified_name(reader, "an operator class")
+    if not name.endswith("_ops"):
+        raise reader.not_supported(f'operator class "{name}"', at=token)
+    reader.uses("an operator class")
+    if reader.next_is_symbol("("):
+        reader.inside_parentheses()
+
+
+def _read_condition(reader: TokenReader, table: str) -> str | None:
+    if not reader.next_is("where"):
+        return None
+    reader.take()
+    start = reader.offset
+    while reader.peek() is not None:
+        reader.take()
+    with within(reader, start):
+        return check_expression(reader.slice(start, reader.previous_end()), table, None, "index predicates")

@@ -1,0 +1,238 @@
+"""DDL text to statements, and where each of them is read.
+
+A recursive-descent parser over the tokens. sqlglot parses only the expressions within (see
+:mod:`exdbsql.schema.model.expressions`): its own parser of DDL forgives and forgets a good deal (it falls back to an opaque
+command, it drops positions), and a schema must be taken exactly or refused with the place of the mistake. It knows our
+kinds of tables in both spellings, ``CREATE DISTRIBUTED TABLE t (...)`` and ``CREATE TABLE t (...) DISTRIBUTED``.
+
+Each kind of statement has a module of its own (``ddl_table``, ``ddl_alter``, ``ddl_indexes`` ...). The rest of PostgreSQL's
+DDL is refused by name.
+"""
+
+from collections.abc import Mapping
+from contextlib import suppress
+from types import MappingProxyType
+from typing import Final
+
+from exdbsql.schema.base.statements import split_tokens
+from exdbsql.schema.base.tokens import Token, tokenize
+from exdbsql.schema.changes.enum_changes import altered_type
+from exdbsql.schema.ddl.alter import read_alter_table
+from exdbsql.schema.ddl.comments import read_comment
+from exdbsql.schema.ddl.indexes import read_create_index
+from exdbsql.schema.ddl.names import read_if_exists, read_relation_name
+from exdbsql.schema.ddl.sequences import read_sequence_name, read_sequence_options
+from exdbsql.schema.ddl.storage import accept_column_setting, accept_parameter_change, accept_tablespace
+from exdbsql.schema.ddl.table import read_create_table
+from exdbsql.schema.ddl.types import read_alter_type, read_create_type
+from exdbsql.schema.ddl.unsupported import unsupported_object
+from exdbsql.schema.ddl.views import read_create_view
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.ddl_statements import (
+    AlterIndex,
+    AlterSequence,
+    AlterTable,
+    AlterType,
+    AlterView,
+    CommentOn,
+    CreateIndex,
+    CreateSequence,
+    CreateTable,
+    CreateType,
+    CreateView,
+    DdlStatement,
+    DropIndex,
+    DropSequence,
+    DropTable,
+    DropType,
+    DropView,
+    NoEffect,
+    command_tag,
+)
+from exdbsql.schema.model.sequences import SequenceOptions
+from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.token_reader import TokenReader
+
+__all__ = [
+    "AlterSequence",
+    "AlterTable",
+    "CommentOn",
+    "CreateIndex",
+    "CreateSequence",
+    "CreateTable",
+    "CreateType",
+    "CreateView",
+    "DdlStatement",
+    "DropIndex",
+    "DropSequence",
+    "DropTable",
+    "DropType",
+    "DropView",
+    "command_tag",
+    "is_ddl",
+    "located_ddl",
+    "parse_ddl",
+]
+
+_NO_TYPES: Final[Mapping[str, SqlType]] = MappingProxyType({})
+_DDL_WORDS = frozenset({"CREATE", "DROP", "ALTER", "TRUNCATE", "COMMENT", "RENAME"})
+_TEMPORARY: Final = tuple((*scope, word) for scope in ((), ("local",), ("global",)) for word in ("temp", "temporary"))
+"""LOCAL and GLOBAL mean nothing before them, as in PostgreSQL."""
+_BUILT_IN: Final = (
+    "create extension if not exists plpgsql with schema pg_catalog",
+    "create extension if not exists plpgsql",
+    "create schema if not exists public",
+)
+"""Statements in dumps that create what every PostgreSQL database already has."""
+
+
+def parse_ddl(text: str, types: Mapping[str, SqlType] = _NO_TYPES) -> list[DdlStatement]:
+    """The DDL statements of `text`, separated by semicolons.
+
+    `types`: the types that the dictionary has already (:attr:`exdbsql.schema.model.dictionary.Dictionary.types`); those that
+    `text` makes are known to the statements behind.
+
+    Raises ProgrammingError (42601 and PostgreSQL's codes for wrong definitions), DataError (a default that does not
+    fit) or NotSupportedError, each with `position` in `text`.
+    """
+    return [stmt for stmt, _ in located_ddl(text, types)]
+
+
+def located_ddl(text: str, types: Mapping[str, SqlType] = _NO_TYPES) -> list[tuple[DdlStatement, int]]:
+    """As `parse_ddl`, each statement with the offset where it begins."""
+    located: list[tuple[DdlStatement, int]] = []
+    known = dict(types)
+    for tokens in split_tokens(tokenize(text)):
+        reader = TokenReader(text, tokens, end=tokens[-1].end, types=known)
+        stmt = read_ddl(reader)
+        reader.expect_end()
+        located.append((stmt, tokens[0].start))
+        if isinstance(stmt, CreateType):
+            known[stmt.type.name] = stmt.type
+        elif isinstance(stmt, AlterType) and stmt.name in known:
+            with suppress(ProgrammingError):  # the dictionary says it, in its turn
+                made = altered_type(known[stmt.name], stmt.action)
+                del known[stmt.name]
+                known[made.name] = made
+        elif isinstance(stmt, DropType):
+            known = {name: made for name, made in known.items() if name not in stmt.names}
+    return located
+
+
+def is_ddl(keywords: tuple[str, ...]) -> bool:
+    """Whether a statement with these first keywords (see `first_keywords`) is for `parse_ddl`."""
+    return bool(keywords) and keywords[0] in _DDL_WORDS
+
+
+def read_ddl(reader: TokenReader) -> DdlStatement:
+    """One statement, consumed up to its end or to the first token that it cannot have."""
+    start = reader.peek()
+    if start is None or not start.is_word(*(word.lower() for word in _DDL_WORDS)):
+        raise _not_ddl(reader)
+    for words in map(str.split, _BUILT_IN):
+        if reader.accept_new(*words):
+            return NoEffect(" ".join(words[:2]).upper())
+    reader.take()
+    read = {"create": _read_create, "drop": _read_drop, "alter": _read_alter, "comment": _read_comment}.get(start.value)
+    stmt = read(reader, start) if read is not None else None
+    if stmt is not None:
+        return stmt
+    raise unsupported_object(reader, start.value, start)
+
+
+def _not_ddl(reader: TokenReader) -> ProgrammingError:
+    return reader.syntax_error(
+        hint="Only CREATE TABLE, DROP TABLE and other statements that define something can be here."
+    )
+
+
+def _read_create(reader: TokenReader, start: Token) -> DdlStatement | None:
+    if reader.next_is("index") or reader.next_is("unique", "index"):
+        return read_create_index(reader)
+    if reader.accept("type"):
+        return read_create_type(reader)
+    for modifiers in (("or", "replace"), ()):
+        for scope in ((), *_TEMPORARY):
+            if reader.accept(*modifiers, *scope, "view"):
+                return read_create_view(reader, or_replace=bool(modifiers), is_temporary=bool(scope))
+    for scope in ((), *_TEMPORARY):
+        if reader.accept(*scope, "sequence") or reader.accept_new("unlogged", "sequence"):
+            name, if_not_exists = read_sequence_name(reader, new=True)
+            return CreateSequence(name, read_sequence_options(reader), if_not_exists, is_temporary=bool(scope))
+    return read_create_table(reader)
+
+
+def _read_alter(reader: TokenReader, start: Token) -> DdlStatement | None:
+    if reader.next_is("table"):
+        reader.take()
+        return read_alter_table(reader)
+    if reader.next_is("sequence"):
+        reader.take()
+        name, if_exists = read_sequence_name(reader, new=False)
+        if reader.accept("rename", "to"):
+            return AlterSequence(name, SequenceOptions(), if_exists, reader.name("a name of a sequence"))
+        return AlterSequence(name, read_sequence_options(reader, altering=True), if_exists)
+    if reader.next_is("index") or reader.next_is("view"):
+        return _read_rename(reader)
+    if reader.accept("type"):
+        return read_alter_type(reader)
+    return None
+
+
+def _read_rename(reader: TokenReader) -> DdlStatement:
+    """INDEX or VIEW, a name, and RENAME TO or a storage setting."""
+    kind = reader.take()
+    if_exists = read_if_exists(reader)
+    name = read_relation_name(reader)
+    what = f"ALTER {kind.value.upper()}"
+    if accept_parameter_change(reader) or (kind.is_word("index") and _accept_index_setting(reader)):
+        return NoEffect(what, None if if_exists else name)
+    if not reader.accept("rename", "to"):
+        following = reader.peek()
+        raise reader.not_supported(what if following is None else f"{what} ... {following.value.upper()}")
+    new_name = reader.name("a name")
+    if kind.is_word("index"):
+        return AlterIndex(name, new_name, if_exists)
+    return AlterView(name, new_name, if_exists)
+
+
+def _accept_index_setting(reader: TokenReader) -> bool:
+    if not reader.accept("alter"):
+        return accept_tablespace(reader, "set")
+    reader.accept("column")
+    reader.integer("a column number")
+    if not accept_column_setting(reader):
+        raise reader.syntax_error(expected="SET STATISTICS")
+    return True
+
+
+def _read_comment(reader: TokenReader, start: Token) -> DdlStatement:
+    return read_comment(reader)
+
+
+def _read_drop(reader: TokenReader, start: Token) -> DdlStatement | None:
+    if reader.accept("table"):
+        names, if_exists, cascade = _read_dropped(reader)
+        return DropTable(names, if_exists, cascade)
+    if reader.accept("index"):
+        reader.accept_new("concurrently")
+        return DropIndex(*_read_dropped(reader))
+    if reader.accept("type"):
+        return DropType(*_read_dropped(reader))
+    if reader.next_is("sequence"):
+        reader.take()
+        return DropSequence(*_read_dropped(reader))
+    if reader.next_is("view"):
+        reader.take()
+        return DropView(*_read_dropped(reader))
+    return None
+
+
+def _read_dropped(reader: TokenReader) -> tuple[tuple[str, ...], bool, bool]:
+    """The names, whether IF EXISTS stands before them, and whether CASCADE stands behind."""
+    if_exists = read_if_exists(reader)
+    names = [read_relation_name(reader)]
+    while reader.accept_symbol(","):
+        names.append(read_relation_name(reader))
+    behaviour = reader.accept_one_of("cascade", "restrict")
+    return tuple(names), if_exists, behaviour is not None and behaviour.value == "cascade"

@@ -1,0 +1,122 @@
+"""Reads the clauses that control PostgreSQL's physical storage. They cannot change a result, so they are not stored."""
+
+from typing import Final
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.tokens import TokenKind
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.ddl_actions import StorageSetting
+from exdbsql.schema.types.token_reader import TokenReader
+
+_PARAMETERS: Final = (
+    "fillfactor", "toast_tuple_target", "parallel_workers", "user_catalog_table", "log_autovacuum_min_duration", "oids",
+    "deduplicate_items", "buffering", "fastupdate", "gin_pending_list_limit", "pages_per_range", "autosummarize",
+    "n_distinct", "n_distinct_inherited", "security_barrier", "security_invoker",
+)  # fmt: skip
+_CODE_POINT_COLLATIONS: Final = ("C", "POSIX", "ucs_basic", "default")
+
+
+def read_parameters(reader: TokenReader) -> None:
+    """Consume ``(name [= value], ...)``. An unknown name raises ProgrammingError 22023."""
+    reader.uses("a storage parameter")
+    reader.expect_symbol("(")
+    while True:
+        _read_parameter(reader)
+        if not reader.accept_symbol(","):
+            break
+    reader.expect_symbol(")")
+
+
+def _read_parameter(reader: TokenReader) -> None:
+    token = reader.peek()
+    name = reader.name("a storage parameter")
+    if name == "toast" and reader.accept_symbol("."):
+        name = reader.name("a storage parameter")
+    value = "true"
+    if reader.accept_symbol("="):
+        reader.accept_symbol("-")
+        if (following := reader.peek()) is None or following.kind in (TokenKind.SYMBOL, TokenKind.PARAMETER):
+            raise reader.syntax_error(expected="a value")
+        value = reader.take().value.lower()
+    if name == "check_option":
+        raise reader.not_supported("WITH CHECK OPTION", at=token)
+    if name == "oids" and value not in ("false", "off", "0"):
+        raise reader.not_supported("WITH OIDS", at=token)
+    if name not in _PARAMETERS and not name.startswith(("autovacuum_", "vacuum_")):
+        with reader.at(token):
+            code, hint = sqlstate.INVALID_PARAMETER_VALUE, did_you_mean(name, _PARAMETERS)
+            raise ProgrammingError(f'unrecognized parameter "{name}"', sqlstate=code, hint=hint)
+
+
+def accept_parameters(reader: TokenReader) -> None:
+    """Consume an optional ``WITH (...)``."""
+    if reader.next_is("with", "oids"):
+        raise reader.not_supported("WITH OIDS")
+    if reader.accept("with"):
+        read_parameters(reader)
+
+
+def accept_tablespace(reader: TokenReader, *prefix: str) -> bool:
+    """Consume an optional ``TABLESPACE name`` that follows the keywords in `prefix`."""
+    if not reader.accept_new(*prefix, "tablespace"):
+        return False
+    reader.name("a name of a tablespace")
+    return True
+
+
+def accept_column_storage(reader: TokenReader, *prefix: str) -> bool:
+    """Consume an optional STORAGE or COMPRESSION clause that follows the keywords in `prefix`."""
+    for clause, choices in (("storage", ("plain", "external", "extended", "main")), ("compression", ("pglz", "lz4"))):
+        if reader.accept_new(*prefix, clause):
+            if not reader.accept_one_of(*choices, "default"):
+                raise reader.syntax_error(expected=f"{', '.join(choices).upper()} or DEFAULT")
+            return True
+    return False
+
+
+def accept_collation(reader: TokenReader) -> bool:
+    """Consume an optional COLLATE clause. A collation that would change the sort order is refused."""
+    token = reader.peek()
+    if not reader.accept_new("collate"):
+        return False
+    name = read_qualified_name(reader, "a collation")
+    if name not in _CODE_POINT_COLLATIONS:
+        raise reader.not_supported(f'COLLATE "{name}"', at=token, hint='Text sorts by code point, as with COLLATE "C".')
+    return True
+
+
+def read_qualified_name(reader: TokenReader, what: str) -> str:
+    """Consume ``[schema.]name`` and return the name."""
+    name = reader.name(what)
+    return reader.name(what) if reader.accept_symbol(".") else name
+
+
+def accept_parameter_change(reader: TokenReader) -> bool:
+    """Consume an optional ``SET (...)`` or ``RESET (...)``."""
+    following = reader.peek(1)
+    if following is None or not following.is_symbol("(") or not reader.accept_one_of("set", "reset"):
+        return False
+    read_parameters(reader)
+    return True
+
+
+def accept_column_setting(reader: TokenReader) -> bool:
+    """Consume an optional storage action of ALTER COLUMN."""
+    if reader.accept_new("set", "statistics"):
+        if not reader.accept("default"):
+            reader.integer("a statistics target")
+        return True
+    return accept_column_storage(reader, "set") or accept_parameter_change(reader)
+
+
+def read_table_setting(reader: TokenReader) -> StorageSetting | None:
+    """Consume an optional storage action of ALTER TABLE."""
+    if reader.accept_new("cluster", "on") or reader.accept_new("replica", "identity", "using", "index"):
+        return StorageSetting(index=reader.name("a name of an index"))
+    fixed = (
+        "set logged", "set unlogged", "set without cluster", "set without oids", "set access method heap",
+        "replica identity default", "replica identity full", "replica identity nothing",
+    )  # fmt: skip
+    found = any(reader.accept_new(*words.split()) for words in fixed)
+    return StorageSetting() if found or accept_tablespace(reader, "set") or accept_parameter_change(reader) else None

@@ -1,0 +1,37 @@
+"""Errors that name the kinds of PostgreSQL objects that exdbsql does not have."""
+
+from typing import Final
+
+from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.tokens import Token
+from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.types.token_reader import TokenReader
+
+_SUPPORTED: Final = ("table", "index", "view", "sequence", "type", "temporary")
+_HINTS: Final = {
+    "materialized view": "There are no materialized views. Use CREATE VIEW, or CREATE TABLE AS for a stored copy.",
+    "recursive view": "Use CREATE VIEW name AS WITH RECURSIVE ...",
+    "function": "An embedded connection can register a Python function with create_function().",
+    "aggregate": "An embedded connection can register a Python aggregate with create_aggregate().",
+    "extension": "Extensions cannot be loaded. gen_random_uuid() is built in.",
+    "domain": "Use the base type with a CHECK constraint.",
+    "schema": "All objects are in the schema public.",
+}
+_OTHERS: Final = (
+    "access method", "constraint trigger", "default privileges", "event trigger", "foreign data wrapper",
+    "foreign table", "large object", "operator class", "operator family", "text search configuration",
+    "text search dictionary", "text search parser", "text search template", "user mapping", "role", "rule", "server",
+    "tablespace", "trigger",
+)  # fmt: skip
+
+
+def unsupported_object(reader: TokenReader, command: str, at: Token | None) -> NotSupportedError:
+    """The error for `command`, such as CREATE, followed by the kind of object that comes next."""
+    while reader.accept_one_of("or", "replace", "trusted", "procedural"):
+        pass
+    kind = next((kind for kind in (*_HINTS, *_OTHERS) if reader.next_is(*kind.split())), "")
+    hint = _HINTS.get(kind)
+    if not kind and (token := reader.peek()) is not None:
+        kind = token.value.lower()
+        hint = None if kind in _SUPPORTED else did_you_mean(kind, _SUPPORTED)
+    return reader.not_supported(f"{command} {kind}".strip().upper(), at=at, hint=hint)

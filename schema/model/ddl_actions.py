@@ -1,0 +1,153 @@
+"""The actions of ALTER TABLE, as values. Names of unnamed constraints are "", expressions of checks are not yet checked."""
+
+from dataclasses import dataclass
+from typing import TypeAlias
+
+from exdbsql.schema.model.sequences import SequenceOptions
+from exdbsql.schema.model.table import Check, Column, ForeignKey, Identity, UniqueKey
+from exdbsql.schema.types.sql_types import SqlType
+
+
+@dataclass(frozen=True, slots=True)
+class AddConstraint:
+    """``ADD [CONSTRAINT name] ...``; `primary` makes a UniqueKey the primary key. The `include` columns must exist."""
+
+    constraint: UniqueKey | Check | ForeignKey
+    primary: bool = False
+    include: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class AddColumn:
+    """``ADD COLUMN``, with the constraints that stood behind the column, and the options of its own sequence."""
+
+    column: Column
+    constraints: tuple[AddConstraint, ...] = ()
+    if_not_exists: bool = False
+    sequence: SequenceOptions | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class DropColumn:
+    """``DROP COLUMN``; with `cascade`, also what depends on it outside the table, and generated columns."""
+
+    name: str
+    if_exists: bool = False
+    cascade: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class DropConstraint:
+    """``DROP CONSTRAINT``; with `cascade`, also foreign keys that need it."""
+
+    name: str
+    if_exists: bool = False
+    cascade: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class RenameTable:
+    """``RENAME TO``."""
+
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class RenameColumn:
+    """``RENAME COLUMN a TO b``."""
+
+    name: str
+    new_name: str
+
+
+@dataclass(frozen=True, slots=True)
+class RenameConstraint:
+    """``RENAME CONSTRAINT a TO b``."""
+
+    name: str
+    new_name: str
+
+
+@dataclass(frozen=True, slots=True)
+class SetType:
+    """``ALTER COLUMN ... TYPE t [USING expression]``; without `using` values convert by assignment."""
+
+    name: str
+    type: SqlType
+    using: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class SetDefault:
+    """``ALTER COLUMN ... SET DEFAULT`` and ``DROP DEFAULT`` (None). The text is canonical once the dictionary took it."""
+
+    name: str
+    default: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class SetNotNull:
+    """``ALTER COLUMN ... SET NOT NULL`` and ``DROP NOT NULL``."""
+
+    name: str
+    not_null: bool
+
+
+@dataclass(frozen=True, slots=True)
+class ValidateConstraint:
+    """``VALIDATE CONSTRAINT``."""
+
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class AddIdentity:
+    """``ALTER COLUMN ... ADD GENERATED ... AS IDENTITY [(options)]``."""
+
+    name: str
+    identity: Identity
+    options: SequenceOptions
+
+
+@dataclass(frozen=True, slots=True)
+class SetIdentity:
+    """``ALTER COLUMN ... SET GENERATED ...``, ``SET`` with a sequence option, and ``RESTART``."""
+
+    name: str
+    identity: Identity | None
+    options: SequenceOptions
+
+
+@dataclass(frozen=True, slots=True)
+class DropIdentity:
+    """``ALTER COLUMN ... DROP IDENTITY``."""
+
+    name: str
+    if_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class StorageSetting:
+    """An action without effect, such as ``SET STORAGE`` or ``CLUSTER ON``. The column or index must exist."""
+
+    column: str | None = None
+    index: str | None = None
+
+
+AlterAction: TypeAlias = (
+    AddColumn
+    | DropColumn
+    | AddConstraint
+    | DropConstraint
+    | RenameTable
+    | RenameColumn
+    | RenameConstraint
+    | SetType
+    | SetDefault
+    | SetNotNull
+    | ValidateConstraint
+    | AddIdentity
+    | SetIdentity
+    | DropIdentity
+    | StorageSetting
+)

@@ -1,0 +1,129 @@
+"""What differs between two dictionaries, in lines for people: a node that may not join is told these."""
+
+from collections.abc import Callable, Mapping
+from typing import Final, NamedTuple, TypeVar
+
+from exdbsql.schema.model.printer import (
+    check_sql,
+    create_index_sql,
+    create_sequence_sql,
+    create_type_sql,
+    create_view_sql,
+    foreign_key_sql,
+    unique_key_sql,
+)
+from exdbsql.schema.model.table import Column, CommentKey, IndexDef, Sequence, Table, UniqueKey, View
+from exdbsql.schema.types.sql_types import SqlType
+
+Named = TypeVar("Named")
+
+
+class Definitions(NamedTuple):
+    """What a dictionary defines, by name; the ids of tables and sequences set to 0."""
+
+    types: Mapping[str, SqlType]
+    tables: Mapping[str, Table]
+    indexes: Mapping[str, IndexDef]
+    sequences: Mapping[str, Sequence]
+    views: Mapping[str, View]
+    comments: Mapping[CommentKey, str]
+
+
+class Sides(NamedTuple):
+    """Where the two dictionaries are, as the lines say it."""
+
+    here: str = "on this side"
+    there: str = "on the other side"
+
+
+SIDES: Final = Sides()
+
+
+def differences(mine: Definitions, theirs: Definitions, sides: Sides) -> list[str]:
+    """A line per difference between the definitions here and there."""
+    return [
+        *_compare(mine.types, theirs.types, "type {}", sides, _printed(create_type_sql)),
+        *_compare(mine.tables, theirs.tables, "table {}", sides, _table_differences),
+        *_compare(mine.indexes, theirs.indexes, "index {}", sides, _printed(create_index_sql)),
+        *_compare(mine.sequences, theirs.sequences, "sequence {}", sides, _printed(_sequence)),
+        *_compare(mine.views, theirs.views, "view {}", sides, _printed(create_view_sql)),
+        *_compare(_comments(mine), _comments(theirs), "comment on {}", sides, _printed(repr)),
+    ]
+
+
+def _compare(
+    mine: Mapping[str, Named],
+    theirs: Mapping[str, Named],
+    called: str,
+    sides: Sides,
+    inner: Callable[[str, Named, Named, Sides], list[str]],
+) -> list[str]:
+    lines: list[str] = []
+    for name in sorted(mine.keys() | theirs.keys()):
+        what = called.format(name)
+        if name not in theirs:
+            lines.append(f"{what}: only {sides.here}")
+        elif name not in mine:
+            lines.append(f"{what}: only {sides.there}")
+        elif mine[name] != theirs[name]:
+            lines.extend(inner(what, mine[name], theirs[name], sides))
+    return lines
+
+
+def _table_differences(what: str, mine: Table, theirs: Table, sides: Sides) -> list[str]:
+    lines = []
+    if mine.kind is not theirs.kind:
+        lines.append(_both(what, mine.kind.value, theirs.kind.value, sides))
+    lines += _compare(
+        {column.name: column for column in mine.columns},
+        {column.name: column for column in theirs.columns},
+        f"{what}: column {{}}",
+        sides,
+        lambda where, a, b, sides: [_both(where, _describe(a), _describe(b), sides)],
+    )
+    if not lines and mine.column_names != theirs.column_names:
+        lines.append(f"{what}: columns are in another order")
+    if mine.primary_key != theirs.primary_key:
+        lines.append(_both(what, f"primary key {_key(mine.primary_key)}", _key(theirs.primary_key), sides))
+    lines += _compare(
+        _constraints(mine),
+        _constraints(theirs),
+        f"{what}: constraint {{}}",
+        sides,
+        lambda where, a, b, sides: [_both(where, a, b, sides)],
+    )
+    return lines
+
+
+def _constraints(table: Table) -> dict[str, str]:
+    uniques = {key.name: unique_key_sql(key, primary=key.is_primary) for key in table.uniques}
+    checks = {check.name: check_sql(check) for check in table.checks}
+    return uniques | checks | {key.name: foreign_key_sql(key) for key in table.foreign_keys}
+
+
+def _sequence(sequence: Sequence) -> str:
+    owner = f" OWNED BY {'.'.join(sequence.owned_by)}" if sequence.owned_by else ""
+    return create_sequence_sql(sequence) + owner
+
+
+def _comments(made: Definitions) -> dict[str, str]:
+    return {f"{key.kind.lower()} {key.name}{'.' if key.part else ''}{key.part}": t for key, t in made.comments.items()}
+
+
+def _key(key: UniqueKey | None) -> str:
+    return f"{key.name} ({', '.join(key.columns)})" if key else "none"
+
+
+def _describe(column: Column) -> str:
+    default = f" default {column.default}" if column.default is not None else ""
+    generated = f" generated always as ({column.generated}) stored" if column.generated is not None else ""
+    identity = f" generated {column.identity.value.lower()} as identity" if column.identity else ""
+    return f"{column.type}{default}{generated}{identity}{' not null' if column.not_null else ''}"
+
+
+def _printed(to_sql: Callable[[Named], str]) -> Callable[[str, Named, Named, Sides], list[str]]:
+    return lambda what, mine, theirs, sides: [_both(what, to_sql(mine), to_sql(theirs), sides)]
+
+
+def _both(what: str, mine: str, theirs: str, sides: Sides) -> str:
+    return f"{what}: {mine} {sides.here}, {theirs} {sides.there}"

@@ -1,0 +1,139 @@
+"""Estimates of the size of values, in memory and in serialized form."""
+
+from collections.abc import Iterable, Sequence
+from datetime import date, datetime
+from decimal import Decimal
+from operator import itemgetter, length_hint
+from sys import getsizeof
+from typing import Any, Final
+
+from exdbsql.schema.base.size_limits import (
+    MAX_JSONB_BYTES,
+    MAX_VALUE_BYTES,
+    OBJECT_BYTES,
+    POINTER_BYTES,
+    SMALL,
+    byte_length,
+    check_size,
+)
+from exdbsql.schema.values.array import Array
+from exdbsql.schema.values.json_text import MAX_DEPTH, too_deep
+from exdbsql.schema.values.jsonb import Jsonb
+
+_SMALL: Final = frozenset((type(None), bool, int, float, Decimal, date, datetime))
+"""What most values are, so that those are soon passed over."""
+
+_SCALAR_BYTES: Final = 32
+_DICT_BYTES: Final = 160
+_MEMBER_BYTES: Final = 24
+_MEMOIZED_BYTES: Final = 1024
+_FIXED_WIDTH: Final = frozenset((type(None), bool, int, float, date, datetime))
+
+
+def room_behind(values: Iterable[Any], room: int) -> int:
+    """What `values` leave of a room of so many bytes; below zero, where they do not fit in, it is not counted to the end.
+
+    Counted are characters, bytes, and eight for each element of arrays and documents; single numbers and dates take nothing.
+    """
+    for value in values:
+        if type(value) in _SMALL:
+            continue
+        if isinstance(value, str | bytes):
+            room -= len(value)
+        elif isinstance(value, Jsonb):
+            room = room_behind((value.root,), room)
+        elif isinstance(value, dict):
+            room = room_behind(value.values(), room_behind(value, room - 8 * len(value)))
+        elif isinstance(value, list | tuple | Array):
+            room = room_behind(value, room - 8 * len(value))
+        if room < 0:
+            break
+    return room
+
+
+def rows_fit(rows: Sequence[Sequence[Any]], room: int) -> bool:
+    """Whether the values of one or more rows of a result fit into `room` bytes, as `room_behind` counts them."""
+    for at, first in enumerate(rows[0]):
+        if first is None or isinstance(first, (str, bytes, Array, Jsonb)):
+            values = list(filter(None, map(itemgetter(at), rows)))
+            if values and isinstance(values[0], (str, bytes)):
+                room -= sum(map(length_hint, values))
+            else:
+                room = room_behind(values, room)
+    return room >= 0
+
+
+def memory_size(value: Any) -> int:
+    """The approximate bytes that a value occupies with all its contents. Shared parts count each time they occur."""
+    size = 0
+    pending: list[Iterable[Any]] = [(value,)]
+    while pending:
+        for part in pending.pop():
+            if isinstance(part, (str, bytes)):
+                size += OBJECT_BYTES + byte_length(part)
+            elif part is None or isinstance(part, bool):
+                continue
+            elif isinstance(part, (int, Decimal)):
+                size += getsizeof(part)
+            elif isinstance(part, dict):
+                size += _DICT_BYTES + _MEMBER_BYTES * len(part)
+                pending += (part, part.values())
+            elif isinstance(part, Jsonb):
+                pending.append((part.root,))
+            elif isinstance(part, (list, Array)):
+                size += OBJECT_BYTES + POINTER_BYTES * len(part)
+                pending.append(part)
+            else:
+                size += _SCALAR_BYTES
+    return size
+
+
+def serialized_size(value: Any) -> int:
+    """The approximate bytes of a value when it is stored or sent. Shared parts make it exceed the size in memory."""
+    return _serialized_size((value,), None, {})
+
+
+def checked_array(elements: tuple[Any, ...]) -> Array:
+    """An array of `elements`. Raises DataError 54000 if its serialized form is too large."""
+    if _FIXED_WIDTH.issuperset(map(type, elements)):
+        check_size(POINTER_BYTES * len(elements))
+        return Array.of_scalars(elements)
+    check_size(_serialized_size(elements, None, {}))
+    return Array.of_elements(elements)
+
+
+def checked_document(root: Any, level: int = 0) -> Jsonb:
+    """A document of `root`, which must fit `level` levels deep into another. Raises DataError 54000 or 54001."""
+    size = _serialized_size((root,), level, {})
+    if size > SMALL:
+        check_size(size, MAX_JSONB_BYTES)
+    return Jsonb.of_root(root)
+
+
+def _serialized_size(values: Iterable[Any], level: int | None, known: dict[tuple[int, int | None], int]) -> int:
+    """`level` is the depth in a document, or None for no check of the depth. `known` memoizes large containers."""
+    size = 0
+    for value in values:
+        size += POINTER_BYTES
+        kind = type(value)
+        if kind in _FIXED_WIDTH:
+            continue
+        if isinstance(value, (str, bytes)):
+            size += len(value)
+        elif kind is Decimal:
+            size += len(str(value))
+        elif kind is Jsonb:
+            size += _serialized_size((value.root,), level, known)
+        elif kind in (dict, list, Array):
+            if level is not None and level >= MAX_DEPTH:
+                raise too_deep()
+            inner = known.get((id(value), level)) if known else None
+            if inner is None:
+                parts = (*value, *value.values()) if kind is dict else value
+                inner = _serialized_size(parts, None if level is None else level + 1, known)
+                if inner > _MEMOIZED_BYTES:
+                    known[id(value), level] = inner
+            size += inner
+        if size > MAX_VALUE_BYTES:
+            break
+    return size

@@ -1,0 +1,136 @@
+"""Running text that nobody types: ``-c``, ``-f``, standard input, ``\\i``.
+
+Lines are read one by one, so that a pipe is served while it is still open. A line that begins with a backslash, where
+no statement is under way, is a command; other lines gather until the tokenizer finds the statement complete, or a command
+stands behind it. Only a line with a semicolon or backslash can complete one, so only there it is asked: a script of one long
+INSERT costs one look, not one per line. What is left at the end of the text runs even without its semicolon.
+"""
+
+import os
+import re
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+
+from exdbsql.schema.base.encodings import BYTE_ORDER_MARK
+from exdbsql.schema.base.tokens import scan
+from exdbsql.shell.commands import registry
+from exdbsql.shell.connection.words import command_place
+from exdbsql.shell.execution.context import CommandError, Context, Outcome
+from exdbsql.shell.execution.executor import is_blank, report
+from exdbsql.shell.execution.script_lines import Lines, ScriptEncodingError
+
+_DEEPEST_INCLUDE = 16
+_DOS_END_OF_FILE = "\x1a"
+
+Run = Callable[[Context, str, str], Outcome]
+
+
+@dataclass(frozen=True, slots=True)
+class ScriptInput:
+    """One command or some statements, and the line of the script they begin on (from 1)."""
+
+    text: str
+    line: int
+
+
+def inputs(lines: Iterable[str]) -> Iterator[ScriptInput]:
+    """Cut lines into inputs."""
+    gathered: list[str] = []
+    unscanned: list[str] = []  # the end of `gathered`, from the start of a token
+    started = 1
+    counted = lines if isinstance(lines, Lines) else Lines(lines)
+    for read in counted:
+        line = read
+        if not gathered:
+            line = read.removeprefix(BYTE_ORDER_MARK)  # concatenated files have one each
+            if not line.strip() or line.lstrip().startswith("--") or line == _DOS_END_OF_FILE:
+                continue
+            if line.lstrip().startswith("\\") or (line.startswith(".") and registry.parse(line) is not None):
+                yield ScriptInput(line, counted.number)
+                continue
+            started = counted.number
+        gathered.append(line)
+        unscanned.append(line)
+        if not _may_end(line):
+            continue
+        text = "".join(unscanned)
+        last = deque(scan(text), maxlen=1)
+        if not last or last[0].is_symbol(";") or command_place(text) is not None:
+            yield _input("".join(gathered), started)
+            gathered, unscanned = [], []
+        else:
+            unscanned = [text[last[0].start :]]
+    rest = "".join(gathered)
+    if not is_blank(rest):
+        yield _input(rest, started)
+
+
+def _input(text: str, line: int) -> ScriptInput:
+    """The input for a text that begins at `line`. Comments before its first token do not count."""
+    first = next(scan(text), None)
+    return ScriptInput(text, line + len(re.findall(r"\r\n?|\n", text[: first.start if first else 0])))
+
+
+def _may_end(line: str) -> bool:
+    return ";" in line or command_place(line) is not None
+
+
+def run_lines(
+    context: Context, lines: Iterable[str], name: str, run: Run, *, data: Iterable[str] | None = None
+) -> Outcome:
+    """Run a whole script.
+
+    Args:
+        name: the script's name for error messages; "" puts no place before them.
+        run: runs one input.
+        data: where COPY ... FROM STDIN finds its data; None: behind the statement.
+
+    Returns:
+        DONE if everything went well; otherwise how the script ended, or FAILED if something in it failed and it went on.
+
+    Raises:
+        QuitRequest: the script wants to leave the shell.
+    """
+    before, source = (context.script, context.data), Lines(lines, name)
+    context.script, context.data = source, source if data is None else Lines(data)
+    try:
+        return _run_inputs(context, source, name, run)
+    except ScriptEncodingError as error:
+        report(context, error, "")
+        return Outcome.UNREADABLE
+    finally:
+        context.script, context.data = before
+
+
+def _run_inputs(context: Context, lines: Lines, name: str, run: Run) -> Outcome:
+    result = Outcome.DONE
+    for item in inputs(lines):
+        outcome = run(context, item.text, f"{name}:{item.line}: " if name else "")
+        if outcome in (Outcome.FAILED, Outcome.UNREADABLE):
+            outcome = result = Outcome.FAILED
+            if not context.stop_on_error:
+                continue
+        if outcome is not Outcome.DONE:
+            return outcome
+    return result
+
+
+def run_file(context: Context, path: str, run: Run) -> Outcome:
+    """Run the script at `path`.
+
+    Raises:
+        CommandError: it cannot be read, or scripts include each other without end.
+    """
+    if context.depth >= _DEEPEST_INCLUDE:
+        raise CommandError(f"{path}: scripts lie more than {_DEEPEST_INCLUDE} deep inside each other")
+    context.depth += 1
+    try:
+        with open(os.path.expanduser(path), encoding="utf-8") as file:
+            return run_lines(context, file, path, run)
+    except BrokenPipeError:
+        raise  # the output was closed, which is not the script's fault
+    except OSError as error:
+        raise CommandError(f"cannot read {path}: {error.strerror}") from error
+    finally:
+        context.depth -= 1

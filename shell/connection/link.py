@@ -1,0 +1,242 @@
+"""The shell's hold on a database: connecting, running, cancelling, and what becomes of a transaction when the line breaks.
+
+Rules:
+
+1. Every call into the connection happens on one worker thread; the caller waits, and may be interrupted.
+2. Ctrl-C while a statement runs cancels the statement; where that does not end soon, as with a commit, the user is told. The third one gives the
+   connection up, if there is a network in between; a database inside this process is never given up, its data would go with it.
+3. When a connection is lost, the error says what became of the open transaction, as far as that can be known here.
+4. The next statement after a loss connects again. Nothing is repeated on its own: only the user knows whether a
+   statement may run twice.
+"""
+
+import contextlib
+import threading
+from collections.abc import Callable
+from concurrent.futures import Future, wait
+from time import monotonic
+from typing import Any, TypeVar
+
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import ClusterStoppedError, CommitOutcomeUnknownError, Error, InternalError
+from exdbsql.shell.connection.database import Connection, Result
+from exdbsql.shell.connection.guard import only_reads
+from exdbsql.shell.connection.words import words
+from exdbsql.shell.connection.worker import Worker
+
+T = TypeVar("T")
+
+_LOST_STATES = frozenset(
+    {states.CONNECTION_FAILURE, states.CONNECTION_DOES_NOT_EXIST, states.CANNOT_CONNECT, states.ADMIN_SHUTDOWN}
+)
+
+_WAKE_UP_SECONDS = 0.2
+"""A signal may be handled by another thread, which does not wake a wait: so it is never longer than this."""
+
+
+_PATIENCE_SECONDS = 1.0
+"""After so long a statement that was to be cancelled, and still runs, is worth a word."""
+
+
+class CannotConnectError(Exception):
+    """No connection to `target` could be made; `error` says why."""
+
+    def __init__(self, target: str, error: Exception) -> None:
+        reason = reason_of(error).removeprefix(f"no node answers at {target}: ")
+        super().__init__(f"cannot connect to {target}: {reason}")
+        self.target = target
+        self.error = error
+
+
+class ConnectionLostError(Exception):
+    """The connection broke while it was used; `fate` says what became of the work in hand."""
+
+    def __init__(self, target: str, error: Exception, fate: str) -> None:
+        reason = reason_of(error).partition("; ")[0].removeprefix("the connection to the node is lost: ")
+        super().__init__(f"the connection to {target} was lost: {reason}")
+        self.target = target
+        self.error = error
+        self.fate = fate
+
+
+def reason_of(error: Exception) -> str:
+    """The message of `error` alone, without the lines that follow it."""
+    if isinstance(error, Error):
+        return error.message
+    return str(error) or type(error).__name__
+
+
+class GivenUp(KeyboardInterrupt):
+    """The user did not want to wait any longer, and the statement may go on; the message says what that means."""
+
+
+class Link:
+    """A connection that knows how to come back.
+
+    Attributes:
+        tell: says something to the user while a statement runs.
+
+    Args:
+        target: what the user named, for messages.
+        connect: makes a connection; runs on the worker thread.
+        embedded: whether the database lives inside this process.
+    """
+
+    def __init__(self, target: str, connect: Callable[[], Connection], *, embedded: bool) -> None:
+        self.target = target
+        self.embedded = embedded
+        self._connect = connect
+        self._worker = Worker("exdbsql-shell")
+        self._connection: Connection | None = None
+        self.tell: Callable[[str], None] = lambda text: None
+
+    def open(self) -> None:
+        """Connect, if not connected.
+
+        Raises:
+            CannotConnectError: with the reason.
+        """
+        if self._connection is not None:
+            return
+        try:
+            self._connection = self._wait(self._connected)
+        except (Error, OSError) as error:
+            raise CannotConnectError(self.target, error) from error
+
+    @property
+    def is_open(self) -> bool:
+        """Whether there is a connection, as far as anybody noticed."""
+        return self._connection is not None
+
+    @property
+    def transaction_state(self) -> str:
+        """ "idle", "open", "failed" or "disconnected"."""
+        return "disconnected" if self._connection is None else self._connection.transaction_state
+
+    @property
+    def description(self) -> tuple[str, int | None]:
+        """Name of the database and id of the node, None where there is no cluster."""
+        if self._connection is None:
+            return self.target, None
+        return self._connection.target_description
+
+    def execute(self, sql: str, params: dict[str, Any] | None = None) -> Result:
+        """Run one statement and wait for it.
+
+        Raises:
+            Error: what the database says of the statement; InternalError for anything that is no error of ours.
+            CannotConnectError: the connection had been lost, and no new one could be made.
+            ConnectionLostError: the connection broke under this statement.
+        """
+        return self.call(lambda connection: connection.session.execute(sql, params), sql)
+
+    def call(self, job: Callable[[Connection], T], sql: str) -> T:
+        """Have the connection do something and wait for it; `sql` is the statement that it belongs to. Errors as `execute`."""
+        self.open()
+        connection = self._connection
+        assert connection is not None
+        before = connection.transaction_state
+        try:
+            return self._wait(lambda: job(connection), connection.cancel)
+        except KeyboardInterrupt as interrupt:
+            if self._connection is connection:
+                raise
+            raise GivenUp(f"The connection is given up. {fate_of_transaction(before, sql, interrupt)}") from None
+        except (Error, OSError, EOFError) as error:
+            if not self._is_lost(error):
+                raise
+            fate = fate_of_transaction(before, sql, error)
+            self._forget()
+            raise ConnectionLostError(self.target, error, fate) from error
+        except Exception as error:
+            raise InternalError(f"{type(error).__name__}: {error}", statement=sql) from error
+
+    def in_background(self, job: Callable[[Connection], T]) -> "Future[T] | None":
+        """Queue `job` behind the statements; None when there is no connection."""
+        connection = self._connection
+        return None if connection is None else self._worker.submit(lambda: job(connection))
+
+    def close(self) -> None:
+        """Close the connection; an open transaction is rolled back."""
+        connection, self._connection = self._connection, None
+        if connection is not None:
+            with contextlib.suppress(Exception):
+                self._worker.submit(connection.close).result(timeout=5)
+        self._worker.stop()
+
+    def _connected(self) -> Connection:
+        connection = self._connect()
+        connection.autocommit = True
+        return connection
+
+    def _is_lost(self, error: Exception) -> bool:
+        if not isinstance(error, Error):
+            return not self.embedded
+        gone = self._connection is not None and self._connection.transaction_state == "disconnected"
+        has_answered = isinstance(error, ClusterStoppedError)  # its part in the cluster ends, and not the connection
+        return gone or (error.sqlstate in _LOST_STATES and not has_answered)
+
+    def _wait(self, job: Callable[[], T], cancel: Callable[[], None] | None = None) -> T:
+        """The job's result; rule 2 for KeyboardInterrupt, from the moment on at which the job may run."""
+        future: Future[T] = Future()
+        interrupts = asked = 0
+        is_queued, told_at = False, float("inf")
+        while True:
+            try:
+                if not is_queued:  # or it is, and the interrupt came right behind that: it runs once all the same
+                    self._worker.submit(job, future)
+                    is_queued = True
+                if cancel is not None and interrupts > asked:
+                    # In a thread: a node that is stuck keeps that waiting, not the user.
+                    threading.Thread(target=_quietly, args=(cancel,), daemon=True).start()
+                    told_at = monotonic() + _PATIENCE_SECONDS if interrupts == 1 else told_at
+                    asked = interrupts
+                while not future.done():
+                    wait([future], timeout=_WAKE_UP_SECONDS)
+                    if monotonic() > told_at:
+                        told_at = float("inf")
+                        more = "" if self.embedded else " Ctrl-C twice more gives the connection up."
+                        self.tell(f"The statement was asked to end, and has not yet.{more}")
+                return future.result()
+            except KeyboardInterrupt:
+                if future.cancel():  # it has not begun, and never will
+                    raise
+                interrupts += 1
+                if cancel is None or (interrupts > 2 and not self.embedded):
+                    self._give_up()
+                    raise
+
+    def _give_up(self) -> None:
+        """Leave a call that does not end to its (daemon) thread, and start afresh."""
+        self._forget()
+        self._worker.stop()
+        self._worker = Worker("exdbsql-shell")
+
+    def _forget(self) -> None:
+        connection, self._connection = self._connection, None
+        if connection is not None:
+            self._worker.submit(connection.close)  # the outcome interests nobody: the line is gone
+
+
+def _quietly(cancel: Callable[[], None]) -> None:
+    with contextlib.suppress(Error, OSError):
+        cancel()
+
+
+def fate_of_transaction(state: str, sql: str, error: BaseException) -> str:
+    """What is known of the user's work when the connection broke under `sql`, in one sentence."""
+    first = next((word.upper for word in words(sql)), "")
+    if state not in ("open", "failed") and only_reads(sql):
+        return "No transaction was open: nothing is lost."
+    if isinstance(error, CommitOutcomeUnknownError):
+        asked = f"SHOW TRANSACTION STATUS '{error.transaction_id}'"
+        return f"Whether transaction {error.transaction_id} was committed is not known; ask before you repeat it: {asked}, at any node."
+    # Where the node may have got it, that is a CommitOutcomeUnknownError.
+    never_arrived = isinstance(error, Error) and error.sqlstate == states.CONNECTION_FAILURE
+    if state in ("open", "failed"):
+        if first in ("COMMIT", "END") and not never_arrived:
+            return "Whether the transaction was committed is not known; look before you repeat it."
+        return "The open transaction was rolled back: nothing of it was kept."
+    if never_arrived:
+        return "This statement never reached the node, so it has changed nothing."
+    return "Whether this statement took effect is not known; look before you repeat it."
