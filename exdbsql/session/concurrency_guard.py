@@ -5,6 +5,7 @@ which also tells `cancel` whom to stop.
 """
 
 from collections.abc import Callable
+from contextvars import copy_context
 from decimal import Overflow, getcontext, setcontext
 from threading import get_ident
 from typing import Any
@@ -48,7 +49,7 @@ class Turns:
             ClusterError: the caller is a callback of the cluster.
             Error: what `work` raises, as one of ours.
         """
-        running, context, host_context = self._running, self._decimal_context, getcontext()
+        running = self._running
         if running.thread:
             raise self._why_not()
         if callbacks.inside and self._in_cluster:
@@ -56,11 +57,12 @@ class Turns:
         running.thread = BUSY
         try:
             try:
-                context.host = host_context
-                setcontext(context)
+                self._decimal_context.host = getcontext()
+                variables = copy_context()  # see exdbsql.schema.base.decimal_context
+                variables.run(setcontext, self._decimal_context)
                 if self.date_style is not current_date_style.get():
-                    return self.date_style.run(work, first, second)
-                return work(first, second)
+                    variables.run(current_date_style.set, self.date_style)
+                return variables.run(work, first, second)
             finally:
                 running.thread = BUSY  # nothing is delivered after this
                 if running.requested:
@@ -75,7 +77,6 @@ class Turns:
             raise as_error(problem) from problem
         finally:
             running.thread = running.at_rest
-            setcontext(host_context)
 
     def carry_out_cancellable(self, work: Callable[..., Any], *arguments: Any) -> Any:
         """The same for work that can be cancelled throughout."""

@@ -3,9 +3,13 @@
 Decimal arithmetic uses the context of the current thread, and ``decimal.Context()`` copies every omitted field from
 ``decimal.DefaultContext``. The host program may change both. Therefore every context is created by `new_context`, and
 the entry points of the database install one while they run.
+
+An entry point installs it in a copy of the caller's context variables. A finalizer may run a statement at any
+allocation, and Python 3.11 crashes if a context is changed while another change to it is in progress.
 """
 
 from collections.abc import Callable, Iterable
+from contextvars import copy_context
 from decimal import (
     MAX_PREC,
     ROUND_HALF_EVEN,
@@ -51,12 +55,9 @@ def in_own_context(function: Callable[P, T]) -> Callable[P, T]:
 
     @wraps(function)
     def call(*arguments: P.args, **options: P.kwargs) -> T:
-        outer = getcontext()
-        try:
-            setcontext(template.copy())
-            return function(*arguments, **options)
-        finally:
-            setcontext(outer)
+        variables = copy_context()
+        variables.run(setcontext, template.copy())
+        return variables.run(function, *arguments, **options)
 
     return call
 
