@@ -9,29 +9,30 @@ valid only under version 1 keeps that version.
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
+from contextvars import ContextVar
 from typing import Any, Final, TypeVar
 
-from exdbsql.schema.base.rule_version import version_1
 from exdbsql.schema.errors import Error
 
 T = TypeVar("T")
 
+_version_1: Final = ContextVar("coercion rules of version 1", default=False)
 _MARK: Final = "\n/* coercion rules 2 */"
 
 
 def uses_old_rules() -> bool:
     """Whether expressions are bound under version 1."""
-    return version_1.get()
+    return _version_1.get()
 
 
 @contextmanager
 def old_rules(wanted: bool) -> Iterator[None]:
     """Bind expressions under version 1 if `wanted`, and otherwise under version 2."""
-    token = version_1.set(wanted)
+    token = _version_1.set(wanted)
     try:
         yield
     finally:
-        version_1.reset(token)
+        _version_1.reset(token)
 
 
 def bind_stored(bind: Callable[..., T], *arguments: Any, **options: Any) -> T:

@@ -5,12 +5,12 @@ from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.changes.foreign_key_rules import has_unique_key, referencing, without_foreign_keys
+from exdbsql.schema.changes.foreign_key_rules import referencing, without_foreign_keys
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.queries import mentioned_names, read_relations
 from exdbsql.schema.model.table import Column, IndexDef, Table, UniqueKey
-from exdbsql.schema.model.table_rules import index_expressions
+from exdbsql.schema.model.table_rules import has_unique_key, index_expressions
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary

@@ -8,6 +8,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.table import ForeignKey, IndexDef, Table
+from exdbsql.schema.model.table_rules import has_unique_key
 from exdbsql.schema.types.sql_types import SqlType
 
 if TYPE_CHECKING:
@@ -55,15 +56,6 @@ def _require_column(name: str, table: Table) -> None:
         message = f'column "{name}" referenced in foreign key constraint does not exist'
         hint = did_you_mean(name, table.column_names)
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_COLUMN, hint=hint)
-
-
-def has_unique_key(table: Table, columns: Iterable[str], indexes: Iterable[IndexDef] = ()) -> bool:
-    """Whether a foreign key can reference the columns, through a constraint of the table or one of `indexes`."""
-    wanted = set(columns)
-    return any(set(key.columns) == wanted for key in table.certain_keys) or any(
-        index.table == table.name and index.unique and index.is_plain and set(index.column_names) == wanted
-        for index in indexes
-    )
 
 
 def _parent_columns(key: ForeignKey, parent: Table, indexes: Iterable[IndexDef]) -> tuple[str, ...]:

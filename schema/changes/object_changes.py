@@ -172,7 +172,7 @@ def no_effect(dictionary: "Dictionary", stmt: NoEffect) -> "Dictionary":
 
 def comment_on(dictionary: "Dictionary", stmt: CommentOn) -> "Dictionary":
     """The dictionary with the comment set, or taken away."""
-    if not has_object(dictionary, stmt.key):
+    if not dictionary.has_object(stmt.key):
         raise _nothing_to_comment(dictionary, stmt.key)
     comments = {key: text for key, text in dictionary.comments.items() if key != stmt.key}
     if stmt.text is not None:
@@ -189,24 +189,3 @@ def _nothing_to_comment(dictionary: "Dictionary", key: CommentKey) -> Programmin
     if key.kind == "TYPE":
         return type_missing(key.name, dictionary.types)
     return _missing(dictionary, key.name, key.kind.lower(), ())
-
-
-def has_object(dictionary: "Dictionary", key: CommentKey) -> bool:
-    """Whether what a comment is about exists."""
-    table = dictionary.tables.get(key.name)
-    if key.kind == "COLUMN" and key.name in dictionary.views:
-        return True  # The query layer checks the column when it binds the view.
-    if key.kind == "INDEX" and key.name not in dictionary.indexes:
-        return any(unique.name == key.name for owner in dictionary.tables.values() for unique in owner.unique_keys)
-    if key.kind == "COLUMN":
-        return table is not None and table.has_column(key.part)
-    if key.kind == "CONSTRAINT":
-        return table is not None and key.part in table.constraint_names
-    holders = {
-        "TABLE": dictionary.tables,
-        "INDEX": dictionary.indexes,
-        "SEQUENCE": dictionary.sequences,
-        "TYPE": dictionary.types,
-        "VIEW": dictionary.views,
-    }
-    return key.name in holders[key.kind]

@@ -10,7 +10,6 @@ from typing import Final
 
 from exdbsql.schema.base.statements import split_tokens
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
-from exdbsql.schema.changes.foreign_key_rules import has_unique_key
 from exdbsql.schema.changes.type_rules import enum_of
 from exdbsql.schema.ddl.parser import read_ddl
 from exdbsql.schema.errors import Error
@@ -28,7 +27,7 @@ from exdbsql.schema.model.ddl_statements import (
 )
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
-from exdbsql.schema.model.table_rules import index_expressions
+from exdbsql.schema.model.table_rules import has_unique_key, index_expressions
 from exdbsql.schema.types.token_reader import TokenReader
 
 _EXPRESSIONS: Final = {

@@ -7,50 +7,17 @@ dropped and made again is another table to whoever remembers the id.
 """
 
 import hashlib
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from types import MappingProxyType
-from typing import Any, Final
+from typing import Any
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.changes.alter_changes import alter_table
-from exdbsql.schema.changes.enum_changes import alter_type
-from exdbsql.schema.changes.index_changes import create_index, drop_indexes
-from exdbsql.schema.changes.object_changes import (
-    alter_sequence,
-    comment_on,
-    create_sequence,
-    create_type,
-    create_view,
-    drop_sequences,
-    drop_types,
-    drop_views,
-    has_object,
-    no_effect,
-)
-from exdbsql.schema.changes.object_renames import rename_index, rename_view
-from exdbsql.schema.changes.table_changes import create_table, drop_tables
+from exdbsql.schema.changes.apply import apply_ddl
 from exdbsql.schema.errors import ProgrammingError, ProtocolError
 from exdbsql.schema.model.ddl_statements import (
-    AlterIndex,
-    AlterSequence,
-    AlterTable,
-    AlterType,
-    AlterView,
-    CommentOn,
-    CreateIndex,
-    CreateSequence,
-    CreateTable,
-    CreateType,
-    CreateView,
     DdlStatement,
-    DropIndex,
-    DropSequence,
-    DropTable,
-    DropType,
-    DropView,
-    NoEffect,
 )
 from exdbsql.schema.model.difference import SIDES, Definitions, Sides, differences
 from exdbsql.schema.model.script import dictionary_sql
@@ -133,7 +100,7 @@ class Dictionary:
 
         Raises ProgrammingError: 42P07, 42P01, 42704, 42701, 42703, 42710, 42P16, 54011, 2BP01.
         """
-        return _CHANGES[type(stmt)](self, stmt)
+        return apply_ddl(self, stmt)
 
     def with_all(self, statements: Iterable[DdlStatement]) -> "Dictionary":
         """The dictionary after several statements; all or none."""
@@ -192,37 +159,36 @@ class Dictionary:
         holders = {"TABLE": self.tables, "INDEX": self.indexes, "SEQUENCE": self.sequences, "VIEW": self.views}
         return next((kind for kind, held in holders.items() if name in held), "CONSTRAINT")
 
+    def has_object(self, key: CommentKey) -> bool:
+        """Whether the object of a comment exists."""
+        table = self.tables.get(key.name)
+        if key.kind == "COLUMN" and key.name in self.views:
+            return True  # The query layer checks the column when it binds the view.
+        if key.kind == "INDEX" and key.name not in self.indexes:
+            return any(unique.name == key.name for owner in self.tables.values() for unique in owner.unique_keys)
+        if key.kind == "COLUMN":
+            return table is not None and table.has_column(key.part)
+        if key.kind == "CONSTRAINT":
+            return table is not None and key.part in table.constraint_names
+        holders = {
+            "TABLE": self.tables,
+            "INDEX": self.indexes,
+            "SEQUENCE": self.sequences,
+            "TYPE": self.types,
+            "VIEW": self.views,
+        }
+        return key.name in holders[key.kind]
+
     def changed(self, **parts: Any) -> "Dictionary":
         """The dictionary with some of its parts replaced and the next version; comments on what is gone go too."""
         frozen: dict[str, Any] = {
             name: MappingProxyType(dict(part)) if isinstance(part, Mapping) else part for name, part in parts.items()
         }
         made = replace(self, version=self.version + 1, **frozen)
-        if all(has_object(made, key) for key in made.comments):
+        if all(made.has_object(key) for key in made.comments):
             return made
-        kept = {key: text for key, text in made.comments.items() if has_object(made, key)}
+        kept = {key: text for key, text in made.comments.items() if made.has_object(key)}
         return replace(made, comments=MappingProxyType(kept))
-
-
-_CHANGES: Final[dict[type[DdlStatement], Callable[[Dictionary, Any], Dictionary]]] = {
-    CreateTable: create_table,
-    DropTable: drop_tables,
-    AlterTable: alter_table,
-    CreateIndex: create_index,
-    AlterIndex: rename_index,
-    DropIndex: drop_indexes,
-    CreateType: create_type,
-    AlterType: alter_type,
-    DropType: drop_types,
-    CreateSequence: create_sequence,
-    AlterSequence: alter_sequence,
-    DropSequence: drop_sequences,
-    CreateView: create_view,
-    AlterView: rename_view,
-    DropView: drop_views,
-    CommentOn: comment_on,
-    NoEffect: no_effect,
-}
 
 
 def dictionary_to_wire(dictionary: Dictionary) -> dict[str, Any]:

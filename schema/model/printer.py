@@ -8,7 +8,6 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from exdbsql.schema.base.identifiers import combined_name, quote_name, quote_names, quote_text
-from exdbsql.schema.changes.foreign_key_rules import has_unique_key
 from exdbsql.schema.model.expressions import called_function
 from exdbsql.schema.model.sequences import SequenceOptions, made_sequence
 from exdbsql.schema.model.table import (
@@ -26,7 +25,7 @@ from exdbsql.schema.model.table import (
     UniqueKey,
     View,
 )
-from exdbsql.schema.model.table_rules import default_check_name
+from exdbsql.schema.model.table_rules import default_check_name, has_unique_key
 from exdbsql.schema.types.sql_types import BIGINT, SqlType
 
 

@@ -5,7 +5,7 @@ The single rules are functions of their own, so that the parser can apply each w
 Error codes are PostgreSQL's for the same mistakes.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from typing import Final
 
@@ -179,4 +179,13 @@ def _name_constraints(table: Table, taken: Collection[str]) -> Table:
         ),
         checks=tuple(map(named_check, table.checks)),
         foreign_keys=tuple(map(named_foreign_key, table.foreign_keys)),
+    )
+
+
+def has_unique_key(table: Table, columns: Iterable[str], indexes: Iterable[IndexDef] = ()) -> bool:
+    """Whether a foreign key can reference the columns, through a constraint of the table or one of `indexes`."""
+    wanted = set(columns)
+    return any(set(key.columns) == wanted for key in table.certain_keys) or any(
+        index.table == table.name and index.unique and index.is_plain and set(index.column_names) == wanted
+        for index in indexes
     )

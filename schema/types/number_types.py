@@ -11,26 +11,31 @@ import math
 import operator
 import re
 import struct
-from decimal import ROUND_HALF_EVEN, ROUND_HALF_UP, Decimal, InvalidOperation
+from decimal import ROUND_HALF_UP, Decimal, InvalidOperation
 from typing import Any
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.base.decimal_context import new_context
-from exdbsql.schema.base.rule_version import version_1
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.conversion import Conversions, mismatch, out_of_range, unreadable
-from exdbsql.schema.values.float_digits import double_digits, real_digits
+from exdbsql.schema.values.numbers import (
+    NUMERIC_MAX_EXPONENT,
+    NUMERIC_MIN_EXPONENT,
+    bounded_numeric,
+    format_double,
+    format_numeric,
+    format_real,
+    integer_to_numeric,
+    numeric_overflow,
+    parse_json_number,
+)
 from exdbsql.schema.values.special_numbers import DECIMAL_NAN, NAN, special
 
 INTEGER_BITS = {"smallint": 16, "integer": 32, "bigint": 64}
 NUMERIC_MAX_PRECISION = 1000
 NUMERIC_MAX_SCALE = 1000
-# PostgreSQL: up to 131072 digits before the decimal point, up to 16383 after it.
-NUMERIC_MAX_EXPONENT = 131_071
-NUMERIC_MIN_EXPONENT = -16_383
-_NUMERIC_MAX_BITS = math.ceil((NUMERIC_MAX_EXPONENT + 1) * math.log2(10))
 
-_CONTEXT = new_context()
 _INTEGER_TEXT = re.compile(
     r"\s*([+-]?)(?:(\d+(?:_\d+)*)|(0[xX](?:_?[0-9a-fA-F])+|0[oO](?:_?[0-7])+|0[bB](?:_?[01])+))\s*"
 )
@@ -138,14 +143,14 @@ def _coerce_numeric(value: Any) -> Decimal | None:
     if type(value) is int:
         return integer_to_numeric(value)
     if isinstance(value, Decimal):
-        return _bounded_numeric(value)
+        return bounded_numeric(value)
     if value is None:
         return None
     if isinstance(value, str):
         return _parse_numeric(value)
     if isinstance(value, float):
         # PostgreSQL's float8_numeric prints DBL_DIG digits: 0.1 + 0.2 becomes 0.3.
-        return _bounded_numeric(Decimal(f"{value:.15g}"))
+        return bounded_numeric(Decimal(f"{value:.15g}"))
     if isinstance(value, bool):
         raise mismatch("numeric", value)
     try:
@@ -154,34 +159,10 @@ def _coerce_numeric(value: Any) -> Decimal | None:
         raise mismatch("numeric", value) from None
 
 
-def _bounded_numeric(value: Decimal) -> Decimal:
-    if not value.is_finite():
-        return special(value)
-    if not value:
-        if value.adjusted() < NUMERIC_MIN_EXPONENT:
-            return Decimal((0, (0,), NUMERIC_MIN_EXPONENT))
-        return value.copy_abs() if value.adjusted() <= 0 else Decimal(0)
-    if NUMERIC_MIN_EXPONENT <= value.adjusted() <= NUMERIC_MAX_EXPONENT:
-        return value
-    raise numeric_overflow()
-
-
-def numeric_overflow() -> DataError:
-    """The error for a number with more digits than numeric holds."""
-    return DataError("value overflows numeric format", sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE)
-
-
-def integer_to_numeric(value: int) -> Decimal:
-    """`value` as a numeric. The size is checked first, because the conversion takes quadratic time."""
-    if value.bit_length() > _NUMERIC_MAX_BITS:
-        raise numeric_overflow()
-    return _bounded_numeric(Decimal(value))
-
-
 def read_numeric(text: str) -> Decimal:
     """The value of a well-formed decimal literal. Raises DataError 22003 beyond the limits of numeric."""
     value = parse_json_number(text)
-    if value.adjusted() - len(text) < NUMERIC_MIN_EXPONENT and not version_1.get():
+    if value.adjusted() - len(text) < NUMERIC_MIN_EXPONENT and not uses_old_rules():
         mantissa, _, exponent = text.lower().partition("e")
         if Decimal(exponent or 0) < NUMERIC_MIN_EXPONENT + len(mantissa.partition(".")[2]):
             raise numeric_overflow()
@@ -197,14 +178,7 @@ def _parse_numeric(text: str) -> Decimal:
     found = _INTEGER_TEXT.fullmatch(text)
     if found is None:
         raise unreadable("numeric", text)
-    return _bounded_numeric(Decimal(_parse_integer("numeric", text)))
-
-
-def format_numeric(value: Decimal) -> str:
-    """Digits without an exponent; NaN, Infinity, -Infinity as PostgreSQL writes them."""
-    if value.is_finite():
-        return format(value if value else value.copy_abs(), "f")
-    return "NaN" if value.is_nan() else str(value)
+    return bounded_numeric(Decimal(_parse_integer("numeric", text)))
 
 
 def float_conversions(name: str) -> Conversions:
@@ -257,41 +231,3 @@ def float_conversions(name: str) -> Conversions:
 
     guard = None if single else "type({v}) is float and {v} == {v}"
     return Conversions(None if single else float, guard, coerce, parse, format_real if single else format_double)
-
-
-def format_double(value: float) -> str:
-    """Shortest text that reads back as the same double."""
-    return _format_float(value, double_digits(value), 15)
-
-
-def format_real(value: float) -> str:
-    """Shortest text that reads back as the same 4-byte float."""
-    if not math.isfinite(value):
-        return _format_float(value, "", 6)
-    return _format_float(value, real_digits(value), 6)
-
-
-def _format_float(value: float, shortest: str, plain_digits: int) -> str:
-    """`shortest` in PostgreSQL's notation: an exponent from 10^`plain_digits` on and below 10^-4."""
-    if math.isnan(value):
-        return "NaN"
-    if math.isinf(value):
-        return "Infinity" if value > 0 else "-Infinity"
-    if value == 0:
-        return "-0" if math.copysign(1, value) < 0 else "0"
-    number = Decimal(shortest).normalize(new_context(prec=20, rounding=ROUND_HALF_EVEN))
-    exponent = number.adjusted()
-    if -4 <= exponent < plain_digits:
-        return format(number, "f")
-    sign, digits, _ = number.as_tuple()
-    text = "".join(map(str, digits))
-    fraction = f".{text[1:]}" if len(text) > 1 else ""
-    return f"{'-' if sign else ''}{text[0]}{fraction}e{'-' if exponent < 0 else '+'}{abs(exponent):02d}"
-
-
-def parse_json_number(text: str) -> Decimal:
-    """A number as JSON writes it, within the bounds of numeric; DataError 22003 beyond them."""
-    try:
-        return _bounded_numeric(Decimal(text, _CONTEXT))
-    except InvalidOperation:
-        raise numeric_overflow() from None

@@ -18,13 +18,13 @@ from uuid import UUID
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.datetime_types import format_date, format_time, format_timestamp, format_timestamptz
-from exdbsql.schema.types.number_types import format_double, format_numeric, integer_to_numeric
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.array_text import format_array
 from exdbsql.schema.values.conversion import Conversions, mismatch, shortened, unreadable
 from exdbsql.schema.values.enum_value import EnumValue
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.jsonb import Jsonb
+from exdbsql.schema.values.numbers import format_double, format_numeric, integer_to_numeric
 
 MAX_LENGTH = 10_485_760  # PostgreSQL's bound for varchar(n) and char(n)
 

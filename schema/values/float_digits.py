@@ -9,7 +9,7 @@ from decimal import Decimal
 from math import frexp
 from typing import Final
 
-from exdbsql.schema.base.rule_version import version_1
+from exdbsql.schema.base.coercion_rules import uses_old_rules
 
 _pack: Final = struct.Struct("<f").pack
 _SMALLEST_NORMAL_REAL: Final = 2.0**-126
@@ -39,4 +39,4 @@ def real_digits(value: float) -> str:
 
 def _is_halfway(text: str, value: float, bits: int) -> bool:
     spacing = frexp(value)[1] - bits
-    return spacing > 0 and abs(int(Decimal(text)) - int(value)) == 1 << (spacing - 1) and not version_1.get()
+    return spacing > 0 and abs(int(Decimal(text)) - int(value)) == 1 << (spacing - 1) and not uses_old_rules()

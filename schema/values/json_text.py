@@ -20,8 +20,8 @@ from exdbsql.schema.base.size_limits import (
     checked_join,
 )
 from exdbsql.schema.errors import DataError
-from exdbsql.schema.types.number_types import format_numeric, parse_json_number
 from exdbsql.schema.values.conversion import shortened
+from exdbsql.schema.values.numbers import format_numeric, parse_json_number
 
 MAX_DEPTH: Final = 256
 """Arrays and objects within each other in one document, at most."""

@@ -20,7 +20,6 @@ from typing import Any
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DatabaseError, DataError
-from exdbsql.schema.types.number_types import format_double, integer_to_numeric
 from exdbsql.schema.values.conversion import mismatch
 from exdbsql.schema.values.json_text import (
     MAX_DEPTH,
@@ -32,6 +31,7 @@ from exdbsql.schema.values.json_text import (
     too_deep,
     write,
 )
+from exdbsql.schema.values.numbers import format_double, integer_to_numeric
 
 _MAX_INT_BITS = 65_536
 """Longer integers are kept as Decimal, whose conversion to text takes linear time."""

@@ -7,7 +7,7 @@ from typing import Final
 from zoneinfo import ZoneInfo, available_timezones
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.rule_version import version_1
+from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.conversion import shortened
 
@@ -136,7 +136,7 @@ def find_zone(name: str) -> tzinfo | None:
 
 def named_zone(name: str) -> tzinfo:
     """As `find_zone`; an unknown name is a DataError (22023)."""
-    zone = find_zone("UTC-3" if version_1.get() and name.lower() == "msk" else name)
+    zone = find_zone("UTC-3" if uses_old_rules() and name.lower() == "msk" else name)
     if zone is None:
         raise DataError(
             f'time zone "{shortened(name)}" not recognized',

@@ -1,0 +1,69 @@
+"""Dispatches a DDL statement to the function that applies it."""
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.schema.changes.alter_changes import alter_table
+from exdbsql.schema.changes.enum_changes import alter_type
+from exdbsql.schema.changes.index_changes import create_index, drop_indexes
+from exdbsql.schema.changes.object_changes import (
+    alter_sequence,
+    comment_on,
+    create_sequence,
+    create_type,
+    create_view,
+    drop_sequences,
+    drop_types,
+    drop_views,
+    no_effect,
+)
+from exdbsql.schema.changes.object_renames import rename_index, rename_view
+from exdbsql.schema.changes.table_changes import create_table, drop_tables
+from exdbsql.schema.model.ddl_statements import (
+    AlterIndex,
+    AlterSequence,
+    AlterTable,
+    AlterType,
+    AlterView,
+    CommentOn,
+    CreateIndex,
+    CreateSequence,
+    CreateTable,
+    CreateType,
+    CreateView,
+    DdlStatement,
+    DropIndex,
+    DropSequence,
+    DropTable,
+    DropType,
+    DropView,
+    NoEffect,
+)
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+_CHANGES: Final[dict[type[DdlStatement], Callable[["Dictionary", Any], "Dictionary"]]] = {
+    CreateTable: create_table,
+    DropTable: drop_tables,
+    AlterTable: alter_table,
+    CreateIndex: create_index,
+    AlterIndex: rename_index,
+    DropIndex: drop_indexes,
+    CreateType: create_type,
+    AlterType: alter_type,
+    DropType: drop_types,
+    CreateSequence: create_sequence,
+    AlterSequence: alter_sequence,
+    DropSequence: drop_sequences,
+    CreateView: create_view,
+    AlterView: rename_view,
+    DropView: drop_views,
+    CommentOn: comment_on,
+    NoEffect: no_effect,
+}
+
+
+def apply_ddl(dictionary: "Dictionary", stmt: DdlStatement) -> "Dictionary":
+    """The dictionary after `stmt`."""
+    return _CHANGES[type(stmt)](dictionary, stmt)
