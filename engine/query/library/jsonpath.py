@@ -18,9 +18,9 @@ from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT, numeric_div
 from exdbsql.engine.query.runtime.regular_expressions import Expression, compiled, regular_expression
 from exdbsql.schema.base.decimal_context import negated
 from exdbsql.schema.errors import DataError, Error, NotSupportedError
-from exdbsql.schema.types.number_types import format_numeric
 from exdbsql.schema.values.json_text import whole_number
 from exdbsql.schema.values.jsonb import Jsonb, kind
+from exdbsql.schema.values.numbers import format_numeric
 
 _MEMBER_NOT_FOUND: Final = "2203A"
 _NUMBER_NOT_FOUND: Final = "2203B"

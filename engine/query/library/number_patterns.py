@@ -18,7 +18,7 @@ from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT, numeric_rou
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.decimal_context import new_context
 from exdbsql.schema.errors import DataError, NotSupportedError
-from exdbsql.schema.types.number_types import format_numeric
+from exdbsql.schema.values.numbers import format_numeric
 
 _KEYWORDS: Final = re.compile(r"EEEE|FM|MI|PL|PR|RN|SG|SP|TH|[,.09BCDGLSV]", re.IGNORECASE)
 _DIGITS_OF_A_DOUBLE: Final = 15

@@ -12,7 +12,7 @@ from exdbsql.engine.query.runtime.arithmetic import MAX_SCALE, NUMERIC_CONTEXT, 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.decimal_context import new_context
 from exdbsql.schema.errors import DataError
-from exdbsql.schema.types.number_types import numeric_overflow
+from exdbsql.schema.values.numbers import numeric_overflow
 from exdbsql.schema.values.special_numbers import DECIMAL_INFINITY, DECIMAL_NAN
 
 _SIGNIFICANT_DIGITS: Final = 16

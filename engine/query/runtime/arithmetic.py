@@ -12,7 +12,7 @@ from typing import Any, Final, NoReturn
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.decimal_context import EXACT, new_context
 from exdbsql.schema.errors import DataError, NotSupportedError
-from exdbsql.schema.types.number_types import NUMERIC_MAX_EXPONENT, NUMERIC_MIN_EXPONENT
+from exdbsql.schema.values.numbers import NUMERIC_MAX_EXPONENT, NUMERIC_MIN_EXPONENT
 from exdbsql.schema.values.special_numbers import DECIMAL_NAN, NAN, special
 
 NUMERIC_CONTEXT: Final = new_context(
