@@ -1,5 +1,5 @@
 """Binding: from syntax trees to typed expressions and plans.
 
 This package may import `schema` and the storage packages of `engine`. Within `engine/query`, it may import `ir`,
-`parser`, `runtime`, `library`, `catalog`, `functions`, `semantics`.
+`runtime`, `library`, `catalog`, `functions`, `parser`, `semantics`.
 """

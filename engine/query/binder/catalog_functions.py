@@ -239,7 +239,7 @@ def _descriptions(dictionary: Dictionary) -> Callable[..., str | None]:
 
 
 def _column_descriptions(dictionary: Dictionary) -> Callable[[int, int], str | None]:
-    from exdbsql.engine.query.definitions.view_checks import check_view  # The binder imports this module.
+    from exdbsql.engine.query.binder.definitions import check_view  # The binder imports this module.
 
     commented = {oids.oid_of("class", key.name): key.name for key in dictionary.comments if key.kind == "COLUMN"}
 

@@ -8,8 +8,8 @@ from uuid import uuid4
 
 from sqlglot import exp
 
-from exdbsql.engine.query.definitions.new_expressions import refuse_under_old_rules
 from exdbsql.engine.query.functions.conversions import apply_modifiers, convert
+from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate

@@ -9,10 +9,10 @@ from sqlglot import exp
 from exdbsql.engine.query.binder import literal_lists, structures
 from exdbsql.engine.query.binder import rows as bind_rows
 from exdbsql.engine.query.binder.conflict_targets import arbiters
+from exdbsql.engine.query.binder.definitions import bound_check, bound_default, generated_columns
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.from_clause import FromBinder
 from exdbsql.engine.query.binder.query import QueryBinder
-from exdbsql.engine.query.definitions.row_functions import bound_check, bound_default, generated_columns
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.plan import (
     Derived,

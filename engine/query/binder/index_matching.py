@@ -16,9 +16,9 @@ from dataclasses import dataclass, fields, replace
 from functools import partial
 from typing import Any, Final
 
+from exdbsql.engine.query.binder.definitions import is_corrected
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.query import QueryBinder
-from exdbsql.engine.query.definitions.corrected_definitions import is_corrected
 from exdbsql.engine.query.functions.catalog_functions import preset_option
 from exdbsql.engine.query.ir.expressions import (
     Call,

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any, Final
 from sqlglot import exp
 
 from exdbsql.engine.query.binder import rows
-from exdbsql.engine.query.definitions.new_expressions import refuse_under_old_rules
 from exdbsql.engine.query.functions.conversions import compared_as, convert
+from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.functions.scalar import OPERATOR_FUNCTIONS
 from exdbsql.engine.query.functions.signatures import resolve
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Not, Quantified, ScalarSubquery

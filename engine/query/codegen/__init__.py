@@ -4,5 +4,5 @@ A stream of rows becomes clauses of a comprehension (``for a in rows_a if a[1] >
 gathered first (hash tables, groups, subqueries without outer references) becomes lines before it.
 
 This package may import `schema` and the storage packages of `engine`. Within `engine/query`, it may import `ir`,
-`parser`, `runtime`, `library`, `catalog`, `functions`, `semantics`, `binder`, `rules`.
+`runtime`, `library`, `catalog`, `functions`, `parser`, `semantics`, `binder`, `rules`.
 """

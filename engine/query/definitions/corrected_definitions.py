@@ -1,20 +1,10 @@
 """Whether a definition depends on the version of the coercion rules (:mod:`exdbsql.schema.base.coercion_rules`)."""
 
-from exdbsql.engine.query.definitions.row_functions import new_expression
-from exdbsql.engine.query.ir.expressions import Call
-from exdbsql.engine.query.ir.plan import walk
-from exdbsql.schema.base.coercion_rules import old_rules
+from exdbsql.engine.query.binder.definitions import binds_differently, is_corrected
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.ddl_actions import SetType
 from exdbsql.schema.model.ddl_statements import AlterTable, CreateIndex, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import IndexDef, Table
-from exdbsql.schema.model.table_rules import index_expressions
-
-
-def is_corrected(table: Table, definition: IndexDef, dictionary: Dictionary) -> bool:
-    """Whether the two versions bind the index's expressions to different operations."""
-    return any(_differs(text, table, dictionary) for text, _ in index_expressions(definition))
 
 
 def corrected_feature(statement: DdlStatement, before: Dictionary) -> str | None:
@@ -34,20 +24,8 @@ def corrected_feature(statement: DdlStatement, before: Dictionary) -> str | None
             texts = [check.expression for check in table.checks] + [c.generated for c in table.columns if c.generated]
             using = [action.using for action in statement.actions if isinstance(action, SetType) and action.using]
             differs = (
-                any(_differs(text, table, after) for text in texts)
-                or any(_differs(text, before.tables[name], before) for text in using)
+                any(binds_differently(text, table, after) for text in texts)
+                or any(binds_differently(text, before.tables[name], before) for text in using)
                 or any(index.unique and is_corrected(table, index, after) for index in after.indexes_of(name))
             )
     return "a definition with an expression that older nodes evaluate differently" if differs else None
-
-
-def _differs(text: str, table: Table, dictionary: Dictionary) -> bool:
-    def operations(*, old: bool) -> list[str]:
-        with old_rules(old):
-            _, _, expr = new_expression(text, dictionary, table, 1, "a definition")
-        return [part.template for part in walk(expr) if isinstance(part, Call) and part.template != "{0}"]
-
-    try:
-        return operations(old=False) != operations(old=True)
-    except Error:  # applying the definition reports it
-        return False

@@ -10,9 +10,9 @@ from dataclasses import replace
 
 from exdbsql.engine.ddl.alterations import single_steps
 from exdbsql.engine.mvcc.catalog import Definitions
+from exdbsql.engine.query.binder.definitions import check_view
 from exdbsql.engine.query.definitions.expression_checks import check_definitions
 from exdbsql.engine.query.definitions.row_functions import change_function
-from exdbsql.engine.query.definitions.view_checks import check_view
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.tokens import Token, TokenKind, scan

@@ -10,9 +10,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
-from exdbsql.engine.query.catalog.relations import SETTINGS
-from exdbsql.engine.query.definitions.index_functions import bound_condition, bound_expression, index_function
-from exdbsql.engine.query.definitions.row_functions import (
+from exdbsql.engine.query.binder.definitions import (
     IMMUTABLE_PLACES,
     bound_check,
     bound_default,
@@ -20,6 +18,8 @@ from exdbsql.engine.query.definitions.row_functions import (
     new_expression,
     own_expression,
 )
+from exdbsql.engine.query.catalog.relations import SETTINGS
+from exdbsql.engine.query.definitions.index_functions import bound_condition, bound_expression, index_function
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.ir.volatility import VOLATILE

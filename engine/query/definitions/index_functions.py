@@ -11,11 +11,11 @@ from exdbsql.engine.mvcc.catalog import Definitions
 from exdbsql.engine.mvcc.computed_index import OUTSIDE, IndexFunction
 from exdbsql.engine.mvcc.index import column_part
 from exdbsql.engine.mvcc.keys import KeyPart, canonical
+from exdbsql.engine.query.binder.definitions import own_expression
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
 from exdbsql.engine.query.codegen.function import compile_function
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.rows import RowsCompiler
-from exdbsql.engine.query.definitions.row_functions import own_expression
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.semantics import operators

@@ -4,16 +4,10 @@ A binder that accepts more than the release calls `refuse_under_old_rules`. DDL 
 then fails in every version, and new DDL with such an expression requires feature level 1.
 """
 
-from exdbsql.schema.base.coercion_rules import old_rules, uses_old_rules
-from exdbsql.schema.errors import Error, NotSupportedError
+from exdbsql.schema.base.coercion_rules import old_rules
+from exdbsql.schema.errors import Error
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
-
-
-def refuse_under_old_rules(feature: str) -> None:
-    """Raise NotSupportedError if the expression is bound as the first release bound it."""
-    if uses_old_rules():
-        raise NotSupportedError(f"{feature} requires feature level 1 on every member of the cluster")
 
 
 def new_expression(statement: DdlStatement, before: Dictionary) -> str | None:

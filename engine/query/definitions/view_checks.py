@@ -1,14 +1,9 @@
 """Whether the queries of views can be bound: what CREATE VIEW asks, and every statement that may take something from under one."""
 
-from exdbsql.engine.query.binder.query import QueryBinder, settle
-from exdbsql.engine.query.ir.plan import output_columns
-from exdbsql.engine.query.parser.parse import parse_statement
-from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.binder.definitions import check_view
 from exdbsql.schema.base.coercion_rules import bind_stored
-from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import Table, View
-from exdbsql.schema.sqlstate import DUPLICATE_COLUMN, INVALID_TABLE_DEFINITION, UNDEFINED_COLUMN
+from exdbsql.schema.model.table import Table
 
 
 def check_views(before: Dictionary, made: Dictionary) -> None:
@@ -46,23 +41,3 @@ def _extends(new: Table, old: Table) -> bool:
         return [(column.name, column.type, column.not_null) for column in table.columns]
 
     return new is old or (columns(new) == columns(old) and set(old.unique_keys) <= set(new.unique_keys))
-
-
-def check_view(view: View, dictionary: Dictionary) -> list[str]:
-    """Bind the query of one view and return its column names; raises what `check_views` raises."""
-    parsed = parse_statement(view.query, types=dictionary.types)
-    context = StatementContext.of(parsed, dictionary, ())
-    names = [column.name for column in output_columns(settle(context, QueryBinder(context).bind(parsed.tree, None)))]
-    if len(view.columns) > len(names):
-        raise ProgrammingError(
-            "CREATE VIEW specifies more column names than columns", sqlstate=INVALID_TABLE_DEFINITION
-        )
-    names[: len(view.columns)] = view.columns
-    for name in names:
-        if names.count(name) > 1:
-            raise ProgrammingError(f'column "{name}" specified more than once', sqlstate=DUPLICATE_COLUMN)
-    for key in dictionary.comments:
-        if key.kind == "COLUMN" and key.name == view.name and key.part not in names:
-            message = f'column "{key.part}" of relation "{view.name}" does not exist'
-            raise ProgrammingError(message, sqlstate=UNDEFINED_COLUMN, detail="A comment refers to this column.")
-    return names

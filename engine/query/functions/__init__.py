@@ -1,5 +1,5 @@
 """Function and aggregate signatures, overload resolution and type conversion.
 
 This package may import `schema` and the storage packages of `engine`. Within `engine/query`, it may import `ir`,
-`parser`, `runtime`, `library`, `catalog`.
+`runtime`, `library`, `catalog`.
 """

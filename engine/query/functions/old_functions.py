@@ -8,12 +8,13 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, Final
 
-from exdbsql.engine.query.definitions.new_expressions import refuse_under_old_rules
 from exdbsql.engine.query.functions.catalog_functions import without_session
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.query.library import old_datetime_reading
 from exdbsql.engine.query.library.datetime_values import at_zone, in_zone, make_timestamp
 from exdbsql.engine.query.runtime.datetimes import date_trunc
+from exdbsql.schema.base.coercion_rules import uses_old_rules
+from exdbsql.schema.errors import NotSupportedError
 
 ADDED: Final = frozenset({"like_escape", "set_config", "similar_to_escape"})
 """Functions that version 1 lacks."""
@@ -40,3 +41,9 @@ def old_version(function: Function) -> Function:
         return function
     slots = ", ".join(f"{{{i}}}" for i in range(len(function.args)))
     return replace(function, template=f"old_function({slots})", names=(("old_function", old),))
+
+
+def refuse_under_old_rules(feature: str) -> None:
+    """Raise NotSupportedError if the expression is bound as the first release bound it."""
+    if uses_old_rules():
+        raise NotSupportedError(f"{feature} requires feature level 1 on every member of the cluster")

@@ -3,10 +3,14 @@
 They become expressions over the clock, so a cached plan stays correct. `lexical` leaves them in the statement's shape.
 """
 
+from typing import Final
+
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
-from exdbsql.engine.query.parser.lexical import RELATIVE_DATES
 from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.types.sql_types import DATE, TIME, TIMESTAMP, TIMESTAMPTZ, SqlType
+
+RELATIVE_DATES: Final = {"now": 0, "today": 0, "tomorrow": 1, "yesterday": -1}
+"""Strings that are never lifted, because as dates they depend on the clock; with their distance from today in days."""
 
 
 def relative_date(expr: Expr, target: SqlType) -> Expr | None:

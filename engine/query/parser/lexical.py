@@ -14,13 +14,12 @@ import re
 from decimal import Decimal
 from typing import Final, NamedTuple
 
+from exdbsql.engine.query.functions.relative_dates import RELATIVE_DATES
 from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.base.tokens import STRING_CONTINUATION
 from exdbsql.schema.types.number_types import read_numeric
 from exdbsql.schema.types.sql_types import BIGINT, INTEGER, NUMERIC, SqlType
 
-RELATIVE_DATES: Final = {"now": 0, "today": 0, "tomorrow": 1, "yesterday": -1}
-"""Strings that are never lifted, because as dates they depend on the clock; with their distance from today in days."""
 _RELATIVE = f"'(?i:{'|'.join(RELATIVE_DATES)})'(?!')"
 _STRING = r"'[^']*(?:''[^']*)*'"
 _ESCAPED = r"'(?:[^'\\]|\\.|'')*'"

@@ -3,7 +3,7 @@
 `optimise` applies them in order. A rule may rely on those before it.
 
 This package may import `schema` and the storage packages of `engine`. Within `engine/query`, it may import `ir`,
-`parser`, `runtime`, `library`, `catalog`, `functions`, `semantics`, `binder`.
+`runtime`, `library`, `catalog`, `functions`, `parser`, `semantics`, `binder`.
 """
 
 from typing import Final

@@ -2,8 +2,7 @@
 
 Each module gives its functions in a table `NAMES`; `ALL_NAMES` is the globals that every generated function starts from.
 
-This package may import `schema` and the storage packages of `engine`. Within `engine/query`, it may import `ir`,
-`parser`.
+This package may import `schema` and the storage packages of `engine`. Within `engine/query`, it may import `ir`.
 """
 
 from typing import Final

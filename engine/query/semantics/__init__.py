@@ -1,5 +1,5 @@
 """Name scopes and the typing rules that the binder applies.
 
 This package may import `schema` and the storage packages of `engine`. Within `engine/query`, it may import `ir`,
-`parser`, `runtime`, `library`, `catalog`, `functions`.
+`runtime`, `library`, `catalog`, `functions`, `parser`.
 """

@@ -1,0 +1,145 @@
+"""Binds the SQL text of definitions: defaults, checks, generated columns, index expressions and views."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from sqlglot import exp
+
+from exdbsql.engine.query.binder.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.query import QueryBinder, settle
+from exdbsql.engine.query.functions.catalog_functions import preset_option
+from exdbsql.engine.query.functions.conversions import convert
+from exdbsql.engine.query.functions.scalar import FUNCTIONS, find_overload
+from exdbsql.engine.query.ir.expressions import Call, Const, Expr, null
+from exdbsql.engine.query.ir.plan import output_columns, rewrite, walk
+from exdbsql.engine.query.parser.parse import parse_statement
+from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.scope import Scope, table_source
+from exdbsql.schema.base.coercion_rules import bind_stored, old_rules
+from exdbsql.schema.errors import Error, ProgrammingError
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import IndexDef, Table, View
+from exdbsql.schema.model.table_rules import index_expressions
+from exdbsql.schema.sqlstate import DUPLICATE_COLUMN, INVALID_TABLE_DEFINITION, UNDEFINED_COLUMN
+from exdbsql.schema.types.sql_types import BIGINT, TEXT
+
+ROW_REL = 1
+"""The number of the relation that is the row."""
+
+IMMUTABLE_PLACES: Final = {
+    "GENERATED": "generation expression is not immutable",
+    "an index expression": "functions in index expression must be marked IMMUTABLE",
+    "an index predicate": "functions in index predicate must be marked IMMUTABLE",
+}
+"""The places whose values must not depend on the session, each with the error for an expression that does."""
+
+
+def own_expression(
+    text: str, dictionary: Dictionary, table: Table | None, rel: int, place: str, *, nullable: bool = True
+) -> tuple[StatementContext, exp.Expr, Expr]:
+    """Like `new_expression`, for a stored definition, which an earlier version may have accepted."""
+    context, node, value = bind_stored(new_expression, text, dictionary, table, rel, place, nullable=nullable)
+    return context, node, rewrite(value, preset_option) if place in IMMUTABLE_PLACES else value
+
+
+def new_expression(
+    text: str, dictionary: Dictionary, table: Table | None, rel: int, place: str, *, nullable: bool = True
+) -> tuple[StatementContext, exp.Expr, Expr]:
+    """An expression of the dictionary, bound over a row of `table` as relation `rel`; its literals are constants.
+
+    Args:
+        text: the canonical expression.
+        dictionary: where it stands.
+        table: whose columns it may name; None for none.
+        rel: the relation number of the row.
+        place: what the expression is, for messages.
+        nullable: take any column for nullable: the row has not passed its checks yet.
+    """
+    parsed = parse_statement(f"SELECT {text}", types=dictionary.types)
+    context = StatementContext.of(parsed, dictionary, ())
+    node = parsed.tree.expressions[0]
+    scope = Scope(context)
+    if table is not None:
+        source = table_source(table, table.name, rel)
+        if nullable:
+            source.nullable = [True] * len(table.columns)
+        scope.add(source, None)
+    context.next_rel = rel + 1
+    return context, node, ExpressionBinder(context, scope, QueryBinder(context), place).bind(node)
+
+
+def bound_default(dictionary: Dictionary, table: Table, position: int) -> Expr:
+    """The default of a column, as INSERT assigns it."""
+    column = table.columns[position]
+    if column.identity is not None:
+        name = next(s.name for s in dictionary.sequences.values() if s.owned_by == (table.name, column.name))
+        argument = Const(TEXT, False, '"' + name.replace('"', '""') + '"')
+        found = find_overload(FUNCTIONS["nextval"], [TEXT])
+        assert found is not None
+        number = Call(BIGINT, False, "nextval", found.function.template, (argument,))
+        return number if column.type == BIGINT else convert(number, column.type)
+    if column.default is None:
+        return null(column.type)
+    context, node, value = own_expression(column.default, dictionary, None, ROW_REL, "DEFAULT")
+    return operators.assigned(context, node, value, column.type, column.name)
+
+
+def bound_generated(dictionary: Dictionary, table: Table, position: int, rel: int) -> Expr:
+    """The value of a generated column, over the row as relation `rel`."""
+    column = table.columns[position]
+    assert column.generated is not None
+    context, node, value = own_expression(column.generated, dictionary, table, rel, "GENERATED")
+    return operators.assigned(context, node, value, column.type, column.name)
+
+
+def generated_columns(table: Table, dictionary: Dictionary, rel: int) -> tuple[tuple[int, Expr], ...]:
+    """The positions of the generated columns, and what they are computed by from the row as relation `rel`."""
+    generated = [at for at, column in enumerate(table.columns) if column.generated is not None]
+    return tuple((at, bound_generated(dictionary, table, at, rel)) for at in generated)
+
+
+def bound_check(dictionary: Dictionary, table: Table, text: str, rel: int = ROW_REL) -> Expr:
+    """The condition of a CHECK over a row of `table`."""
+    context, node, value = own_expression(text, dictionary, table, rel, "CHECK")
+    return operators.boolean(context, node, value, "CHECK")
+
+
+def is_corrected(table: Table, definition: IndexDef, dictionary: Dictionary) -> bool:
+    """Whether the two versions of the coercion rules bind the index's expressions to different operations."""
+    return any(binds_differently(text, table, dictionary) for text, _ in index_expressions(definition))
+
+
+def binds_differently(text: str, table: Table, dictionary: Dictionary) -> bool:
+    """Whether the two versions of the coercion rules bind an expression to different operations."""
+
+    def operations(*, old: bool) -> list[str]:
+        with old_rules(old):
+            _, _, expr = new_expression(text, dictionary, table, 1, "a definition")
+        return [part.template for part in walk(expr) if isinstance(part, Call) and part.template != "{0}"]
+
+    try:
+        return operations(old=False) != operations(old=True)
+    except Error:  # applying the definition reports it
+        return False
+
+
+def check_view(view: View, dictionary: Dictionary) -> list[str]:
+    """Bind the query of one view and return its column names; raises what `check_views` raises."""
+    parsed = parse_statement(view.query, types=dictionary.types)
+    context = StatementContext.of(parsed, dictionary, ())
+    names = [column.name for column in output_columns(settle(context, QueryBinder(context).bind(parsed.tree, None)))]
+    if len(view.columns) > len(names):
+        raise ProgrammingError(
+            "CREATE VIEW specifies more column names than columns", sqlstate=INVALID_TABLE_DEFINITION
+        )
+    names[: len(view.columns)] = view.columns
+    for name in names:
+        if names.count(name) > 1:
+            raise ProgrammingError(f'column "{name}" specified more than once', sqlstate=DUPLICATE_COLUMN)
+    for key in dictionary.comments:
+        if key.kind == "COLUMN" and key.name == view.name and key.part not in names:
+            message = f'column "{key.part}" of relation "{view.name}" does not exist'
+            raise ProgrammingError(message, sqlstate=UNDEFINED_COLUMN, detail="A comment refers to this column.")
+    return names
