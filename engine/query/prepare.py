@@ -25,7 +25,6 @@ from exdbsql.engine.mvcc.catalog import Catalog, definitions_in_force
 from exdbsql.engine.query.bind_statement import bind_statement
 from exdbsql.engine.query.codegen.bulk import BulkChange, compile_bulk
 from exdbsql.engine.query.codegen.function import compile_statement
-from exdbsql.engine.query.codegen.lazy import Lazy
 from exdbsql.engine.query.codegen.read_fast_path import ReadShortcut, compile_read
 from exdbsql.engine.query.codegen.write_fast_path import FirstWrite, WriteShortcut, compile_first_write, compile_write
 from exdbsql.engine.query.explain import plan_lines
@@ -33,6 +32,7 @@ from exdbsql.engine.query.functions.reals import with_shortest_reals
 from exdbsql.engine.query.functions.user_functions import OwnFunctions
 from exdbsql.engine.query.ir.plan import OutputColumn
 from exdbsql.engine.query.ir.statements import BoundStatement
+from exdbsql.engine.query.lazy import Lazy
 from exdbsql.engine.query.parser.explain_options import ExplainOptions, as_document, read_explain
 from exdbsql.engine.query.parser.lexical import LiftedText, Literal, lift_literals
 from exdbsql.engine.query.parser.literal_lists import NotUsable, Runs, shortened

@@ -1,14 +1,14 @@
 """Which statements surely end soon, and wait for nothing: those that read or change a row by its key.
 
 An event loop may run these in its own thread; anything else may look at a whole table, call a function of the program's, or wait for the
-cluster (a value of a sequence). As with the shortcuts (:mod:`exdbsql.engine.query.codegen.plainness`) what is taken is named, and all else is not short.
+cluster (a value of a sequence). As with the shortcuts (:mod:`exdbsql.engine.query.codegen.fast_path_eligibility`) what is taken is named, and all else is not short.
 """
 
 from collections.abc import Iterable
 from typing import Any, Final
 
 from exdbsql.engine.query.binder.index_matching import bound_index
-from exdbsql.engine.query.codegen.plainness import HARMLESS, is_column
+from exdbsql.engine.query.codegen.fast_path_eligibility import HARMLESS, is_column
 from exdbsql.engine.query.ir.expressions import Call, Case, Clock, Coalesce, Expr, InList
 from exdbsql.engine.query.ir.plan import Derived, Filter, OneRow, Plan, PointAccess, Project, Scan, Values, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Insert, Update

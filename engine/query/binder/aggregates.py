@@ -1,4 +1,4 @@
-"""Binding of the aggregates of `aggregates_more`, of ordered sets, and of those that a program made."""
+"""Binding of the aggregates of `GENERAL_AGGREGATES`, of ordered sets, and of those that a program made."""
 
 from __future__ import annotations
 
@@ -7,7 +7,11 @@ from typing import TYPE_CHECKING, Any, Final
 from sqlglot import exp
 
 from exdbsql.engine.query.binder.whole_rows import document
-from exdbsql.engine.query.functions import aggregates_more
+from exdbsql.engine.query.functions.aggregates import (
+    ORDERED_SETS,
+    find_general_aggregate,
+    ordered_set,
+)
 from exdbsql.engine.query.functions.reals import for_output
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.ir.plan import AggregateCall, SortKey, used_rels
@@ -49,10 +53,10 @@ def arguments(
 def call(
     context: StatementContext, inner: ExpressionBinder, node: exp.Expr, name: str, condition: Expr | None
 ) -> AggregateCall:
-    """A call of one of `aggregates_more`."""
+    """A call of one of `GENERAL_AGGREGATES`."""
     assert isinstance(node, exp.Anonymous)
     args, distinct, order = arguments(context, inner, node, name)
-    found = aggregates_more.find(name, [a.known_type for a in args])
+    found = find_general_aggregate(name, [a.known_type for a in args])
     if found is None:
         raise _missing(context, node, name, args)
     if distinct and len(args) > 1:
@@ -102,7 +106,7 @@ def ordered_set_call(
     """``percentile_cont(fraction) WITHIN GROUP (ORDER BY value)`` and its kin."""
     from exdbsql.engine.query.binder.grouping import sort_key
 
-    if name not in aggregates_more.ORDERED_SETS:
+    if name not in ORDERED_SETS:
         raise context.error(node, f"{name} is not an ordered-set aggregate", sqlstate.WRONG_OBJECT_TYPE)
     if within is None:
         raise context.error(
@@ -123,7 +127,7 @@ def ordered_set_call(
         wanted = array_of(DOUBLE) if direct[0].type is not None and direct[0].type.is_array else DOUBLE
         direct = [operators.implicit(context, node, direct[0], wanted, f"the fraction of {name}")]
         fraction = wanted
-    found = aggregates_more.ordered_set(name, key.expr.known_type, fraction)
+    found = ordered_set(name, key.expr.known_type, fraction)
     if found is None:
         raise _missing(context, node, name, [*direct, key.expr])
     value = key.expr if found.args[0] is None else operators.coerced(context, node, key.expr, found.args[0])

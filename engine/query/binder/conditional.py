@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Any, Final
 
 from sqlglot import exp
 
-from exdbsql.engine.query.binder.single_evaluation import evaluated_once
 from exdbsql.engine.query.functions.conversions import comparison_types, convert, promoted, retyped
 from exdbsql.engine.query.ir.expressions import Call, Case, Coalesce, Compare, Expr, null
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import OPERAND
+from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
 from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.types.sql_types import BPCHAR, INTERVAL, TEXT, SqlType
 

@@ -12,11 +12,18 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from sqlglot import exp
 
 from exdbsql.engine.query.binder import catalog_functions as catalog
-from exdbsql.engine.query.binder import chains, conditional, rows, structures, texts, variadic, whole_rows
-from exdbsql.engine.query.binder import datetimes as moments
+from exdbsql.engine.query.binder import (
+    chains,
+    conditional,
+    datetimes,
+    row_locks,
+    rows,
+    structures,
+    texts,
+    variadic,
+    whole_rows,
+)
 from exdbsql.engine.query.binder import literal_lists as runs
-from exdbsql.engine.query.binder import row_claims as claims
-from exdbsql.engine.query.binder import single_evaluation as once
 from exdbsql.engine.query.binder import special_functions as special
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, AGGREGATE_NODES, WINDOW_FUNCTIONS
 from exdbsql.engine.query.functions.catalog_functions import TYPE_ALIASES
@@ -41,6 +48,7 @@ from exdbsql.engine.query.ir.expressions import (
 from exdbsql.engine.query.ir.plan import Plan, output_columns, used_rels
 from exdbsql.engine.query.parser.tokens import MARK
 from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics import single_evaluation as once
 from exdbsql.engine.query.semantics.context import COMPARE, StatementContext, name_of
 from exdbsql.engine.query.semantics.in_literals import stranger
 from exdbsql.engine.query.semantics.outputs import comparable_with_query
@@ -569,6 +577,6 @@ _METHODS: Final[dict[type[exp.Expr], Callable[[ExpressionBinder, Any], Expr]]] =
     **structures.METHODS,
     **texts.METHODS,
     **conditional.METHODS,
-    **moments.METHODS,
-    **claims.METHODS,
+    **datetimes.METHODS,
+    **row_locks.METHODS,
 }

@@ -12,11 +12,15 @@ from typing import TypeVar
 
 from sqlglot import exp
 
-from exdbsql.engine.query.binder import aggregates as more
-from exdbsql.engine.query.binder import whole_rows
+from exdbsql.engine.query.binder import aggregates, whole_rows
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
-from exdbsql.engine.query.functions import aggregates_more
-from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, AGGREGATE_NODES, find_aggregate
+from exdbsql.engine.query.functions.aggregates import (
+    AGGREGATE_NAMES,
+    AGGREGATE_NODES,
+    GENERAL_AGGREGATES,
+    ORDERED_SETS,
+    find_aggregate,
+)
 from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.plan import AggregateCall, SortKey, rewrite, used_rels
@@ -68,8 +72,8 @@ class Grouping:
             node = node.this
         if isinstance(node, exp.Anonymous):
             name = name_of(node.this)
-            if within is not None and name in more.HYPOTHETICAL_SETS:
-                return more.hypothetical_call(self.context, inner, node, name, within, condition)
+            if within is not None and name in aggregates.HYPOTHETICAL_SETS:
+                return aggregates.hypothetical_call(self.context, inner, node, name, within, condition)
             if name in self.context.aggregates:
                 return self._own_call(inner, node, name, condition)
             if name not in AGGREGATE_NAMES:
@@ -79,16 +83,16 @@ class Grouping:
             name = AGGREGATE_NODES[type(node)]
         else:
             raise self.context.unsupported(node, "FILTER or WITHIN GROUP here")
-        if within is not None or name in aggregates_more.ORDERED_SETS:
-            return more.ordered_set_call(self.context, inner, node, name, within, condition)
-        if name in aggregates_more.NAMES:
-            return more.call(self.context, inner, node, name, condition)
+        if within is not None or name in ORDERED_SETS:
+            return aggregates.ordered_set_call(self.context, inner, node, name, within, condition)
+        if name in GENERAL_AGGREGATES:
+            return aggregates.call(self.context, inner, node, name, condition)
         return self._call(inner, node, name, condition)
 
     def _own_call(
         self, inner: ExpressionBinder, node: exp.Anonymous, name: str, condition: Expr | None
     ) -> AggregateCall:
-        return more.own_call(self.context, inner, node, self.context.aggregates[name], condition)
+        return aggregates.own_call(self.context, inner, node, self.context.aggregates[name], condition)
 
     def grouping_mask(self, node: exp.Grouping, binder: ExpressionBinder) -> Expr:
         """``GROUPING(a, b)``: bits for the keys that a row is not grouped by, the last argument's the lowest."""

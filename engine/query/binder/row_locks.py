@@ -18,15 +18,22 @@ tables, whose unchanged rows would travel, and what PostgreSQL refuses: grouped 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING, Any, ClassVar, Final
 
 from sqlglot import exp
 
-from exdbsql.engine.query.binder.row_claims import Claim
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.semantics.context import StatementContext, name_of
+from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.errors import NotSupportedError, OperationalError
 from exdbsql.schema.model.table import Identity, Table, TableKind
+from exdbsql.schema.types.sql_types import BOOLEAN
+
+if TYPE_CHECKING:
+    from exdbsql.engine.query.binder.expressions import ExpressionBinder
 
 _NOT_WITH = (
     ("group", "GROUP BY clause"),
@@ -241,3 +248,34 @@ def _called(source: exp.Expr) -> str:
 
 def _column(name: str, table: str) -> exp.Column:
     return exp.column(_name(name), table=_name(table))
+
+
+class Claim(exp.Expression):
+    """Whether the transaction gets the row of a table (`this`) with a primary key (`expressions`); without `skips` an error where not."""
+
+    arg_types: ClassVar = {"this": True, "expressions": True, "skips": True}
+
+
+def claim(binder: ExpressionBinder, node: Claim) -> Expr:
+    """Bind a claim."""
+    args = tuple(map(binder.bind, node.expressions))
+    key = "{0}" if len(args) == 1 else f"({', '.join(f'{{{i}}}' for i in range(len(args)))})"
+    template = f"claim_row(txn, txn.table(table_name), {key}, {node.args['skips']})"
+    names = (("claim_row", claim_row), ("table_name", name_of(node.this)))
+    return Call(BOOLEAN, False, "claim_row", template, args, strict=False, names=names)
+
+
+METHODS: Final[dict[type[exp.Expr], Callable[[Any, Any], Expr]]] = {Claim: claim}
+
+
+def claim_row(transaction: Transaction, store: TableStore, key: Any, skips: bool) -> bool:
+    """Claim a row; False where another transaction has it, or an error unless `skips`."""
+    if transaction.claim(store, key):
+        return True
+    if skips:
+        return False
+    raise OperationalError(
+        f'could not obtain lock on row in relation "{store.name}"',
+        sqlstate=sqlstate.LOCK_NOT_AVAILABLE,
+        hint="another transaction has changed it or selected it FOR UPDATE; SKIP LOCKED leaves such rows out",
+    )

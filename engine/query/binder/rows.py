@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 from sqlglot import exp
 
 from exdbsql.engine.query.binder import whole_rows
-from exdbsql.engine.query.binder.single_evaluation import all_evaluated_once, may_be_repeated
 from exdbsql.engine.query.ir.expressions import (
     Call,
     Expr,
@@ -28,6 +27,7 @@ from exdbsql.engine.query.library.row_order import ordered_as
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import name_of
 from exdbsql.engine.query.semantics.outputs import comparable_with_query
+from exdbsql.engine.query.semantics.single_evaluation import all_evaluated_once, may_be_repeated
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT

@@ -18,8 +18,8 @@ from typing import Any
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.codegen.changes import ChangeCompiler
+from exdbsql.engine.query.codegen.fast_path_eligibility import is_harmless, only_known
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
-from exdbsql.engine.query.codegen.plainness import is_harmless, only_known
 from exdbsql.engine.query.codegen.read_fast_path import guard_of
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.expressions import Expr, Param

@@ -19,8 +19,8 @@ from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.query.codegen.changes import ChangeCompiler, is_by_key
+from exdbsql.engine.query.codegen.fast_path_eligibility import is_column, is_harmless, only_known
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
-from exdbsql.engine.query.codegen.plainness import is_column, is_harmless, only_known
 from exdbsql.engine.query.codegen.read_fast_path import guard_of
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.expressions import Expr

@@ -14,7 +14,6 @@ import re
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.engine.query.binder.single_evaluation import evaluated_once
 from exdbsql.engine.query.codegen import constants, deep
 from exdbsql.engine.query.codegen.module import Frame
 from exdbsql.engine.query.ir.expressions import (
@@ -46,6 +45,7 @@ from exdbsql.engine.query.ir.expressions import (
 )
 from exdbsql.engine.query.ir.plan import used_rels
 from exdbsql.engine.query.runtime.arithmetic import INT_LIMITS
+from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN, NUMERIC
 

@@ -10,7 +10,7 @@ from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.codegen.namespace import Namespace
-from exdbsql.engine.query.codegen.pipelining import Pipelining
+from exdbsql.engine.query.rules.pipelining import Pipelining
 
 
 @dataclass(slots=True)

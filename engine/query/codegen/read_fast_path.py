@@ -19,8 +19,8 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.query.codegen.fast_path_eligibility import HARMLESS
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
-from exdbsql.engine.query.codegen.plainness import HARMLESS
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import Plan, PointAccess, Project, RangeAccess, Scan, SeekAccess, walk

@@ -7,7 +7,6 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.codegen.module import Frame, Module
-from exdbsql.engine.query.codegen.pipelining import is_series
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
@@ -21,6 +20,7 @@ from exdbsql.engine.query.ir.plan import (
 )
 from exdbsql.engine.query.library.array_values import side_by_side, with_ordinality
 from exdbsql.engine.query.library.series import ITERATORS
+from exdbsql.engine.query.rules.pipelining import is_series
 from exdbsql.engine.query.runtime.pipelines import Rescan, numbered_rows, zipped_rows
 
 if TYPE_CHECKING:

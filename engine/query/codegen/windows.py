@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.codegen.column_scan import MOST_COLUMNS, ColumnScan, column_lists, column_scan, enter
+from exdbsql.engine.query.codegen.fast_path_eligibility import is_harmless
 from exdbsql.engine.query.codegen.module import Frame, Module
-from exdbsql.engine.query.codegen.plainness import is_harmless
 from exdbsql.engine.query.functions.aggregates import find_aggregate
 from exdbsql.engine.query.functions.user_aggregates import OwnRun
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr, Param

@@ -23,8 +23,8 @@ from typing import Any
 from exdbsql.engine.database import Database
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.query.codegen.changes import ChangeCompiler
+from exdbsql.engine.query.codegen.fast_path_eligibility import is_column, is_harmless, mentions, only_known
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
-from exdbsql.engine.query.codegen.plainness import is_column, is_harmless, mentions, only_known
 from exdbsql.engine.query.codegen.read_fast_path import guard_of, parameter_lines
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.expressions import Expr, Param

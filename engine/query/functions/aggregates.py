@@ -3,13 +3,28 @@
 Generated code collects a group's values in a list, without NULLs, and gives it to the function, so that the loop runs in C.
 """
 
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 from sqlglot import exp
 
-from exdbsql.engine.query.functions import aggregates_more
-from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, DOUBLE, INTERVAL, NUMERIC, REAL, TEXT, SqlType
+from exdbsql.engine.query.library import array_values as arrays
+from exdbsql.engine.query.library import json_values as json
+from exdbsql.engine.query.library import number_values as numbers
+from exdbsql.schema.types.sql_types import (
+    BIGINT,
+    BOOLEAN,
+    DOUBLE,
+    INTERVAL,
+    JSON,
+    JSONB,
+    NUMERIC,
+    REAL,
+    TEXT,
+    SqlType,
+    array_of,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,6 +34,21 @@ class AggregateFunction:
     result: SqlType
     template: str
 
+
+REGRESSIONS: Final = (
+    *("corr", "covar_pop", "covar_samp", "regr_avgx", "regr_avgy", "regr_intercept", "regr_r2", "regr_slope"),
+    *("regr_sxx", "regr_sxy", "regr_syy"),
+)
+BITS: Final = {"bit_and": "&", "bit_or": "|", "bit_xor": "^"}
+ORDERED_SETS: Final = ("percentile_cont", "percentile_disc", "mode")
+GENERAL_AGGREGATES: Final = {
+    name: name
+    for name in (
+        *("array_agg", "json_agg", "jsonb_agg", "json_object_agg", "jsonb_object_agg", "regr_count"),
+        *("any_value", *REGRESSIONS, *BITS, *ORDERED_SETS),
+    )
+}
+"""Aggregates that resolve to a `GeneralAggregate`."""
 
 AGGREGATE_NODES: Final[dict[type[exp.Expr], str]] = {
     exp.Count: "count",
@@ -41,7 +71,7 @@ AGGREGATE_NAMES: Final = {
     "every": "bool_and",
     "variance": "var_samp",
     "var_samp": "var_samp",
-    **aggregates_more.NAMES,
+    **GENERAL_AGGREGATES,
 }
 """Aggregates that sqlglot reads as functions it does not know, or is kept from knowing."""
 
@@ -102,3 +132,87 @@ def _over_numbers(name: str, argument: SqlType) -> AggregateFunction | None:
             long = "stddev" if name.startswith("stddev") else "variance"
             return AggregateFunction(result, f"{long}_{kind}({{0}}, True)")
     return None
+
+
+@dataclass(frozen=True, slots=True)
+class GeneralAggregate:
+    """What a call of one of these aggregates is; `args` are the types that its arguments become (None: as they are)."""
+
+    args: tuple[SqlType | None, ...]
+    result: SqlType
+    template: str
+    nulls: str = "skip"
+    names: tuple[tuple[str, Any], ...] = ()
+    is_nullable: bool = True
+
+
+def find_general_aggregate(name: str, types: Sequence[SqlType]) -> GeneralAggregate | None:
+    """The aggregate for arguments of these types; None where there is none."""
+    if name in REGRESSIONS or name == "regr_count":
+        return _regression(name, types)
+    if name in ("json_object_agg", "jsonb_object_agg"):
+        function = getattr(json, name)
+        result = JSON if name == "json_object_agg" else JSONB
+        names: tuple[tuple[str, Any], ...] = ((name, function),)
+        return GeneralAggregate((None, None), result, f"{name}({{0}})", "keep", names) if len(types) == 2 else None
+    if len(types) != 1:
+        return None
+    (t,) = types
+    if name == "array_agg":
+        return GeneralAggregate(
+            (None,), array_of(t.unconstrained), "array_agg({0})", "keep", (("array_agg", arrays.array_agg),)
+        )
+    if name in ("json_agg", "jsonb_agg"):
+        function = getattr(json, name)
+        return GeneralAggregate(
+            (None,), JSON if name == "json_agg" else JSONB, f"{name}({{0}})", "keep", ((name, function),)
+        )
+    if name == "any_value":
+        return GeneralAggregate((None,), t.unconstrained, "({0} or (None,))[0]")
+    if name in BITS and t.is_integer:
+        return GeneralAggregate((None,), t, f"bits_of({{0}}, {BITS[name]!r})", names=(("bits_of", bits_of),))
+    return None
+
+
+def _regression(name: str, types: Sequence[SqlType]) -> GeneralAggregate | None:
+    if len(types) != 2 or not all(t.is_numeric for t in types):
+        return None
+    if name == "regr_count":
+        return GeneralAggregate((DOUBLE, DOUBLE), BIGINT, "len({0})", "skip_any", is_nullable=False)
+    names = (("regression", numbers.regression),)
+    return GeneralAggregate((DOUBLE, DOUBLE), DOUBLE, f"regression({name!r}, {{0}})", "skip_any", names)
+
+
+def bits_of(values: Sequence[int], op: str) -> int | None:
+    """``bit_and``, ``bit_or``, ``bit_xor``."""
+    if not values:
+        return None
+    found = values[0]
+    for value in values[1:]:
+        found = found & value if op == "&" else found | value if op == "|" else found ^ value
+    return found
+
+
+def ordered_set(name: str, sorted_type: SqlType, direct: SqlType | None) -> GeneralAggregate | None:
+    """An ordered-set aggregate over values of `sorted_type`; `direct` is the type of the fraction."""
+    if name == "mode":
+        names: tuple[tuple[str, Any], ...] = (("mode_value", numbers.mode_value),)
+        return (
+            GeneralAggregate((None,), sorted_type.unconstrained, "mode_value({0})", names=names)
+            if direct is None
+            else None
+        )
+    if direct is None:
+        return None
+    function = getattr(numbers, name)
+    target: SqlType | None = None
+    result = sorted_type.unconstrained
+    if name == "percentile_cont":
+        is_interval = sorted_type.name == INTERVAL.name
+        if not (sorted_type.is_numeric or is_interval):
+            return None
+        result = target = INTERVAL if is_interval else DOUBLE
+    names = ((name, function), ("percentiles", numbers.percentiles))
+    if direct.is_array:
+        return GeneralAggregate((target,), array_of(result), f"percentiles({name}, {{0}}, {{1}})", names=names)
+    return GeneralAggregate((target,), result, f"{name}({{0}}, {{1}})", names=names)
