@@ -1,4 +1,4 @@
-"""A value that is made when it is first asked for: a statement that runs once does not pay for its shortcuts."""
+"""A value that is made when it is first asked for: a statement that runs once does not pay for its fast paths."""
 
 from collections.abc import Callable
 from typing import Generic, TypeVar

@@ -25,11 +25,11 @@ from exdbsql.engine.mvcc.catalog import Catalog, definitions_in_force
 from exdbsql.engine.query.bind_statement import bind_statement
 from exdbsql.engine.query.codegen.bulk import BulkChange, compile_bulk
 from exdbsql.engine.query.codegen.function import compile_statement
-from exdbsql.engine.query.codegen.read_fast_path import ReadShortcut, compile_read
-from exdbsql.engine.query.codegen.write_fast_path import FirstWrite, WriteShortcut, compile_first_write, compile_write
+from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath, compile_read
+from exdbsql.engine.query.codegen.write_fast_path import FirstWrite, WriteFastPath, compile_first_write, compile_write
 from exdbsql.engine.query.explain import plan_lines
 from exdbsql.engine.query.functions.reals import with_shortest_reals
-from exdbsql.engine.query.functions.user_functions import OwnFunctions
+from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.query.ir.plan import OutputColumn
 from exdbsql.engine.query.ir.statements import BoundStatement
 from exdbsql.engine.query.lazy import Lazy
@@ -38,7 +38,7 @@ from exdbsql.engine.query.parser.lexical import LiftedText, Literal, lift_litera
 from exdbsql.engine.query.parser.literal_lists import NotUsable, Runs, shortened
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.parser.parse import CALLED_PLAINLY, ParsedStatement, Placeholders, parse_statement
-from exdbsql.engine.query.replanning import Run, WatchedRun, depends_on_sizes
+from exdbsql.engine.query.replanning import ReplanningFunction, Run, depends_on_sizes
 from exdbsql.engine.query.semantics.context import Slot, StatementContext
 from exdbsql.engine.query.semantics.parameter_types import ParameterTypes, generic_converter, groups_to_try
 from exdbsql.engine.query.semantics.parameters import Converter, Parameters, bind_values, converter
@@ -86,10 +86,10 @@ class PreparedStatement:
         converters: convert the user's values to the types of `slots`.
         generic_converters: the same, but raise NeedsTypedPlan; see `parameter_types`.
         prepare_typed: plans a text with given parameter types, for the same definitions.
-        read: the shortcut of a small query.
-        write: the shortcut of a change of one row that is a transaction of its own.
+        read: the fast path of a small query.
+        write: the fast path of a change of one row that is a transaction of its own.
         first_write: that of one which begins a transaction.
-        bulk: the shortcut of an INSERT, or an UPDATE by key, for many rows of parameters.
+        bulk: the fast path of an INSERT, or an UPDATE by key, for many rows of parameters.
         is_short: whether it surely ends soon, and waits for nothing.
     """
 
@@ -109,8 +109,8 @@ class PreparedStatement:
     prepare_typed: Callable[[str, ParameterTypes], Bound] = field(repr=False)
     literal_types: tuple[SqlType | None, ...] = field(repr=False)
     call: Callable[[Any, tuple[Any, ...]], Any] = field(repr=False)
-    read: Lazy[ReadShortcut] = field(repr=False, default_factory=Lazy)
-    write: Lazy[WriteShortcut] = field(repr=False, default_factory=Lazy)
+    read: Lazy[ReadFastPath] = field(repr=False, default_factory=Lazy)
+    write: Lazy[WriteFastPath] = field(repr=False, default_factory=Lazy)
     first_write: Lazy[FirstWrite] = field(repr=False, default_factory=Lazy)
     bulk: Lazy[BulkChange] = field(repr=False, default_factory=Lazy)
     is_short: Lazy[bool] = field(repr=False, default_factory=Lazy)
@@ -187,13 +187,13 @@ class Planner:
     All that it remembers belongs to the definitions of a moment. A thread that was overtaken by DDL while it planned plans again.
     """
 
-    def __init__(self, catalog: Catalog, own: OwnFunctions | None = None) -> None:
-        self.own = own or OwnFunctions()
+    def __init__(self, catalog: Catalog, user_functions: UserFunctions | None = None) -> None:
+        self.user_functions = user_functions or UserFunctions()
         self._catalog = catalog
         self._plans = self._none_yet()
 
     def _none_yet(self) -> _Plans:
-        return _Plans(definitions_in_force(self._catalog), self.own, self._catalog)
+        return _Plans(definitions_in_force(self._catalog), self.user_functions, self._catalog)
 
     def prepare(self, sql: str, types: ParameterTypes = ()) -> Bound:
         """The prepared statement for a text: the generic plan, or the one for the given parameter `types`.
@@ -234,13 +234,13 @@ class _Plans:
 
     Attributes:
         database: these definitions.
-        own: the program's functions.
+        user_functions: the program's functions.
         catalog: whose definitions they were.
     """
 
-    def __init__(self, database: Catalog, own: OwnFunctions, catalog: Catalog) -> None:
+    def __init__(self, database: Catalog, user_functions: UserFunctions, catalog: Catalog) -> None:
         self.database = database
-        self.own = own
+        self.user_functions = user_functions
         self.catalog = catalog
         self._texts: dict[str, Bound] = {}
         self._shapes: dict[tuple[object, ...], _Shape] = {}
@@ -309,10 +309,10 @@ class _Plans:
             prepare_typed=self.prepare,
             literal_types=tuple(slot.type for slot in context.slots[:count]),
             call=self._watched(function.call, bound, context, sql, lifted, types),
-            write=self._write_shortcut(compile_write, bound, context, count),
-            first_write=self._write_shortcut(compile_first_write, bound, context, count),
-            read=self._shortcut(_read_shortcut, bound, parsed.placeholders, context.slots, count, self.database),
-            bulk=self._shortcut(
+            write=self._write_fast_path(compile_write, bound, context, count),
+            first_write=self._write_fast_path(compile_first_write, bound, context, count),
+            read=self._fast_path(_read_fast_path, bound, parsed.placeholders, context.slots, count, self.database),
+            bulk=self._fast_path(
                 compile_bulk,
                 None if bound.tables else bound.change,
                 parsed.placeholders,
@@ -342,12 +342,12 @@ class _Plans:
         context.runs = runs
         for slot, t in zip(context.slots[len(lifted.literals) :], types, strict=False):
             slot.type, slot.given = t, t is not None
-        context.functions, context.aggregates = self.own.functions, self.own.aggregates
+        context.functions, context.aggregates = self.user_functions.functions, self.user_functions.aggregates
         return parsed, context, bind_statement(parsed.tree, context, self.database)
 
     def names(self) -> frozenset[str]:
         """The functions that the parser reads as plain calls."""
-        own = self.own.names
+        own = self.user_functions.names
         return CALLED_PLAINLY | own if own else CALLED_PLAINLY
 
     def _watched(
@@ -366,17 +366,17 @@ class _Plans:
         def compile_again() -> Run:
             return compile_statement(self._bound(sql, lifted, types)[2], self.database).call
 
-        return WatchedRun(call, context.tables, self.catalog, partial(deeply, compile_again))
+        return ReplanningFunction(call, context.tables, self.catalog, partial(deeply, compile_again))
 
-    def _write_shortcut(
+    def _write_fast_path(
         self, compiled: Callable[..., T | None], bound: BoundStatement, context: StatementContext, literals: int
     ) -> Lazy[T]:
         if not isinstance(self.catalog, Database) or bound.tables:
             return Lazy()
         what = (bound.change, context.placeholders, context.slots, literals)
-        return self._shortcut(compiled, *what, self.catalog, context.dictionary)
+        return self._fast_path(compiled, *what, self.catalog, context.dictionary)
 
-    def _shortcut(self, compiled: Callable[..., T | None], *what: Any) -> Lazy[T]:
+    def _fast_path(self, compiled: Callable[..., T | None], *what: Any) -> Lazy[T]:
         """What `compiled` gives when it is first asked for; None if DDL came before that, or meanwhile."""
 
         def make() -> T | None:
@@ -424,7 +424,7 @@ class _Plans:
         return Bound(statement, inner.literals, sql)
 
 
-def _read_shortcut(bound: BoundStatement, *arguments: Any) -> ReadShortcut | None:
+def _read_fast_path(bound: BoundStatement, *arguments: Any) -> ReadFastPath | None:
     read = compile_read(bound.query, *arguments)
     return None if read is None else with_shortest_reals(read, [column.type for column in bound.columns])
 

@@ -34,7 +34,7 @@ def depends_on_sizes(bound: BoundStatement) -> bool:
     return any(isinstance(node, _DECIDED_BY_SIZES) for node in walk(plan))
 
 
-class WatchedRun:
+class ReplanningFunction:
     """A statement's function that has itself made again by `compile_again` when tables have outgrown the plan."""
 
     __slots__ = ("_bounds", "_catalog", "_compile_again", "_dictionary", "_run", "_tables")

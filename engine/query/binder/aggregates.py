@@ -185,10 +185,10 @@ def hypothetical_call(
     )
 
 
-def own_call(
+def user_aggregate_call(
     context: StatementContext, inner: ExpressionBinder, node: exp.Anonymous, own: Any, condition: Expr | None
 ) -> AggregateCall:
-    """A call of an aggregate that the program made (`own_aggregates.OwnAggregate`)."""
+    """A call of an aggregate that the program made (`user_aggregates.UserAggregate`)."""
     args, distinct, order = arguments(context, inner, node, own.name)
     if len(args) != len(own.args):
         raise _missing(context, node, own.name, args)

@@ -36,7 +36,7 @@ IMMUTABLE_PLACES: Final = {
 """The places whose values must not depend on the session, each with the error for an expression that does."""
 
 
-def own_expression(
+def stored_expression(
     text: str, dictionary: Dictionary, table: Table | None, rel: int, place: str, *, nullable: bool = True
 ) -> tuple[StatementContext, exp.Expr, Expr]:
     """Like `new_expression`, for a stored definition, which an earlier version may have accepted."""
@@ -82,7 +82,7 @@ def bound_default(dictionary: Dictionary, table: Table, position: int) -> Expr:
         return number if column.type == BIGINT else convert(number, column.type)
     if column.default is None:
         return null(column.type)
-    context, node, value = own_expression(column.default, dictionary, None, ROW_REL, "DEFAULT")
+    context, node, value = stored_expression(column.default, dictionary, None, ROW_REL, "DEFAULT")
     return operators.assigned(context, node, value, column.type, column.name)
 
 
@@ -90,7 +90,7 @@ def bound_generated(dictionary: Dictionary, table: Table, position: int, rel: in
     """The value of a generated column, over the row as relation `rel`."""
     column = table.columns[position]
     assert column.generated is not None
-    context, node, value = own_expression(column.generated, dictionary, table, rel, "GENERATED")
+    context, node, value = stored_expression(column.generated, dictionary, table, rel, "GENERATED")
     return operators.assigned(context, node, value, column.type, column.name)
 
 
@@ -102,7 +102,7 @@ def generated_columns(table: Table, dictionary: Dictionary, rel: int) -> tuple[t
 
 def bound_check(dictionary: Dictionary, table: Table, text: str, rel: int = ROW_REL) -> Expr:
     """The condition of a CHECK over a row of `table`."""
-    context, node, value = own_expression(text, dictionary, table, rel, "CHECK")
+    context, node, value = stored_expression(text, dictionary, table, rel, "CHECK")
     return operators.boolean(context, node, value, "CHECK")
 
 

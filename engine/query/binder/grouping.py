@@ -75,7 +75,7 @@ class Grouping:
             if within is not None and name in aggregates.HYPOTHETICAL_SETS:
                 return aggregates.hypothetical_call(self.context, inner, node, name, within, condition)
             if name in self.context.aggregates:
-                return self._own_call(inner, node, name, condition)
+                return self._user_aggregate_call(inner, node, name, condition)
             if name not in AGGREGATE_NAMES:
                 raise self.context.error(node, f"{name} is not an aggregate function", sqlstate.WRONG_OBJECT_TYPE)
             name = AGGREGATE_NAMES[name]
@@ -89,10 +89,10 @@ class Grouping:
             return aggregates.call(self.context, inner, node, name, condition)
         return self._call(inner, node, name, condition)
 
-    def _own_call(
+    def _user_aggregate_call(
         self, inner: ExpressionBinder, node: exp.Anonymous, name: str, condition: Expr | None
     ) -> AggregateCall:
-        return aggregates.own_call(self.context, inner, node, self.context.aggregates[name], condition)
+        return aggregates.user_aggregate_call(self.context, inner, node, self.context.aggregates[name], condition)
 
     def grouping_mask(self, node: exp.Grouping, binder: ExpressionBinder) -> Expr:
         """``GROUPING(a, b)``: bits for the keys that a row is not grouped by, the last argument's the lowest."""

@@ -1,4 +1,4 @@
-"""The shortcuts of statements that run for many rows of parameters at once."""
+"""The fast paths of statements that run for many rows of parameters at once."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ BulkChange = BulkInsert | BulkUpdate
 
 
 def compile_bulk(change: Change | None, *others: Any) -> BulkChange | None:
-    """The shortcut of a change; None where it has none. The arguments are those of `compile_bulk_insert`."""
+    """The fast path of a change; None where it has none. The arguments are those of `compile_bulk_insert`."""
     if isinstance(change, Update):
         return compile_bulk_update(change, *others)
     return compile_bulk_insert(change, *others)

@@ -4,7 +4,7 @@
 
 Most programs hand over tuples that are rows already: of the right classes, in range, in the order of the columns. One loop finds that
 out, and then they are stored as they are. Otherwise each value goes through its conversion. None means, as in the other
-shortcuts, that the general way has to be taken: it also makes the error messages, with the parameter's number.
+fast paths, that the general path has to be taken: it also makes the error messages, with the parameter's number.
 
 The rows then go to the transaction as one batch, whose checks (keys, uniqueness) are the engine's.
 """
@@ -46,7 +46,7 @@ class BulkInsert:
     store: TableStore
 
     def run(self, transaction: Transaction, literals: tuple[Any, ...], parameters: Sequence[Any]) -> int | None:
-        """Insert them as one statement; how many, or None where nothing was done and the general way has to be taken.
+        """Insert them as one statement; how many, or None where nothing was done and the general path has to be taken.
 
         Raises:
             IntegrityError: the rows do not fit with those that are there; the statement is undone.
@@ -54,7 +54,7 @@ class BulkInsert:
         """
         try:
             rows = self.rows_of(literals, parameters)
-        except Exception:  # noqa: BLE001  # a value that does not convert, or a row too short: the general way says which
+        except Exception:  # noqa: BLE001  # a value that does not convert, or a row too short: the general path says which
             return None
         if rows is None:
             return None
@@ -70,7 +70,7 @@ class BulkInsert:
 def compile_bulk_insert(
     change: Change | None, placeholders: Placeholders, slots: Sequence[Slot], literals: int, catalog: Catalog
 ) -> BulkInsert | None:
-    """The shortcut for an INSERT of one row of VALUES; None where there is none.
+    """The fast path for an INSERT of one row of VALUES; None where there is none.
 
     Args:
         change: the bound statement.
@@ -177,6 +177,6 @@ class _Writer:
         return f"({', '.join(codes)},)"
 
     def _tested(self, rows: str) -> list[str]:
-        """NOT NULL and CHECK of each row; they raise, and the caller then goes the general way."""
+        """NOT NULL and CHECK of each row; they raise, and the caller then goes the general path."""
         tests = ChangeCompiler(self.module, self.rows).row_tests(self.change.row, [rows == "made"] * len(self.exprs))
         return [f"for row in {rows}:", *indented(tests)] if tests else []

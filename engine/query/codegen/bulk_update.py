@@ -4,7 +4,7 @@
 
 `find` gives the row of each of a list of keys, or None, as the transaction sees it. One statement after the other would do the same as all
 at once where no key comes twice and nobody looks in between: so the columns that are set belong to no unique index, no computed one and no
-foreign key. None means, as in the other shortcuts, that the general way has to be taken, which also makes the error messages.
+foreign key. None means, as in the other fast paths, that the general path has to be taken, which also makes the error messages.
 
 The rows then go to the transaction as one batch.
 """
@@ -52,7 +52,7 @@ class BulkUpdate:
     store: TableStore
 
     def run(self, transaction: Transaction, literals: tuple[Any, ...], parameters: Sequence[Any]) -> int | None:
-        """Change them as one statement; how many, or None where nothing was done and the general way has to be taken.
+        """Change them as one statement; how many, or None where nothing was done and the general path has to be taken.
 
         Raises:
             OperationalError: as a transaction's writes.
@@ -62,7 +62,7 @@ class BulkUpdate:
         store = self.store
         try:
             changes = self.changes_of(literals, parameters, lambda keys: transaction.get_each(store, keys))
-        except Exception:  # noqa: BLE001  # a value that does not fit, a CHECK: the general way says which
+        except Exception:  # noqa: BLE001  # a value that does not fit, a CHECK: the general path says which
             return None
         if changes is None:
             return None
@@ -79,7 +79,7 @@ class BulkUpdate:
 def compile_bulk_update(
     change: Update, placeholders: Placeholders, slots: Sequence[Slot], literals: int, catalog: Catalog
 ) -> BulkUpdate | None:
-    """The shortcut for an UPDATE by key; None where there is none. The arguments are those of `compile_bulk_insert`."""
+    """The fast path for an UPDATE by key; None where there is none. The arguments are those of `compile_bulk_insert`."""
     if placeholders.style == "named" or not placeholders.count:
         return None
     scan = change.source

@@ -1,6 +1,6 @@
-"""What the shortcuts may take: tables without constraints that they do not know, expressions that cannot fail, block or call back.
+"""What the fast paths may take: tables without constraints that they do not know, expressions that cannot fail, block or call back.
 
-A shortcut replaces a general way that others extend. So it names what it knows, and refuses everything else: a new kind of
+A fast path replaces a general path that others extend. So it names what it knows, and refuses everything else: a new kind of
 constraint, a new field of a statement, a new expression makes a statement not plain until somebody has thought about it here.
 """
 
@@ -35,7 +35,7 @@ _KNOWN: Final[dict[type, frozenset[str]]] = {
 
 
 def only_known(value: Any, *others: str) -> bool:
-    """Whether a value has nothing in the fields that the shortcuts do not know; `others` are fields that the caller knows."""
+    """Whether a value has nothing in the fields that the fast paths do not know; `others` are fields that the caller knows."""
     known = _KNOWN[type(value)]
     return all(f.name in known or f.name in others or not getattr(value, f.name) for f in fields(value))
 

@@ -94,7 +94,7 @@ class FixedPoint:
         return cls(aggregates, plan, found, frame)
 
     def rows(self, others: Frame, other_rows: str) -> str:
-        """The variable of the list of groups; `others` has the lines of the general way, which gives `other_rows`."""
+        """The variable of the list of groups; `others` has the lines of the general path, which gives `other_rows`."""
         module, frame = self.module, self.frame
         module.numeric = True
         lists = dict(zip(self.found.positions, column_lists(self.found, frame), strict=True))

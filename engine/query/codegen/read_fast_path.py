@@ -1,8 +1,8 @@
-"""Source of the shortcut of small reads: one row by key, the rows of an index value, a narrow range.
+"""Source of the fast path of small reads: one row by key, the rows of an index value, a narrow range.
 
-Such a query costs about a microsecond, and most of that is the way there: binding, a transaction, its methods. The shortcut
+Such a query costs about a microsecond, and most of that is the way there: binding, a transaction, its methods. The fast path
 is one function that does all of it for the plain case, and gives None where the case is not plain: then the statement runs
-the general way, which also makes every error message. It is
+the general path, which also makes every error message. It is
 
     read(literals, parameters, snapshot) -> rows or None
 
@@ -28,13 +28,13 @@ from exdbsql.engine.query.parser.parse import Placeholders
 from exdbsql.engine.query.semantics.context import COMPARE, Slot
 from exdbsql.engine.txn.short_range import rows_between
 
-ReadShortcut = Callable[[tuple[Any, ...], Any, int], list[tuple[Any, ...]] | None]
+ReadFastPath = Callable[[tuple[Any, ...], Any, int], list[tuple[Any, ...]] | None]
 
 
 def compile_read(
     plan: Plan | None, placeholders: Placeholders, slots: Sequence[Slot], literals: int, database: Catalog
-) -> ReadShortcut | None:
-    """The shortcut of a query; None where it has none.
+) -> ReadFastPath | None:
+    """The fast path of a query; None where it has none.
 
     Args:
         plan: the optimised query.
@@ -54,7 +54,7 @@ def compile_read(
     tests = [guard_of(slot, f"p{literals + i}") for i, slot in enumerate(slots[literals:])]
     if None in tests:
         return None
-    writer = _ShortcutWriter(plan, scan, database)
+    writer = _FastPathWriter(plan, scan, database)
     body = writer.body()
     if body is None or writer.module.numeric or writer.module.root.lines:
         return None
@@ -77,7 +77,7 @@ def guard_of(slot: Slot, variable: str) -> str | None:
 
 
 def parameter_lines(name: str, last: str, count: int, literals: int) -> list[str]:
-    """The head of a shortcut, with parameters and literals in their variables; None where their number is wrong."""
+    """The head of a fast path, with parameters and literals in their variables; None where their number is wrong."""
     lines = [f"def {name}(literals, parameters, {last}):"]
     if count:
         lines.append(f"    if type(parameters) is not tuple or len(parameters) != {count}:")
@@ -91,7 +91,7 @@ def parameter_lines(name: str, last: str, count: int, literals: int) -> list[str
     return lines
 
 
-class _ShortcutWriter:
+class _FastPathWriter:
     def __init__(self, plan: Project, scan: Scan, database: Catalog) -> None:
         self.module = Module(database)
         self.rows = RowsCompiler(self.module)
@@ -187,3 +187,6 @@ class _ShortcutWriter:
             *self._changed(),
             f"return {self._many_rows()}",
         ]
+
+
+ReadShortcut = ReadFastPath

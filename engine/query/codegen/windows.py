@@ -14,7 +14,7 @@ from exdbsql.engine.query.codegen.column_scan import MOST_COLUMNS, ColumnScan, c
 from exdbsql.engine.query.codegen.fast_path_eligibility import is_harmless
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.functions.aggregates import find_aggregate
-from exdbsql.engine.query.functions.user_aggregates import OwnRun
+from exdbsql.engine.query.functions.user_aggregates import UserAggregateRunner
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr, Param
 from exdbsql.engine.query.ir.plan import (
     AggregateCall,
@@ -255,7 +255,7 @@ class _Ordering:
 
     def _moving(self, kind: str, aggregate: AggregateCall) -> list[str]:
         """What goes on from one frame to the next, where there is such a thing."""
-        own = next((run for _, run in aggregate.names if isinstance(run, OwnRun)), None)
+        own = next((run for _, run in aggregate.names if isinstance(run, UserAggregateRunner)), None)
         moving = own.moving if own is not None else GROWING.get(aggregate.name) or GROWING.get(kind)
         return [] if moving is None else [self.module.bind(f"moving_{aggregate.name}", moving)]
 

@@ -1,7 +1,7 @@
-"""Source of the shortcut of a statement that changes one row by its key, and is a transaction of its own.
+"""Source of the fast path of a statement that changes one row by its key, and is a transaction of its own.
 
 It is the counterpart of :mod:`exdbsql.engine.query.codegen.read_fast_path`, and works the same way: one function that does
-everything for the plain case, and gives None, before anything has changed, where the general way has to be taken. It is
+everything for the plain case, and gives None, before anything has changed, where the general path has to be taken. It is
 
     write(literals, parameters, database) -> 0, 1 or None
 
@@ -38,7 +38,7 @@ from exdbsql.engine.txn.single_row import checked_of, row_committer, stays_uniqu
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import TableKind
 
-WriteShortcut = Callable[[tuple[Any, ...], Any, Database], int | None]
+WriteFastPath = Callable[[tuple[Any, ...], Any, Database], int | None]
 FirstWrite = Callable[[tuple[Any, ...], Any, Database], SingleChange | None]
 
 
@@ -49,8 +49,8 @@ def compile_write(
     literals: int,
     database: Database,
     dictionary: Dictionary,
-) -> WriteShortcut | None:
-    """The shortcut of a change that is a transaction of its own; None where it has none.
+) -> WriteFastPath | None:
+    """The fast path of a change that is a transaction of its own; None where it has none.
 
     Args:
         change: the bound statement.
@@ -58,9 +58,9 @@ def compile_write(
         slots: types of the literals, and behind them of the parameters.
         literals: how many of the slots are literals.
         database: the one that it changes.
-        dictionary: the one that the statement was planned for; with any other in force the shortcut does nothing.
+        dictionary: the one that the statement was planned for; with any other in force the fast path does nothing.
     """
-    compiled: WriteShortcut | None = _compiled(_Writer, change, placeholders, slots, literals, database, dictionary)
+    compiled: WriteFastPath | None = _compiled(_Writer, change, placeholders, slots, literals, database, dictionary)
     return compiled
 
 
@@ -72,7 +72,7 @@ def compile_first_write(
     database: Database,
     dictionary: Dictionary,
 ) -> FirstWrite | None:
-    """The shortcut of a change that begins a transaction; None where it has none. The arguments are those of `compile_write`."""
+    """The fast path of a change that begins a transaction; None where it has none. The arguments are those of `compile_write`."""
     compiled: FirstWrite | None = _compiled(_FirstWriter, change, placeholders, slots, literals, database, dictionary)
     return compiled
 
@@ -198,7 +198,7 @@ class _Writer:
         return codes[0] if len(codes) == 1 else f"({', '.join(codes)})"
 
     def _tests(self, exprs: Sequence[Expr]) -> list[str]:
-        """NOT NULL and CHECK; they raise, and the session then goes the general way, which raises better.
+        """NOT NULL and CHECK; they raise, and the session then goes the general path, which raises better.
 
         That a parameter is not NULL is seen when it is converted.
         """
@@ -280,3 +280,6 @@ class _FirstWriter(_Writer):
 def _keeps_key(change: Update) -> bool:
     """Whether the new row takes over the key from the old one."""
     return all(is_column(change.new_row[i], change.target_rel, i) for i in change.row.table.key_positions)
+
+
+WriteShortcut = WriteFastPath

@@ -16,7 +16,7 @@ from exdbsql.engine.query.binder.definitions import (
     bound_default,
     bound_generated,
     new_expression,
-    own_expression,
+    stored_expression,
 )
 from exdbsql.engine.query.catalog.relations import SETTINGS
 from exdbsql.engine.query.definitions.index_functions import bound_condition, bound_expression, index_function
@@ -95,7 +95,7 @@ def _check_table(table: Table, dictionary: Dictionary) -> None:
                 bound_default(dictionary, table, position)
         if column.generated is not None:
             with _placed(column.generated):
-                _, _, value = own_expression(column.generated, dictionary, table, _ROW, "GENERATED")
+                _, _, value = stored_expression(column.generated, dictionary, table, _ROW, "GENERATED")
                 _require_immutable(value, column.generated, "GENERATED")
                 bound_generated(dictionary, table, position, _ROW)
     for check in table.checks:

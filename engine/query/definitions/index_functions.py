@@ -11,7 +11,7 @@ from exdbsql.engine.mvcc.catalog import Definitions
 from exdbsql.engine.mvcc.computed_index import OUTSIDE, IndexFunction
 from exdbsql.engine.mvcc.index import column_part
 from exdbsql.engine.mvcc.keys import KeyPart, canonical
-from exdbsql.engine.query.binder.definitions import own_expression
+from exdbsql.engine.query.binder.definitions import stored_expression
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
 from exdbsql.engine.query.codegen.function import compile_function
 from exdbsql.engine.query.codegen.module import Frame, Module
@@ -77,7 +77,7 @@ def _part(
 
 def bound_expression(table: Table, text: str, dictionary: Dictionary, rel: int) -> Expr:
     """An expression in the key of an index, over a row as relation `rel`."""
-    context, node, expr = own_expression(text, dictionary, table, rel, "an index expression", nullable=False)
+    context, node, expr = stored_expression(text, dictionary, table, rel, "an index expression", nullable=False)
     if expr.type is None:
         expr = operators.resolved(context, node, expr, TEXT)
     if not expr.known_type.has_order:
@@ -88,5 +88,5 @@ def bound_expression(table: Table, text: str, dictionary: Dictionary, rel: int) 
 
 def bound_condition(table: Table, text: str, dictionary: Dictionary, rel: int) -> Expr:
     """The condition of a partial index, over a row as relation `rel`."""
-    context, node, value = own_expression(text, dictionary, table, rel, "an index predicate", nullable=False)
+    context, node, value = stored_expression(text, dictionary, table, rel, "an index predicate", nullable=False)
     return operators.boolean(context, node, value, "WHERE")

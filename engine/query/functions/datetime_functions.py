@@ -131,4 +131,4 @@ for _t in (INTEGER, BIGINT):
 _add("generate_series", (NUMERIC, NUMERIC), NUMERIC, series.series_of_numerics, rows=(("generate_series", NUMERIC),))
 _add("generate_series", (NUMERIC,) * 3, NUMERIC, series.series_of_numerics, rows=(("generate_series", NUMERIC),))
 for _t in (TIMESTAMPTZ, TIMESTAMP):  # dates become the first
-    _add("generate_series", (_t, _t, INTERVAL), _t, series.series_of_moments, rows=(("generate_series", _t),))
+    _add("generate_series", (_t, _t, INTERVAL), _t, series.series_of_timestamps, rows=(("generate_series", _t),))

@@ -31,7 +31,7 @@ Guard = Callable[[Callable[..., Any]], Callable[..., Any]]
 """Makes a function whose result is converted, and whose exceptions are errors of ours."""
 
 
-class OwnRun:
+class UserAggregateRunner:
     """Computes an aggregate of the program's from a list of a group's arguments.
 
     Args:
@@ -49,7 +49,7 @@ class OwnRun:
         self._width = width
         self._result = result
         self._guarded = guard(self._run)
-        self.moving = MovingObject(self, guard)
+        self.moving = MovingState(self, guard)
 
     def __call__(self, rows: Sequence[Any]) -> Any:
         """The aggregate of some rows."""
@@ -75,10 +75,10 @@ class OwnRun:
         return self._result(value)
 
 
-class MovingObject:
+class MovingState:
     """One object that goes through the frames of a partition."""
 
-    def __init__(self, run: OwnRun, guard: Guard) -> None:
+    def __init__(self, run: UserAggregateRunner, guard: Guard) -> None:
         self._run = run
         self._guarded = guard(self._over)
 
@@ -120,10 +120,10 @@ def _move_forward(frames: Sequence[tuple[int, int]], may_leave: bool) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class OwnAggregate:
+class UserAggregate:
     """An aggregate of the program's."""
 
     name: str
     args: tuple[SqlType, ...]
     result: SqlType
-    run: OwnRun
+    run: UserAggregateRunner

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from exdbsql.engine.query.functions.signatures import Function
-from exdbsql.engine.query.functions.user_aggregates import Accumulator, OwnAggregate, OwnRun
+from exdbsql.engine.query.functions.user_aggregates import Accumulator, UserAggregate, UserAggregateRunner
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.decimal_context import in_host_context
 from exdbsql.schema.base.identifiers import fold
@@ -25,11 +25,11 @@ EXTERNAL_ROUTINE_EXCEPTION: Final = "38000"
 
 
 @dataclass(slots=True)
-class OwnFunctions:
+class UserFunctions:
     """The functions and aggregates of one database; each change replaces a whole value, so that readers need no lock."""
 
     functions: dict[str, tuple[Function, ...]] = field(default_factory=dict)
-    aggregates: dict[str, OwnAggregate] = field(default_factory=dict)
+    aggregates: dict[str, UserAggregate] = field(default_factory=dict)
 
     @property
     def names(self) -> frozenset[str]:
@@ -73,8 +73,8 @@ class OwnFunctions:
         def guard(function: Callable[..., Any]) -> Callable[..., Any]:
             return _known_errors(name, in_host_context(function))
 
-        run = OwnRun(accumulator, len(args), guard, kind.coerce)
-        self.aggregates = {**self.aggregates, name: OwnAggregate(name, args, kind, run)}
+        run = UserAggregateRunner(accumulator, len(args), guard, kind.coerce)
+        self.aggregates = {**self.aggregates, name: UserAggregate(name, args, kind, run)}
 
 
 def _checked(name: str, function: object) -> str:
@@ -106,3 +106,6 @@ def _known_errors(name: str, function: Callable[..., Any]) -> Callable[..., Any]
             ) from problem
 
     return call
+
+
+OwnFunctions = UserFunctions

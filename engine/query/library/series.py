@@ -32,7 +32,7 @@ def series_of_numerics(start: Decimal, stop: Decimal, step: Decimal = Decimal(1)
     return list(_numerics(start, stop, step))
 
 
-def series_of_moments(start: datetime, stop: datetime, step: Interval) -> list[tuple[datetime]]:
+def series_of_timestamps(start: datetime, stop: datetime, step: Interval) -> list[tuple[datetime]]:
     """All rows of a series of timestamps."""
     return list(_moments(start, stop, step))
 
@@ -68,6 +68,6 @@ def _moments(value: datetime, stop: datetime, step: Interval) -> Iterator[tuple[
 ITERATORS: Final[dict[str, Callable[..., Iterator[tuple[Any]]]]] = {
     series_of_numbers.__name__: _integers,
     series_of_numerics.__name__: _numerics,
-    series_of_moments.__name__: _moments,
+    series_of_timestamps.__name__: _moments,
 }
 """For each function that builds a whole series, the function that produces the same rows on demand."""

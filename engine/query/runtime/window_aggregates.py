@@ -37,7 +37,7 @@ _NARROW: Final = 24
 """Up to how many rows on average a frame is read directly, which is quicker than any other way, and sums floats in order."""
 
 
-class FromFrameToFrame(Protocol):
+class MovingAggregate(Protocol):
     """An aggregate that can go on from one frame to the next one."""
 
     def over(
@@ -61,7 +61,7 @@ class Aggregation(NamedTuple):
     function: Callable[[Sequence[Any]], Any]
     keeps_nulls: bool = False
     has_holes: bool = True
-    moving: FromFrameToFrame | None = None
+    moving: MovingAggregate | None = None
 
     def is_full(self, mine: Sequence[Any]) -> bool:
         """Whether every value counts."""

@@ -2,7 +2,7 @@
 
 from exdbsql.engine.database import Database
 from exdbsql.engine.query.prepare import Bound, Planner
-from exdbsql.engine.query.replanning import WatchedRun
+from exdbsql.engine.query.replanning import ReplanningFunction
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.model.dictionary import Dictionary
 
@@ -39,7 +39,7 @@ class Tables:
 
 def inner_run(bound: Bound) -> object:
     call = bound.statement.call
-    assert isinstance(call, WatchedRun)
+    assert isinstance(call, ReplanningFunction)
     return call._run
 
 
@@ -73,7 +73,7 @@ def test_other_definitions_leave_the_old_plan_to_whoever_holds_it() -> None:
 
 
 def test_a_statement_of_one_table_is_not_watched() -> None:
-    assert not isinstance(Tables().planner.prepare("SELECT * FROM a WHERE id < 5").statement.call, WatchedRun)
+    assert not isinstance(Tables().planner.prepare("SELECT * FROM a WHERE id < 5").statement.call, ReplanningFunction)
 
 
 def test_explain_shows_the_plan_of_now() -> None:
