@@ -1,0 +1,65 @@
+"""The interface through which storage compiles the SQL expressions in table, index and view definitions.
+
+Storage does not import the SQL compiler. `exdbsql.engine.query` registers an implementation when `exdbsql` is imported.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from exdbsql.engine.mvcc.catalog import Catalog
+    from exdbsql.engine.mvcc.computed_index import IndexFunction
+    from exdbsql.engine.mvcc.versions import Row
+    from exdbsql.schema.model.dictionary import Dictionary
+    from exdbsql.schema.model.table import Check, IndexDef, Table, View
+
+
+@dataclass(frozen=True, slots=True)
+class RowFunctions:
+    """The compiled row constraints and defaults of a table.
+
+    Attributes:
+        accepted: computes a row's generated columns, checks NOT NULL (23502) and CHECK (23514), and returns the row.
+            Its optional second argument is the transaction, for expressions such as ``current_database()``.
+        defaults: returns a row of default values for a transaction.
+    """
+
+    accepted: Callable[..., Row]
+    defaults: Callable[[Any], Row]
+
+
+@dataclass(frozen=True, slots=True)
+class DefinitionCompiler:
+    """The compiler functions that storage calls. Each is documented under the same name in `exdbsql.engine.query`."""
+
+    row_functions: Callable[[Table, Catalog], RowFunctions]
+    accepted_function: Callable[[Table, Catalog], Callable[..., Row]]
+    default_function: Callable[[Table, Catalog, int], Callable[[Any], Any]]
+    change_function: Callable[..., Callable[..., Row]]
+    index_function: Callable[[Table, IndexDef, Dictionary], IndexFunction]
+    is_corrected: Callable[[Table, IndexDef, Dictionary], bool]
+    check_is_volatile: Callable[[Dictionary, Table, Check], bool]
+    change_is_volatile: Callable[[Dictionary, Table, str], bool]
+    default_is_volatile: Callable[[Dictionary, Table, int], bool]
+    default_is_clock_alone: Callable[[Dictionary, Table, int], bool]
+    check_definitions: Callable[[Dictionary, Dictionary], None]
+    check_views: Callable[[Dictionary, Dictionary], None]
+    check_view: Callable[[View, Dictionary], list[str]]
+
+
+_compiler: DefinitionCompiler | None = None
+
+
+def register_compiler(implementation: DefinitionCompiler) -> None:
+    """Set the compiler for all databases of this process."""
+    global _compiler
+    _compiler = implementation
+
+
+def compiler() -> DefinitionCompiler:
+    """Return the registered compiler."""
+    assert _compiler is not None, "no definition compiler is registered"
+    return _compiler

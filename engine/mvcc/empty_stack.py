@@ -1,0 +1,36 @@
+"""Runs a function on an empty call stack, so that its outcome does not depend on the caller's stack depth."""
+
+import threading
+from collections.abc import Callable
+from typing import TypeVar
+
+from exdbsql.schema.base.decimal_context import in_own_context
+
+T = TypeVar("T")
+
+
+def with_room(work: Callable[[], T]) -> T:
+    """Run `work` on the empty stack of a new thread, and return its result or raise its exception.
+
+    Raises:
+        MemoryError: there is no memory for such a thread.
+    """
+    results: list[T] = []
+    errors: list[BaseException] = []
+
+    @in_own_context
+    def run() -> None:
+        try:
+            results.append(work())
+        except BaseException as error:  # noqa: BLE001  whatever it is belongs to the caller
+            errors.append(error)
+
+    thread = threading.Thread(target=run, name="exdbsql deep statement", daemon=True)
+    try:
+        thread.start()
+    except RuntimeError as error:
+        raise MemoryError(f"cannot start a thread: {error}") from error
+    thread.join()
+    if errors:
+        raise errors[0]
+    return results[0]
