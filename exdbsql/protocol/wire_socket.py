@@ -158,17 +158,17 @@ class WireSocket:
             except OSError as error:
                 raise self._lost(error) from error
 
-    def urge(self, message: list[Any], patience_s: float) -> None:
+    def urge(self, message: list[Any], silence_limit_s: float) -> None:
         """Send this beside the request that is under way, if it can go at once, and have the node say that it is there. Whoever calls this again and
-        again has the connection given up once nothing has come for `patience_s`; the loss is found by who waits for the reply.
+        again has the connection given up once nothing has come for `silence_limit_s`; the loss is found by who waits for the reply.
 
         Never blocks for long: an event loop may call this.
         """
         now = monotonic()
         if self._heard_at >= self._urged_at:
             self._urged_at = now
-        elif now > self._urged_at + patience_s:
-            self._given_up = f"it has not said a word for {patience_s:g} s"
+        elif now > self._urged_at + silence_limit_s:
+            self._given_up = f"it has not said a word for {silence_limit_s:g} s"
             self.close()
             return
         if self._sending.acquire(timeout=_BRIEFLY_S):

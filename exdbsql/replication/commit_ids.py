@@ -58,7 +58,7 @@ current: ContextVar[bytes | None] = ContextVar("exdbsql_commit_name", default=No
 _session_numbers: Final = itertools.count()
 
 
-class BoundName(NamedTuple):
+class BoundCommitId(NamedTuple):
     """The name of a commit that one incarnation of a node brings into the log, or nobody."""
 
     node_id: int
@@ -113,15 +113,15 @@ def refusal(token: bytes, incarnation: int) -> OperationalError | None:
 
 def has_left() -> OperationalError:
     """The error of a transaction that was to be committed by an incarnation of its node, which is over."""
-    return _void("the node has left its cluster since the transaction began to change rows")
+    return _aborted("the node has left its cluster since the transaction began to change rows")
 
 
-def given_up() -> OperationalError:
+def closed_id_error() -> OperationalError:
     """The error of a transaction whose commit came when its name had been closed."""
-    return _void("the transaction was given up: before its commit came, a node was asked what had become of it")
+    return _aborted("the transaction was given up: before its commit came, a node was asked what had become of it")
 
 
-def _void(why: str) -> OperationalError:
+def _aborted(why: str) -> OperationalError:
     return OperationalError(why, sqlstate=SERIALIZATION_FAILURE, hint="run the transaction again", retryable=True)
 
 
@@ -140,7 +140,7 @@ def text_of_bound(told: str, request_id: int) -> str:
     return f"{_PREFIX}{told}{request_id:016x}"
 
 
-def read_name(text: str) -> bytes | BoundName | None:
+def read_name(text: str) -> bytes | BoundCommitId | None:
     """Inverse of `text_of` and of `text_of_bound`; None where it is the name of something else."""
     if not text.startswith(_PREFIX):
         return None
@@ -152,13 +152,13 @@ def read_name(text: str) -> bytes | BoundName | None:
         if not life:
             return None if is_bound(name) else name
         node_id, incarnation, position = life
-        bound = BoundName(int(node_id), int(incarnation, 16), int(position, 16), name)
+        bound = BoundCommitId(int(node_id), int(incarnation, 16), int(position, 16), name)
     except ValueError:
         return None
     return bound if is_bound(name) and name[4:SESSION_BYTES] == _tag(bound.incarnation) else None
 
 
-class NamedCommits:
+class CommitRegistry:
     """The names of the latest commits. One thread adds, in the order of the log; any may ask."""
 
     def __init__(self, kept: int = KEPT) -> None:
@@ -210,19 +210,19 @@ class NamedCommits:
         """Whether nothing of this name is applied any more."""
         return name in self._closed
 
-    def closed_lives(self) -> set[Life]:
+    def closed_incarnations(self) -> set[Life]:
         """Who gave the names that are closed."""
         return set(self._closed.values())
 
     def refusal(self, token: bytes, incarnation: int) -> OperationalError | None:
         """What makes an entry of this incarnation void that bears this token, if anything does."""
-        return given_up() if token in self._closed else refusal(token, incarnation)
+        return closed_id_error() if token in self._closed else refusal(token, incarnation)
 
     def status(self, name: bytes) -> str:
         """ "committed" or "unknown"."""
         return COMMITTED if name in self._names else UNKNOWN
 
-    def status_of_bound(self, bound: BoundName) -> str:
+    def status_of_bound(self, bound: BoundCommitId) -> str:
         """ "committed", "absent" (no commit of this name has been applied here, or came with a snapshot) or "unknown". To be asked behind the
         question whether the name is closed or its incarnation over, and not before: what is absent then stays so."""
         session, request_id = bound.name[:SESSION_BYTES], int.from_bytes(bound.name[SESSION_BYTES:], "big")
@@ -241,9 +241,9 @@ class NamedCommits:
         head = codec.pack([len(latest), len(closed), self._forgotten])
         return itertools.chain([head], map(codec.pack, latest + closed))
 
-    def after(self, chunks: Iterator[bytes]) -> "NamedCommits":
+    def after(self, chunks: Iterator[bytes]) -> "CommitRegistry":
         """What there is behind the snapshot that begins with these chunks. Raises ProtocolError."""
-        made = NamedCommits(self._kept)
+        made = CommitRegistry(self._kept)
         made._names = dict(self._names)
         try:
             sessions, closed, made._forgotten = codec.unpack(next(chunks))

@@ -147,7 +147,7 @@ class KeptTables:
         """Those that are there now."""
         return [store for store in self._engine.tables.values() if store.kind is not TableKind.REPLICATED]
 
-    def put_by(self) -> None:
+    def set_aside(self) -> None:
         """The state that a log begins from is about to be restored: take the rows out of their tables."""
         engine = self._engine
         engine.exchange.drop_kept()  # they build on the rows that go: taken alone, they would leave a gap (R10)

@@ -20,7 +20,7 @@ from exdbsql.schema.errors import ClusterError, Error, NotSupportedError, Operat
 from exdbsql.schema.model.table import TableKind
 
 
-class GivenUp:
+class DiscardedRows:
     """What one attach gives up.
 
     Args:

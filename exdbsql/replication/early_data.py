@@ -48,12 +48,12 @@ DROP: Final = "drop parts"
 
 
 _NODE_BYTES: Final = 4
-_LIFE_BYTES: Final = 8
+_PREFIX_BYTES: Final = 8
 
 
-def new_life(node_id: int) -> bytes:
+def new_token_prefix(node_id: int) -> bytes:
     """What the tokens of a node's transactions begin with, from now until it sends ahead anew: the node, and a random number."""
-    return node_id.to_bytes(_NODE_BYTES, "big") + secrets.token_bytes(_LIFE_BYTES - _NODE_BYTES)
+    return node_id.to_bytes(_NODE_BYTES, "big") + secrets.token_bytes(_PREFIX_BYTES - _NODE_BYTES)
 
 
 class Sending(Protocol):
@@ -156,12 +156,12 @@ class EarlyData:
 
     Args:
         sender: puts the parts into the log.
-        life: what `new_life` gave.
+        prefix: what `new_token_prefix` gave.
     """
 
-    def __init__(self, sender: Sender, life: bytes) -> None:
+    def __init__(self, sender: Sender, prefix: bytes) -> None:
         self._sender = sender
-        self._life = life
+        self._token_prefix = prefix
         self._numbers = itertools.count()
         self._sent: dict[Transaction, _Sent] = {}
         self._ending: weakref.WeakValueDictionary[bytes, _Sent] = weakref.WeakValueDictionary()
@@ -180,7 +180,7 @@ class EarlyData:
             if len(writes) < (0 if known is None else known.count) + FROM_ROWS:
                 continue
             if sent is None:
-                sent = self._sent[transaction] = _Sent(self._life + next(self._numbers).to_bytes(8, "big"))
+                sent = self._sent[transaction] = _Sent(self._token_prefix + next(self._numbers).to_bytes(8, "big"))
             self._send_new(sent, transaction.by_table[store])
 
     def _send_new(self, sent: _Sent, overlay: Overlay) -> None:
@@ -244,7 +244,7 @@ class Parts:
         """Put a part by."""
         kept = self._kept.get(token)
         if kept is None:
-            self._drop_former_lives(token)
+            self._drop_earlier_incarnations(token)
             kept = self._kept[token] = _Kept(position, [])
         kept.position = position
         kept.data.append(data)
@@ -257,10 +257,10 @@ class Parts:
             self.drop(oldest)
         return Part()
 
-    def _drop_former_lives(self, token: bytes) -> None:
+    def _drop_earlier_incarnations(self, token: bytes) -> None:
         """A node begins a transaction: what it had under way in an earlier life is void by now."""
-        node, life = token[:_NODE_BYTES], token[:_LIFE_BYTES]
-        for former in [one for one in self._kept if one.startswith(node) and not one.startswith(life)]:
+        node, prefix = token[:_NODE_BYTES], token[:_PREFIX_BYTES]
+        for former in [one for one in self._kept if one.startswith(node) and not one.startswith(prefix)]:
             self.drop(former)
 
     def drop(self, token: bytes) -> Part:

@@ -4,7 +4,7 @@ Two things wait for that:
 
 - *Commits of a durable node that was killed between their two parts.* The disk has the part in LOCAL and DISTRIBUTED tables, written before anything
   was proposed; whether the commit took place is for the cluster to say. The part becomes visible in one step with the replicated one, whether that comes as
-  an entry of the log (:meth:`AppliedLog.apply`) or with the state of another node (:mod:`exdbsql.replication.node_local_writes`).
+  an entry of the log (:meth:`ReplicatedStateMachine.apply`) or with the state of another node (:mod:`exdbsql.replication.node_local_writes`).
 - *Rows whose tables are made once more*, because a log is applied from its beginning (:class:`~exdbsql.replication.detachment.KeptTables`).
 
 A node is ready when the log that it has applied says that its new incarnation has begun. Then the former one is over (R4): what has not come of it by
@@ -20,7 +20,7 @@ from exdbsql.replication.detachment import KeptTables
 from exdbsql.replication.node_storage import NodeStorage
 
 
-class FormerLives:
+class InDoubtRecovery:
     """See the module.
 
     Args:
@@ -71,7 +71,7 @@ class FormerLives:
         if prepared is not None:
             self._engine.abort_prepared(prepared)
 
-    def with_own_part(self) -> Iterator[tuple[bytes, PreparedCommit]]:
+    def with_local_writes(self) -> Iterator[tuple[bytes, PreparedCommit]]:
         """Commits whose verdict is still to come, and of which only this node has a part, by token."""
         for token, prepared in copy_of(self._prepared).items():
             if prepared.is_open and prepared.kept_changes:

@@ -28,13 +28,13 @@ _TOKEN_AT: Final = 1 + _PLACE_BYTES
 _COMMAND_AT: Final = _TOKEN_AT + _TOKEN_BYTES
 
 
-def with_own_part(place: int, token: bytes, command: bytes) -> bytes:
+def with_local_writes(place: int, token: bytes, command: bytes) -> bytes:
     """The entry for a commit that has a part on its node's disk alone."""
     return OWN_PART + place.to_bytes(_PLACE_BYTES, "big") + token + command
 
 
 def command_in(entry: bytes) -> bytes:
-    """The command behind what `with_own_part` has put there.
+    """The command behind what `with_local_writes` has put there.
 
     Raises:
         ProtocolError: there is none.
@@ -45,7 +45,7 @@ def command_in(entry: bytes) -> bytes:
     return command
 
 
-class OwnParts:
+class LocalWriteTokens:
     """The tokens of these commits, the same on every node: changed by the log alone."""
 
     def __init__(self) -> None:
@@ -70,7 +70,7 @@ class OwnParts:
         return codec.pack([_CHUNK, nodes])
 
     @classmethod
-    def from_chunk(cls, chunk: bytes) -> "OwnParts":
+    def from_chunk(cls, chunk: bytes) -> "LocalWriteTokens":
         """From a snapshot. Raises ProtocolError."""
         made = cls()
         try:

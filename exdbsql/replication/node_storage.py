@@ -84,7 +84,7 @@ class Joined(Protocol):
         """It is void."""
         ...
 
-    def with_own_part(self) -> Iterable[tuple[bytes, PreparedCommit]]:
+    def with_local_writes(self) -> Iterable[tuple[bytes, PreparedCommit]]:
         """Commits under way of which only this node has a part, by token."""
         ...
 
@@ -100,7 +100,7 @@ class NodeStorage:
         engine: the database, with the definitions that the log begins from; the cluster's replica and `start` fill it.
         is_starting: what the disk holds is being done again.
         is_alone: the replicated tables are of no log, but this node's own.
-        has_changed_alone: their rows were changed since, and no attach has dealt with that.
+        has_detached_changes: their rows were changed since, and no attach has dealt with that.
     """
 
     def __init__(
@@ -129,7 +129,7 @@ class NodeStorage:
         self._log = WriteAheadLog(folder, NODE_FORMAT)
         self._checkpoints = Checkpoints(self._log)
         self._given_schema = schema
-        self.is_alone = self.has_changed_alone = self._is_replaced = False
+        self.is_alone = self.has_detached_changes = self._is_replaced = False
         self._saved: Saved | None = None
         self._hard = (0, -1, 0)
         self._next_index = 1
@@ -173,7 +173,7 @@ class NodeStorage:
 
     def _read_files(self) -> None:
         records = self._log.checkpoint()
-        _, self._schema, base, self.is_alone, self.has_changed_alone, *of_node = unpack(next(records))
+        _, self._schema, base, self.is_alone, self.has_detached_changes, *of_node = unpack(next(records))
         if of_node not in ([], [self._node_id]):  # formerly it did not say whose it is
             raise self._of_another_node(of_node[0])
         self._base = dictionary_from_wire(base)
@@ -243,7 +243,7 @@ class NodeStorage:
     def bind(self, replication: Joined) -> None:
         """Who is told of commits that were under way."""
         self._replication = replication
-        self._under_way = replication.with_own_part
+        self._under_way = replication.with_local_writes
 
     def restored(self) -> None:
         """The replicated state of the checkpoint is there: add the rows that are this node's own."""
@@ -270,9 +270,9 @@ class NodeStorage:
             self._replication.drop(parts[0])
         elif kind == "joined":
             self._former_changes.clear()
-            self.has_changed_alone = False
+            self.has_detached_changes = False
         elif self.is_alone or kind not in ("row", "rows"):
-            self.has_changed_alone = self.has_changed_alone or self._changes_replicated(record)
+            self.has_detached_changes = self.has_detached_changes or self._changes_replicated(record)
             Replay(self.engine).play(record)
         else:
             self._play_own_rows(record)
@@ -339,9 +339,9 @@ class NodeStorage:
     def _save_former_changes(self) -> None:
         """What was changed alone, and no attach has dealt with, is not lost without a word."""
         folder, path = self._log.folder.parent, None
-        if self.has_changed_alone:
+        if self.has_detached_changes:
             path = save_replicated(self.engine, folder)
-            self.has_changed_alone = False
+            self.has_detached_changes = False
             self._checkpoints.write_whole(self._without_log)
         tables = self.engine.tables_by_id
         changes = [
@@ -360,7 +360,7 @@ class NodeStorage:
         """The node attaches again, and what it had changed alone has been dealt with."""
         engine = self.engine
         with engine.commit_lock:
-            self.has_changed_alone = False
+            self.has_detached_changes = False
             if engine.redo is not None:
                 self._log.append(pack(["joined", engine.head[1]]))
 
@@ -393,10 +393,10 @@ class NodeStorage:
                     hint="SHOW CLUSTER tells what the node waits for.",
                 )
             if waited > SYNCHRONISED_S and not (self._keeps_log or self._replication.keeps_rows):
-                self._write_as_alone()
+                self._write_as_detached()
             sleep(0.002)
 
-    def _write_as_alone(self) -> None:
+    def _write_as_detached(self) -> None:
         with ExitStack() as held, suppress(_Superseded):
 
             def make() -> Content:
@@ -483,14 +483,14 @@ class NodeStorage:
     def erase(self) -> None:
         """The node is off the list: from now on its replicated tables are its own."""
         if not self.is_alone:
-            self.has_changed_alone, self.is_alone = False, True
+            self.has_detached_changes, self.is_alone = False, True
             self._checkpoints.write_whole(self._without_log)
             self._is_replaced = self._keeps_log = False
 
     def replaced(self) -> None:
         """The rows here give way to those of the cluster: write nothing until all of that is there."""
         with self.engine.commit_lock:
-            self.is_alone, self.has_changed_alone, self._is_replaced = False, False, True
+            self.is_alone, self.has_detached_changes, self._is_replaced = False, False, True
             self.engine.redo = None
 
     # ---- checkpoints ----
@@ -544,7 +544,7 @@ class NodeStorage:
     def _head(self, *, is_alone: bool = False) -> bytes:
         is_alone = is_alone or self.is_alone
         base = dictionary_to_wire(self._base)
-        return pack(["node", self._schema, base, is_alone, self.has_changed_alone, self._node_id])
+        return pack(["node", self._schema, base, is_alone, self.has_detached_changes, self._node_id])
 
     # ---- the end ----
 

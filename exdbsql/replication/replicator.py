@@ -34,13 +34,13 @@ from exdbsql.engine.txn.single_change import SingleChange
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication import commit_ids, early_data
 from exdbsql.replication.detachment import Detachment, KeptTables, refuse_ddl
-from exdbsql.replication.discarded_rows import GivenUp
-from exdbsql.replication.in_doubt_recovery import FormerLives
+from exdbsql.replication.discarded_rows import DiscardedRows
+from exdbsql.replication.in_doubt_recovery import InDoubtRecovery
 from exdbsql.replication.logged_sequences import LoggedSequences
 from exdbsql.replication.node_interface import Node
-from exdbsql.replication.node_local_writes import with_own_part
+from exdbsql.replication.node_local_writes import with_local_writes
 from exdbsql.replication.node_storage import NodeStorage
-from exdbsql.replication.state_machine import AppliedLog, closing_command, ddl_command, transaction_command
+from exdbsql.replication.state_machine import ReplicatedStateMachine, closing_command, ddl_command, transaction_command
 from exdbsql.schema.errors import ClusterError, CommitOutcomeUnknownError, Error, NoQuorumError
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.types import codec
@@ -94,13 +94,13 @@ class Replication:
         """Replicated rows were changed in a former life outside of the cluster, and it is not known any more which."""
         self._save_folder: pathlib.Path | None = None
         self._kept = KeptTables(engine)
-        self._former_lives = FormerLives(engine, self._kept, self._prepared, storage)
-        self.log = AppliedLog(engine, node_id, self._prepared, self._kept, storage)
+        self._recovery = InDoubtRecovery(engine, self._kept, self._prepared, storage)
+        self.log = ReplicatedStateMachine(engine, node_id, self._prepared, self._kept, storage)
         self.log.bound_chunks(max_rows, max_bytes)
         engine.sequence_log = LoggedSequences(self._ask)
         engine.enter_cluster(node_id, secrets.randbits(32))
         if storage is not None:
-            storage.bind(self._former_lives)
+            storage.bind(self._recovery)
 
     def attach_node(
         self,
@@ -130,21 +130,23 @@ class Replication:
             if self.storage.is_alone and not detached:
                 self.node.begin_anew(self._save_for_another)
         if detached:
-            self._has_former_changes = self.storage is not None and self.storage.has_changed_alone
+            self._has_former_changes = self.storage is not None and self.storage.has_detached_changes
             self._detachment = Detachment(self._engine)
 
     def _save_for_another(self, another: bool) -> None:
         """The node was outside of its cluster when it ended, and joins. Where that is another cluster, nobody else may have its rows."""
-        given_up = GivenUp(self._engine, self._save_folder, discard=True)
-        given_up.before_replacing(another)
-        for path in given_up.files:
+        discarded = DiscardedRows(self._engine, self._save_folder, discard=True)
+        discarded.before_replacing(another)
+        for path in discarded.files:
             logging.getLogger("exdbsql").warning(
                 "the rows of the cluster that this node had left are saved in %s", path
             )
 
     def _send_early(self, whether: bool) -> None:
         if whether != (self.log.early is not None):
-            self.log.early = early_data.EarlyData(self.node, early_data.new_life(self.node_id)) if whether else None
+            self.log.early = (
+                early_data.EarlyData(self.node, early_data.new_token_prefix(self.node_id)) if whether else None
+            )
 
     @property
     def node(self) -> Any:
@@ -178,7 +180,7 @@ class Replication:
 
         From now on it has rows to show, whether somebody has asked for them by then or not: it may be the one that is left over.
         """
-        self._former_lives.end()
+        self._recovery.end()
         self.is_ready = self._is_member = True
 
     # --- outside of the cluster ---------------------------------------------------------------------------------------
@@ -219,21 +221,21 @@ class Replication:
             detachment = Detachment(
                 self._engine
             )  # the others have taken this node off the list, and it has heard of it
-        given_up = GivenUp(self._engine, self._save_folder, discard=discard)
+        discarded = DiscardedRows(self._engine, self._save_folder, discard=discard)
         if self._has_former_changes:
-            given_up.save_former_changes()
+            discarded.save_former_changes()
             self._has_former_changes = False
-        given_up.add(detachment.end(discard_to=given_up.folder))
+        discarded.add(detachment.end(discard_to=discarded.folder))
         self.is_ready = self._is_member = False
         self._detachment = None
         if self.storage is not None:
             self.storage.joined()
         try:
-            self._join(params, given_up.before_replacing, takes_another=discard)
+            self._join(params, discarded.before_replacing, takes_another=discard)
         except Error as error:
-            given_up.name_in(error)
+            discarded.name_in(error)
             raise
-        return given_up.files
+        return discarded.files
 
     def _join(
         self, params: ClusterParams | None, before_replacing: Callable[[bool], None], *, takes_another: bool
@@ -280,14 +282,14 @@ class Replication:
             raise commit_ids.has_left()
         if self._detachment is not None:
             if self.storage is not None and self.storage.is_alone and _goes_through_log(transaction):
-                self.storage.has_changed_alone = True
+                self.storage.has_detached_changes = True
             self._detachment.commit(transaction)
             return
         if self._unknown:
             self._resolve_unknown()
         if is_local:
             if not self._is_member and self.storage is not None and isinstance(transaction, SerializableTransaction):
-                self._wait_for_former_life(transaction)
+                self._wait_for_earlier_incarnation(transaction)
             transaction.commit()
             return
         token = name or self._process + next(self._tokens).to_bytes(8, "big")
@@ -305,7 +307,7 @@ class Replication:
                     self.log.early.drop(ahead)
             if self.storage is not None and prepared.kept_changes:
                 self.storage.keep_prepared(token, prepared)
-                command = with_own_part(self._take_place(token), token, command)
+                command = with_local_writes(self._take_place(token), token, command)
         except BaseException:  # an interrupt too: nothing has been proposed
             transaction.rollback()
             self._settle(token, committed=False)
@@ -318,7 +320,7 @@ class Replication:
             raise outcome
         self._settle(token, committed=True)
 
-    def _wait_for_former_life(self, transaction: Transaction) -> None:
+    def _wait_for_earlier_incarnation(self, transaction: Transaction) -> None:
         """Before a SERIALIZABLE transaction changes own tables: a commit that this node had under way when it ended may be about to come, and
         has read them. What that was the disk does not tell."""
         if transaction.has_writes:
@@ -419,7 +421,7 @@ class Replication:
         """ "committed", "void" or "unknown"; once it is known, the keys that were set aside are free again. A commit by a bound name that has not
         come yet never will: the question is put into the log (:mod:`exdbsql.replication.commit_ids`)."""
         name = commit_ids.read_name(transaction_id)
-        if isinstance(name, commit_ids.BoundName):
+        if isinstance(name, commit_ids.BoundCommitId):
             return self._status_of_bound(name)
         if name is not None:
             return self.log.named.status(name)
@@ -430,16 +432,16 @@ class Replication:
                 self._settle(token, committed=status == "committed")
         return status
 
-    def _status_of_bound(self, name: commit_ids.BoundName) -> str:
+    def _status_of_bound(self, name: commit_ids.BoundCommitId) -> str:
         status = self._look_up(name)
         if status == commit_ids.ABSENT:
             with contextlib.suppress(Error):  # there is no quorum: it stays unknown
                 self.node.require_quorum()
-                self.node.ask(closing_command(name, filter(self._is_over, self.log.named.closed_lives())))
+                self.node.ask(closing_command(name, filter(self._is_over, self.log.named.closed_incarnations())))
             status = self._look_up(name)
         return commit_ids.UNKNOWN if status == commit_ids.ABSENT else status
 
-    def _look_up(self, name: commit_ids.BoundName) -> str:
+    def _look_up(self, name: commit_ids.BoundCommitId) -> str:
         """ "committed", "void" (it has not come, and never will), "absent" (it has not come) or "unknown"."""
         # what an incarnation that is over never got to is void, and what it did get to has been applied by then; so with a closed name
         is_settled = self._is_over((name.node_id, name.incarnation)) or self.log.named.is_closed(name.name)

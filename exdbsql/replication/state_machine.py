@@ -1,6 +1,6 @@
 """What a commit is as an entry of the log, and how an entry becomes a commit: the state machine that the cluster's log drives.
 
-The cluster orders commands and knows nothing of rows; the engine certifies write sets and knows nothing of nodes. :class:`AppliedLog` is the
+The cluster orders commands and knows nothing of rows; the engine certifies write sets and knows nothing of nodes. :class:`ReplicatedStateMachine` is the
 :class:`~exdbsql.cluster.state_machine.StateMachine` that joins them. Every node applies the entries in the order of the log, and reaches the same verdict on each
 (R2). On the node where a commit began, the token of its entry leads back to what was prepared there (:mod:`exdbsql.replication.replicator`), and its other rows become visible
 in the same step.
@@ -26,7 +26,7 @@ from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.replication import commit_ids, early_data
 from exdbsql.replication.detachment import KeptTables
-from exdbsql.replication.node_local_writes import OWN_PART, OwnParts, command_in
+from exdbsql.replication.node_local_writes import OWN_PART, LocalWriteTokens, command_in
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.schema.base.coercion_rules import marked, under_rules_of
 from exdbsql.schema.ddl.features import new_definition
@@ -49,7 +49,7 @@ _DDL_AND_ROWS: Final = "ddl+txn"
 _MAX_SNAPSHOT_BYTES: Final = 1024 * 1024
 
 
-class AppliedLog:
+class ReplicatedStateMachine:
     """One node's state, as the log has made it.
 
     Args:
@@ -75,14 +75,14 @@ class AppliedLog:
     ) -> None:
         self.starting = storage
         self.early: early_data.EarlyData | None = None
-        self.named = commit_ids.NamedCommits()
+        self.named = commit_ids.CommitRegistry()
         self._engine = engine
         self._node_id = node_id
         self._prepared = prepared
         self._kept = kept
         self._storage = storage
         self._parts = early_data.Parts()
-        self._own_parts = OwnParts()
+        self._local_write_tokens = LocalWriteTokens()
         self._max_rows, self._max_bytes = 0, 0
 
     def bound_chunks(self, max_rows: int, max_bytes: int) -> None:
@@ -111,7 +111,7 @@ class AppliedLog:
             if command[:1] == OWN_PART:
                 outcome = self.apply(index, origin, command_in(command))
                 if outcome is None:
-                    self._own_parts.add(origin.node_id, origin.incarnation, command)
+                    self._local_write_tokens.add(origin.node_id, origin.incarnation, command)
                 return outcome
             return self._apply_other(index, origin, codec.unpack(command))
         except ProtocolError as error:
@@ -197,7 +197,7 @@ class AppliedLog:
 
     def snapshot(self) -> Iterator[bytes]:
         """The replicated state in chunks of bounded size."""
-        beside = itertools.chain(self._parts.chunks(), self.named.chunks(), (self._own_parts.chunk(),))
+        beside = itertools.chain(self._parts.chunks(), self.named.chunks(), (self._local_write_tokens.chunk(),))
         return itertools.chain(beside, self._engine.export_replicated(self._max_rows, self._max_bytes))
 
     def restore(self, chunks: Iterator[bytes]) -> None:
@@ -208,7 +208,7 @@ class AppliedLog:
         if self.starting is not None:
             self._parts = early_data.Parts.from_chunks(chunks)
             self.named = self.named.after(chunks)
-            self._own_parts = OwnParts.from_chunk(next(chunks, b""))
+            self._local_write_tokens = LocalWriteTokens.from_chunk(next(chunks, b""))
             self._engine.import_replicated(chunks)
             self.starting.restored()
             return
@@ -217,15 +217,15 @@ class AppliedLog:
         own, definitions = self._kept.own_tables(), self._engine.dictionary
         parts = early_data.Parts.from_chunks(chunks)
         named = self.named.after(chunks)
-        own_parts = OwnParts.from_chunk(next(chunks, b""))
+        local_write_tokens = LocalWriteTokens.from_chunk(next(chunks, b""))
         head = next(chunks, b"")
         is_beginning = position_of(head) == 0
         if is_beginning:
-            self._kept.put_by()
-        took_place = own_parts.of_node(self._node_id)
+            self._kept.set_aside()
+        took_place = local_write_tokens.of_node(self._node_id)
         committed = [prepared for token, prepared in copy_of(self._prepared).items() if token in took_place]
         self._engine.import_replicated(itertools.chain((head,), chunks), committed)
-        self._parts, self.named, self._own_parts = parts, named, own_parts
+        self._parts, self.named, self._local_write_tokens = parts, named, local_write_tokens
         self._kept.keep(own, definitions)
         self._kept.bring_back(is_beginning=is_beginning)
 
@@ -251,8 +251,8 @@ def transaction_command(token: bytes, prepared: PreparedCommit) -> bytes:
     return codec.pack([_DDL_AND_ROWS, token, definitions.base, texts, moved, prepared.to_bytes()])
 
 
-def closing_command(name: commit_ids.BoundName, over: Iterable[commit_ids.Life]) -> bytes:
-    """What is proposed to the log so that nothing of this name is applied any more; `over`: see :meth:`NamedCommits.close`."""
+def closing_command(name: commit_ids.BoundCommitId, over: Iterable[commit_ids.Life]) -> bytes:
+    """What is proposed to the log so that nothing of this name is applied any more; `over`: see :meth:`CommitRegistry.close`."""
     return codec.pack([CLOSE, name.name, name.node_id, name.incarnation, [[*life] for life in over]])
 
 

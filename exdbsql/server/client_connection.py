@@ -23,7 +23,7 @@ from exdbsql.protocol.wire_socket import notice_vanished
 from exdbsql.replication import commit_ids
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
-from exdbsql.server.request_handler import ServerSession
+from exdbsql.server.request_handler import RequestHandler
 
 if TYPE_CHECKING:
     from exdbsql.server.service import SqlService
@@ -42,7 +42,7 @@ SHARE: Final = 16
 _ALIVE: Final = messages.encode(messages.ALIVE)
 
 
-class ClientLink(asyncio.Protocol):
+class ClientConnection(asyncio.Protocol):
     """One client, in the loop's thread."""
 
     def __init__(self, service: "SqlService") -> None:
@@ -56,7 +56,7 @@ class ClientLink(asyncio.Protocol):
         self._may_write = self._may_read = True
         self._is_closing = False
         self._farewell: Error | None = None
-        self._server_session: ServerSession | None = None
+        self._server_session: RequestHandler | None = None
         self._transport: asyncio.Transport | None = None
         self._cancel_again: asyncio.TimerHandle | None = None
         self._timer: asyncio.TimerHandle | None = None
@@ -190,7 +190,7 @@ class ClientLink(asyncio.Protocol):
         session = database.open_session()
         session.may_use_files = service.server_files
         names = None if database.replication is None else commit_ids.new_session()
-        self._server_session = ServerSession(session, service.frame_limit, names, database.replication)
+        self._server_session = RequestHandler(session, service.frame_limit, names, database.replication)
         self._reader.limit = service.frame_limit
         if self._timer is not None:
             self._timer.cancel()

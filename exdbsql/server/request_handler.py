@@ -28,7 +28,7 @@ MAX_OPEN_RESULTS: Final = 100
 MAX_PAGE_ROWS: Final = 100_000
 
 
-class ServerSession:
+class RequestHandler:
     """Carries out the requests of one client.
 
     Args:

@@ -2,7 +2,7 @@
 
 Rules:
 
-1. The loop runs what surely ends soon (:meth:`ServerSession.is_short`), as fibers (:mod:`exdbsql.cluster.threads.fibers`), so that a commit that waits for
+1. The loop runs what surely ends soon (:meth:`RequestHandler.is_short`), as fibers (:mod:`exdbsql.cluster.threads.fibers`), so that a commit that waits for
    the cluster holds up nobody; a change of threads would cost more than the work. Everything else is the pool's, which never touches a socket.
 2. A thousand idle clients cost their sockets and a few objects each (:mod:`exdbsql.server.client_connection`).
 3. The calls of the cluster (barrier, stop, …) may wait for other nodes, so they have threads of their own, as many as there are clients: they
@@ -31,7 +31,7 @@ from exdbsql.database.database import Database
 from exdbsql.protocol import messages
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
-from exdbsql.server.client_connection import ClientLink
+from exdbsql.server.client_connection import ClientConnection
 
 CLOSING_TIMEOUT_S: Final = 5.0
 LAST_STATEMENTS_S: Final = 1.0
@@ -67,7 +67,7 @@ class SqlService:
         self.server_files = server_files
         self.statements = Workers(workers, "exdbsql-statement")
         self.calls = Workers(max_connections, "exdbsql-call")
-        self.links: set[ClientLink] = set()
+        self.links: set[ClientConnection] = set()
         self.is_stopping = False
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._run, name="exdbsql-service", daemon=True)
@@ -97,11 +97,11 @@ class SqlService:
         self.fibers = Fibers(self._loop)
         if isinstance(self.address, SharedName):
             return await self._loop.create_unix_server(
-                lambda: ClientLink(self), sock=listen_as(self.address), backlog=BACKLOG
+                lambda: ClientConnection(self), sock=listen_as(self.address), backlog=BACKLOG
             )
         host, port = self.address.host, self.address.port
         try:
-            server = await self._loop.create_server(lambda: ClientLink(self), host, port, backlog=BACKLOG)
+            server = await self._loop.create_server(lambda: ClientConnection(self), host, port, backlog=BACKLOG)
         except OSError as error:
             reason = "the port is in use" if error.errno == errno.EADDRINUSE else error.strerror or str(error)
             raise OperationalError(

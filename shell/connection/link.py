@@ -66,7 +66,7 @@ def reason_of(error: Exception) -> str:
     return str(error) or type(error).__name__
 
 
-class GivenUp(KeyboardInterrupt):
+class ConnectionAbandoned(KeyboardInterrupt):
     """The user did not want to wait any longer, and the statement may go on; the message says what that means."""
 
 
@@ -141,7 +141,9 @@ class Link:
         except KeyboardInterrupt as interrupt:
             if self._connection is connection:
                 raise
-            raise GivenUp(f"The connection is given up. {fate_of_transaction(before, sql, interrupt)}") from None
+            raise ConnectionAbandoned(
+                f"The connection is given up. {fate_of_transaction(before, sql, interrupt)}"
+            ) from None
         except (Error, OSError, EOFError) as error:
             if not self._is_lost(error):
                 raise

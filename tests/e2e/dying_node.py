@@ -2,7 +2,7 @@
 
 python dying_node.py POINT FILE serve -c CONFIGURATION
 
-POINT is the method of a class, as `exdbsql.replication.state_machine:AppliedLog.apply`. From the moment that FILE exists, whoever calls it is killed (SIGKILL)
+POINT is the method of a class, as `exdbsql.replication.state_machine:ReplicatedStateMachine.apply`. From the moment that FILE exists, whoever calls it is killed (SIGKILL)
 before anything of the call is done.
 """
 
@@ -22,7 +22,7 @@ from exdbsql.shell.cli import main
 FEW = 10
 
 
-class FewNames(commit_ids.NamedCommits):
+class FewNames(commit_ids.CommitRegistry):
     """Names of the latest commits: a few."""
 
     def __init__(self, kept: int = FEW) -> None:
@@ -47,6 +47,6 @@ if __name__ == "__main__":
     die_at(sys.argv[1], Path(sys.argv[2]))
     # Both are classes, which mypy does not let anybody replace; no parameter of a node makes its memory so short.
     exdbsql.cluster.host.runtime.ReplicaConfig = partial(ReplicaConfig, compact_entries=2 * FEW)  # type: ignore[misc, assignment]
-    commit_ids.NamedCommits = FewNames  # type: ignore[misc]
+    commit_ids.CommitRegistry = FewNames  # type: ignore[misc]
     sys.argv = ["exdbsql", *sys.argv[3:]]
     sys.exit(main())

@@ -186,7 +186,7 @@ def test_a_node_that_is_killed_within_a_commit_has_all_of_it_when_it_is_ready(
 ) -> None:
     """Nobody has to write for that."""
     cluster = dying_nodes
-    cluster.start_all("exdbsql.replication.state_machine:AppliedLog.apply")
+    cluster.start_all("exdbsql.replication.state_machine:ReplicatedStateMachine.apply")
     with cluster.connect(0, autocommit=False) as connection:
         connection.execute("INSERT INTO sites VALUES (1, 'both', 'XX')")
         connection.execute("INSERT INTO scratch VALUES (1, 'both')")

@@ -8,7 +8,7 @@ from exdbsim import broken
 from exdbsim.checks import Violation
 from exdbsim.naming_world import NamingWorld
 from exdbsim.world import Breaker
-from exdbsql.replication.commit_ids import NamedCommits, refusal
+from exdbsql.replication.commit_ids import CommitRegistry, refusal
 
 BLOCKS, SEEDS_PER_BLOCK = 2, 20
 SPAN = 60
@@ -49,24 +49,24 @@ def test_names_under_another_incarnation_are_found(monkeypatch: pytest.MonkeyPat
 
 
 def test_names_that_snapshots_lose_are_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    after = NamedCommits.after
+    after = CommitRegistry.after
 
-    def forgetful(self: NamedCommits, chunks: Iterator[bytes]) -> NamedCommits:
+    def forgetful(self: CommitRegistry, chunks: Iterator[bytes]) -> CommitRegistry:
         after(self, chunks)
-        return NamedCommits()
+        return CommitRegistry()
 
-    monkeypatch.setattr(NamedCommits, "after", forgetful)
+    monkeypatch.setattr(CommitRegistry, "after", forgetful)
     assert first_violation("is void, the log says otherwise") is not None
 
 
 def test_sessions_that_are_forgotten_in_silence_are_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    keep = NamedCommits._keep
+    keep = CommitRegistry._keep
 
-    def forgetful(self: NamedCommits, session: bytes, request_id: int, position: int) -> None:
+    def forgetful(self: CommitRegistry, session: bytes, request_id: int, position: int) -> None:
         keep(self, session, request_id, position)
         self._forgotten = 0
 
-    monkeypatch.setattr(NamedCommits, "_keep", forgetful)
+    monkeypatch.setattr(CommitRegistry, "_keep", forgetful)
     assert first_violation("is void, the log says otherwise") is not None
 
 
@@ -75,17 +75,17 @@ def test_names_said_to_be_void_before_their_incarnation_is_over_are_found() -> N
 
 
 def test_closed_names_that_take_effect_are_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(NamedCommits, "refusal", lambda self, token, incarnation: refusal(token, incarnation))
+    monkeypatch.setattr(CommitRegistry, "refusal", lambda self, token, incarnation: refusal(token, incarnation))
     assert first_violation("was said to be void, and took effect") is not None
 
 
 def test_closed_names_that_snapshots_lose_are_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    after = NamedCommits.after
+    after = CommitRegistry.after
 
-    def forgetful(self: NamedCommits, chunks: Iterator[bytes]) -> NamedCommits:
+    def forgetful(self: CommitRegistry, chunks: Iterator[bytes]) -> CommitRegistry:
         made = after(self, chunks)
         made._closed.clear()
         return made
 
-    monkeypatch.setattr(NamedCommits, "after", forgetful)
+    monkeypatch.setattr(CommitRegistry, "after", forgetful)
     assert first_violation("was said to be void, and took effect") is not None

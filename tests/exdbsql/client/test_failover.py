@@ -14,8 +14,8 @@ from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.replication import commit_ids
 from exdbsql.replication.commit_ids import (
-    BoundName,
-    NamedCommits,
+    BoundCommitId,
+    CommitRegistry,
     bound_session,
     bound_text,
     name_of,
@@ -543,7 +543,7 @@ def test_a_name_that_is_none_is_refused(two: Two) -> None:
 
 
 def test_the_latest_names_are_kept() -> None:
-    kept = NamedCommits(kept=10)
+    kept = CommitRegistry(kept=10)
     session = new_session()
     names = [name_of(session, number) for number in range(100)]
     for position, name in enumerate(names):
@@ -557,8 +557,8 @@ def test_the_latest_names_are_kept() -> None:
 LIFE = 0x1F3A_0000_0007
 
 
-def bound(session: int, request_id: int, position: int = 0, incarnation: int = LIFE) -> BoundName:
-    return BoundName(2, incarnation, position, name_of(bound_session(session, incarnation), request_id))
+def bound(session: int, request_id: int, position: int = 0, incarnation: int = LIFE) -> BoundCommitId:
+    return BoundCommitId(2, incarnation, position, name_of(bound_session(session, incarnation), request_id))
 
 
 def test_bound_names_of_commits() -> None:
@@ -574,12 +574,12 @@ def test_bound_names_of_commits() -> None:
 
 
 def test_the_latest_commit_of_a_session_says_which_others_there_were_not() -> None:
-    kept = NamedCommits()
+    kept = CommitRegistry()
     kept.add(bound(1, 10).name, 100)
     kept.add(bound(2, 10).name, 101)
     kept.add(bound(1, 30).name, 102)
     kept.add(name_of(new_session(), 5), 103)
-    copy = NamedCommits().after(kept.chunks())
+    copy = CommitRegistry().after(kept.chunks())
     for one in (kept, copy):
         told = [one.status_of_bound(bound(1, request)) for request in (30, 31)]
         assert told == ["committed", "absent"]
@@ -589,12 +589,12 @@ def test_the_latest_commit_of_a_session_says_which_others_there_were_not() -> No
 
 
 def test_what_was_forgotten_of_sessions_is_not_said_to_be_absent() -> None:
-    kept = NamedCommits(kept=10)
+    kept = CommitRegistry(kept=10)
     for session in range(16):
         kept.add(bound(session, 1).name, 100 + session)
         kept.add(bound(0, session + 2).name, 100 + session)
     assert len(kept._latest) <= 10
-    for one in (kept, NamedCommits(kept=10).after(kept.chunks())):
+    for one in (kept, CommitRegistry(kept=10).after(kept.chunks())):
         assert one.status_of_bound(bound(0, 18)) == "absent", "it was never the oldest"
         assert one.status_of_bound(bound(3, 2)) == "unknown"
         assert one.status_of_bound(bound(3, 2, position=115)) == "absent", "the name was given behind what is forgotten"
@@ -602,19 +602,19 @@ def test_what_was_forgotten_of_sessions_is_not_said_to_be_absent() -> None:
 
 def test_a_commit_that_its_session_had_given_up_does_not_hide_a_later_one() -> None:
     """The log may have them in either order, where the first was under way when the connection to the leader broke."""
-    session, kept = bound_session(1, 7), NamedCommits()
+    session, kept = bound_session(1, 7), CommitRegistry()
     for position, request_id in ((10, 6), (11, 5)):
         kept.add(name_of(session, request_id), position)
-    behind_a_snapshot = NamedCommits().after(kept.chunks())
+    behind_a_snapshot = CommitRegistry().after(kept.chunks())
     for request_id, status in ((6, "committed"), (5, "unknown"), (7, "absent")):
-        name = BoundName(0, 7, 9, name_of(session, request_id))
+        name = BoundCommitId(0, 7, 9, name_of(session, request_id))
         assert behind_a_snapshot.status_of_bound(name) == status
 
 
 def test_what_is_no_snapshot_of_names_is_refused() -> None:
     for chunks in ([], [b"x"], [codec.pack([1, 0])], [codec.pack([1, 0]), codec.pack([[1]])], [codec.pack(["a", 0])]):
         with pytest.raises(ProtocolError):
-            NamedCommits().after(iter(chunks))
+            CommitRegistry().after(iter(chunks))
 
 
 def test_a_transaction_leaves_a_node_without_quorum_for_one_that_has_it(tmp_path: Path) -> None:

@@ -22,7 +22,7 @@ from exdbsql.dbapi.connection import Connection
 from exdbsql.protocol import messages as protocol
 from exdbsql.protocol.wire_socket import WireSocket
 from exdbsql.schema.errors import InterfaceError, OperationalError
-from exdbsql.server.request_handler import ServerSession
+from exdbsql.server.request_handler import RequestHandler
 from exdbsql.server.service import SqlService
 
 QUICK = "heartbeat=0.05&heartbeat_timeout=0.2"
@@ -297,7 +297,7 @@ def test_a_cancel_reaches_a_statement_that_was_asked_after(service: SqlService) 
 def test_ctrl_c_reaches_a_statement_that_was_asked_after(
     service: SqlService, monkeypatch: pytest.MonkeyPatch, begins_after_s: float
 ) -> None:
-    send, reply = WireSocket.send, ServerSession.reply
+    send, reply = WireSocket.send, RequestHandler.reply
     taken_up = threading.Event()
 
     def late(*arguments: Any) -> bytes:
@@ -314,7 +314,7 @@ def test_ctrl_c_reaches_a_statement_that_was_asked_after(
 
     monkeypatch.setattr(WireSocket, "send", interrupted)
     con = Connection(connect_remote(f"exdb://{service.address}/?heartbeat=0.02&heartbeat_timeout=20"))
-    monkeypatch.setattr(ServerSession, "reply", late)
+    monkeypatch.setattr(RequestHandler, "reply", late)
     series = "generate_series(1, 100000) AS a(x), generate_series(1, 100000) AS b(y)"
     with pytest.raises(KeyboardInterrupt):
         con.execute(f"SELECT count(*) FROM {series} WHERE sqrt(x * y + random()) > 5")

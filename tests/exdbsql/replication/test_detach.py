@@ -114,7 +114,7 @@ def test_who_changes_a_table_while_its_rows_are_put_by_uses_no_dot_twice() -> No
 
     put(("before", 1), ("twice", 1))
     former, kept = engine.origin, KeptTables(engine)
-    kept.put_by()
+    kept.set_aside()
     assert not engine.tables["x"].rows
     put(("meanwhile", 2), ("twice", 2))
     kept.bring_back(upcoming=0)

@@ -18,7 +18,7 @@ from exdbsql.replication.early_data import (
     PART,
     EarlyData,
     Parts,
-    new_life,
+    new_token_prefix,
     put_together,
 )
 from exdbsql.schema.ddl.parser import parse_ddl
@@ -194,7 +194,7 @@ def test_the_memory_for_parts_is_bounded_and_part_of_the_state() -> None:
 def test_the_next_life_of_a_node_drops_what_it_had_under_way_when_it_crashed() -> None:
     parts = Parts()
     data = codec.pack([1, [1], [[1]]])
-    former, other, now = new_life(7), new_life(8), new_life(7)
+    former, other, now = new_token_prefix(7), new_token_prefix(8), new_token_prefix(7)
     for position, token in enumerate((former + b"1", former + b"2", other + b"1", now + b"1", now + b"2")):
         parts.add(position, token, data)
     assert list(parts._kept) == [other + b"1", now + b"1", now + b"2"]

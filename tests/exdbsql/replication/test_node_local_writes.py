@@ -2,7 +2,7 @@
 
 import pytest
 
-from exdbsql.replication.node_local_writes import OwnParts, command_in, with_own_part
+from exdbsql.replication.node_local_writes import LocalWriteTokens, command_in, with_local_writes
 from exdbsql.schema.errors import ProtocolError
 
 
@@ -11,24 +11,24 @@ def token(number: int) -> bytes:
 
 
 def test_an_entry_has_the_command_as_it_is() -> None:
-    assert command_in(with_own_part(3, token(1), b"command")) == b"command"
+    assert command_in(with_local_writes(3, token(1), b"command")) == b"command"
 
 
-@pytest.mark.parametrize("entry", [b"O", with_own_part(0, token(1), b""), with_own_part(0, token(1), b"O1")])
+@pytest.mark.parametrize("entry", [b"O", with_local_writes(0, token(1), b""), with_local_writes(0, token(1), b"O1")])
 def test_an_entry_without_a_command_is_refused(entry: bytes) -> None:
     with pytest.raises(ProtocolError):
         command_in(entry)
 
 
 def test_a_token_stays_until_its_place_or_the_next_life_is_used() -> None:
-    parts = OwnParts()
+    parts = LocalWriteTokens()
     for place, number in [(0, 1), (1, 2), (0, 3)]:
-        parts.add(5, 77, with_own_part(place, token(number), b"c"))
-    parts.add(6, 77, with_own_part(0, token(4), b"c"))
+        parts.add(5, 77, with_local_writes(place, token(number), b"c"))
+    parts.add(6, 77, with_local_writes(0, token(4), b"c"))
     assert [token(number) in parts.of_node(5) for number in (1, 2, 3, 4)] == [False, True, True, False]
-    again = OwnParts.from_chunk(parts.chunk())
+    again = LocalWriteTokens.from_chunk(parts.chunk())
     assert again.of_node(5) == parts.of_node(5) and token(4) in again.of_node(6)
-    again.add(5, 78, with_own_part(0, token(5), b"c"))
+    again.add(5, 78, with_local_writes(0, token(5), b"c"))
     assert [token(number) in again.of_node(5) for number in (2, 3, 5)] == [False, False, True]
     assert token(2) in parts.of_node(5)
 
@@ -36,4 +36,4 @@ def test_a_token_stays_until_its_place_or_the_next_life_is_used() -> None:
 @pytest.mark.parametrize("chunk", [b"", b"\x01", b"\x92\x01\x90", b"\x92\xa9own parts\x01"])
 def test_what_is_no_snapshot_is_refused(chunk: bytes) -> None:
     with pytest.raises(ProtocolError):
-        OwnParts.from_chunk(chunk)
+        LocalWriteTokens.from_chunk(chunk)

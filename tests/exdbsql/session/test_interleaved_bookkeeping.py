@@ -15,7 +15,7 @@ from exdbsql.engine.mvcc.atomic import last_of
 from exdbsql.engine.query.definitions import row_functions
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.replication import commit_ids
-from exdbsql.replication.in_doubt_recovery import FormerLives
+from exdbsql.replication.in_doubt_recovery import InDoubtRecovery
 from interleaving import at_each_collection, at_each_line, intruders
 from waiting import DEADLINE_S, eventually
 
@@ -74,10 +74,10 @@ def test_to_count_those_with_writes_takes_no_write_from_them(database: Database)
 
 def test_a_commit_is_never_absent_while_its_session_commits_again() -> None:
     session = commit_ids.bound_session(1, 7)
-    first = commit_ids.BoundName(0, 7, 0, commit_ids.name_of(session, 1))
-    elsewhere = commit_ids.NamedCommits()
+    first = commit_ids.BoundCommitId(0, 7, 0, commit_ids.name_of(session, 1))
+    elsewhere = commit_ids.CommitRegistry()
     elsewhere.add(first.name, 5)
-    named = commit_ids.NamedCommits().after(elsewhere.chunks())
+    named = commit_ids.CommitRegistry().after(elsewhere.chunks())
     said = set()
     with at_each_line(lambda: said.add(named.status_of_bound(first))):
         named.add(commit_ids.name_of(session, 2), 6)
@@ -86,11 +86,11 @@ def test_a_commit_is_never_absent_while_its_session_commits_again() -> None:
 
 def test_a_commit_is_prepared_while_a_checkpoint_lists_them() -> None:
     prepared = {bytes([i]): PreparedCommit(None) for i in range(8)}
-    lives = FormerLives(Mock(), Mock(), prepared, Mock())
+    lives = InDoubtRecovery(Mock(), Mock(), prepared, Mock())
     for intruder in intruders(lambda: prepared.update({b"new": PreparedCommit(None)})):
         prepared.pop(b"new", None)
         with at_each_collection(intruder):
-            assert list(lives.with_own_part()) == []
+            assert list(lives.with_local_writes()) == []
 
 
 def test_a_default_that_is_altered_while_it_is_compiled_does_not_stay(

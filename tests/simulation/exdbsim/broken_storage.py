@@ -10,8 +10,8 @@ from exdbsql.cluster.exchange.coordinator import ExchangeDesk
 from exdbsql.engine.log.redo import Redo, Replay
 from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.replication.exchange_store import ClusterExchangeStore
-from exdbsql.replication.in_doubt_recovery import FormerLives
-from exdbsql.replication.node_local_writes import OwnParts
+from exdbsql.replication.in_doubt_recovery import InDoubtRecovery
+from exdbsql.replication.node_local_writes import LocalWriteTokens
 from exdbsql.replication.node_storage import NodeStorage
 
 # ---- R11: what was said to be prepared ----
@@ -52,12 +52,12 @@ def own_part_is_not_kept() -> AbstractContextManager[object]:
 
 def own_part_is_dropped_at_once() -> AbstractContextManager[object]:
     """A start takes commits that were under way for void."""
-    return patch.object(FormerLives, "expect", lambda self, token, prepared: self._engine.abort_prepared(prepared))
+    return patch.object(InDoubtRecovery, "expect", lambda self, token, prepared: self._engine.abort_prepared(prepared))
 
 
 def own_part_is_not_in_snapshots() -> AbstractContextManager[object]:
     """Who gets the state of another node does not hear which of its commits took place."""
-    return patch.object(OwnParts, "add", lambda *arguments: None)
+    return patch.object(LocalWriteTokens, "add", lambda *arguments: None)
 
 
 # ---- R10: dots over several lives ----

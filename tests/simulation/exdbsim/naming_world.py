@@ -25,7 +25,7 @@ from exdbsql.cluster.replica.reports import read_transaction_id
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication import commit_ids
-from exdbsql.replication.commit_ids import BoundName, NamedCommits, refusal
+from exdbsql.replication.commit_ids import BoundCommitId, CommitRegistry, refusal
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema.errors import Error, NoQuorumError
 
@@ -64,7 +64,7 @@ class NamingMachine(EngineMachine):
 
     def __init__(self, node_id: int, kept: int) -> None:
         super().__init__(node_id)
-        self.replication.log.named = NamedCommits(kept)
+        self.replication.log.named = CommitRegistry(kept)
         self._idle: list[bytes] = []
         """Sessions that wait for nothing."""
         self._requests: dict[bytes, int] = {}
@@ -133,7 +133,7 @@ class NamingWorld(World):
         self._patience = Random(seed)
         self._lives: dict[int, list[int]] = {}
         self._begun: set[int] = set()
-        self._names: list[tuple[int, BoundName]] = []
+        self._names: list[tuple[int, BoundCommitId]] = []
         """(Cluster, name), of those that were given while their incarnation might propose."""
         self._took_effect: set[tuple[int, bytes]] = set()
         self._void: set[tuple[int, bytes]] = set()
@@ -155,7 +155,7 @@ class NamingWorld(World):
         if node.replica._own.may_propose:
             self._begun.add(node.incarnation)
         if incarnation in self._begun:
-            bound = BoundName(node.id, incarnation, node.replica.core.applied, name)
+            bound = BoundCommitId(node.id, incarnation, node.replica.core.applied, name)
             self._names.append((node.replica.core.cluster, bound))
         return name
 
@@ -177,7 +177,7 @@ class NamingWorld(World):
             if able:
                 self.ask(self.rng.choice(able))
 
-    def ask(self, node: SimNode) -> list[BoundName]:
+    def ask(self, node: SimNode) -> list[BoundCommitId]:
         """Check 1 of all names at one node; those of which it does not know."""
         unknown = []
         for cluster, bound in self._names:
