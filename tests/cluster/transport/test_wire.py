@@ -31,10 +31,28 @@ def test_frames_come_through_whatever_the_cuts(sent: list[list[object]], level: 
     assert reader.pending == 0
 
 
-@given(st.binary(max_size=300))
-def test_garbage_is_a_protocol_error(garbage: bytes) -> None:
+invalid_bodies = st.one_of(
+    st.binary(max_size=50).map(lambda rest: b"\xc1" + rest),  # msgpack never uses this byte
+    st.binary(max_size=50).map(lambda data: msgpack.packb([1, data])[:-1]),  # truncated
+    st.binary(min_size=1, max_size=50).map(lambda rest: msgpack.packb([1]) + rest),  # trailing bytes
+    st.text(max_size=20).map(msgpack.packb),  # not an array
+    st.lists(st.text(max_size=5), max_size=3).map(msgpack.packb),  # no frame kind
+)
+
+
+@given(invalid_bodies, st.booleans())
+def test_garbage_is_a_protocol_error(body, compressed):
+    if compressed:
+        body = zlib.compress(body)
+    with pytest.raises(ProtocolError):
+        FrameReader().feed(struct.pack(">I", len(body) | compressed << 31) + body)
+
+
+@given(st.binary(max_size=300), st.booleans())
+def test_an_arbitrary_body_gives_one_frame_or_a_protocol_error(body, compressed):
     with suppress(ProtocolError):
-        FrameReader(limit=100).feed(garbage)
+        (frame,) = FrameReader().feed(struct.pack(">I", len(body) | compressed << 31) + body)
+        assert type(frame[0]) is int
 
 
 def test_a_length_above_the_limit_is_refused_before_its_body_arrives() -> None:
