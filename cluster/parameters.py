@@ -264,7 +264,7 @@ def _known_keys(parameter: str, given: object, names: set[str]) -> dict[str, Any
 
 @dataclass(frozen=True, slots=True)
 class ClusterParams:
-    """How this node takes part in its cluster (REFERENCE section 1).
+    """How this node takes part in its cluster.
 
     Raises:
         InvalidParameterError: from the constructor; names the parameter.

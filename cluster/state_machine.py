@@ -117,7 +117,7 @@ class ExchangeStore(Protocol):
         ...
 
     def keep(self, operation: str) -> bool:
-        """Before its origin hears that this operation is prepared: a durable node has it prepared in its next life, too.
+        """Before its origin hears that this operation is prepared: a durable node has it prepared in its next incarnation, too.
 
         Returns:
             False where that cannot be at the moment, and is to be asked for again.
@@ -128,7 +128,7 @@ class ExchangeStore(Protocol):
         ...
 
     def kept(self) -> Mapping[str, int]:
-        """The operations that are prepared here and will be in the node's next life, and the origin of each. None in memory."""
+        """The operations that are prepared here and will be in the node's next incarnation, and the origin of each. None in memory."""
         ...
 
     def finish(self, operation: str, commit: bool) -> None:

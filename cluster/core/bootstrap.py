@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from exdbsql.cluster.core.raft import Core
 
 STATELESS: Final = (WAITING, FOUNDED, ASKING)
-PATIENCE: Final = 3
+DISCOVERY_ROUNDS: Final = 3
 """Rounds (retry_ms each) that a node waits for those it has not heard of before it founds without them."""
 SPREAD: Final = 0x9E3779B97F4A7C15
 
@@ -49,7 +49,7 @@ class Fact(NamedTuple):
     round: int
 
 
-class Founding:
+class Bootstrap:
     """The decision of R8, and the messages that it takes."""
 
     def __init__(self, core: Core) -> None:
@@ -240,7 +240,7 @@ class Founding:
         return alike
 
     def _may_found(self) -> bool:
-        """Rule 2 of this module, without the patience."""
+        """Rule 2 of this module, without the wait for answers."""
         c = self.core
         if not c.config.founds:
             return False
@@ -253,7 +253,7 @@ class Founding:
         known = {i for i, member in self.core.known.items() if member.addr} - {self.core.id}
         if not self.core.config.founds_after <= self.facts.keys():
             return False
-        return self.round > PATIENCE or known <= self.facts.keys()
+        return self.round > DISCOVERY_ROUNDS or known <= self.facts.keys()
 
     def _found_anew_if_nothing_left(self) -> None:
         """Rule 3 of this module."""

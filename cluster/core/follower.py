@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 TAKEN, REFUSED = -1, -2
 
 
-class Following:
+class Follower:
     """Takes what a leader sends."""
 
     def __init__(self, core: Core) -> None:

@@ -51,7 +51,7 @@ PIECE_OVERHEAD: Final = 16 * 1024
 """To make and send a piece takes about as long as so many more bytes in it would."""
 
 
-class Leading:
+class Leader:
     """What a node does while it leads; idle otherwise."""
 
     def __init__(self, core: Core) -> None:
@@ -243,7 +243,7 @@ class Leading:
             return
         self._heard(p, m)
         if not p.owes_answer():
-            p.moved_ms, p.patience = self.core.now, 1
+            p.moved_ms, p.resend_heartbeats = self.core.now, 1
         elif p.has_lost(self.core.now, self.core.config.heartbeat_ms) and not (p.transfer and p.transfer.rewind()):
             p.next = p.match + 1 if p.match else min(p.next, m.last_index + 1)
             p.probe()

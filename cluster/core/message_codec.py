@@ -68,11 +68,6 @@ def configuration_from_wire(wire: object) -> Configuration:
     return _record(Configuration, wire)  # type: ignore[no-any-return]  # of the class asked for
 
 
-def members_from_wire(wire: object) -> tuple[Member, ...]:
-    """A member list that came from a file or the network. Raises ProtocolError."""
-    return _members(wire)
-
-
 # ---- the short way: msgpack has no integer from 2^64 on, and numbers that are or-ed are negative where one of them is ----
 
 
@@ -115,10 +110,10 @@ def _propose(wire: list[Any]) -> Propose | None:
 
 def _entry(wire: object) -> Entry:
     if isinstance(wire, list) and len(wire) == 7:
-        term, kind, node_id, life, number, low, data = wire
-        are_numbers = type(term) is type(kind) is type(node_id) is type(life) is type(number) is type(low) is int
+        term, kind, node_id, incarnation, number, low, data = wire
+        are_numbers = type(term) is type(kind) is type(node_id) is type(incarnation) is type(number) is type(low) is int
         if are_numbers and type(data) is bytes:
-            e = Entry(term, kind, node_id, life, number, low, data)
+            e = Entry(term, kind, node_id, incarnation, number, low, data)
             if e.term | e.kind | e.node_id | e.incarnation | e.number | e.low >= 0:
                 return e
     entry: Entry = _record(Entry, wire)

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from exdbsql.cluster.core.raft import Core
 
 
-class Saving:
+class Persistence:
     """Between a core and its disk; idle where there is none."""
 
     def __init__(self, core: Core) -> None:

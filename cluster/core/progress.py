@@ -22,7 +22,7 @@ SMALL_IN_FLIGHT: Final = 64
 SMALL_BYTES: Final = 256 * 1024
 """So much may wait for acknowledgement where pieces count as small."""
 
-LONGEST_PATIENCE: Final = 32
+MAX_RESEND_HEARTBEATS: Final = 32
 """For how many heartbeats at most a node may say nothing of what it was sent, before that is sent again."""
 
 
@@ -98,7 +98,7 @@ class Progress:
         mark: index of the last RECOVERY entry that the leader appended for it, 0 for none.
         is_far_behind: the last Append was as large as may be, and there is more.
         moved_ms: when `match`, `commit` or its snapshot last moved, or nothing was on its way.
-        patience: for how many heartbeats nothing may move, with something on its way, before that is taken for lost.
+        resend_heartbeats: for how many heartbeats nothing may move, with something on its way, before that is taken for lost.
         taken_bytes: size of the last snapshot that it has taken.
     """
 
@@ -115,7 +115,7 @@ class Progress:
     mark: int = 0
     is_far_behind: bool = False
     moved_ms: int = 0
-    patience: int = 1
+    resend_heartbeats: int = 1
     transfer: Transfer | None = None
     taken_bytes: int = 0
 
@@ -152,11 +152,11 @@ class Progress:
         """Asked when it was heard of and something is on its way: whether that is to be sent again.
 
         It need not be lost. A follower that applies large entries reads nothing meanwhile, and then answers several heartbeats
-        before the next entries; to send those again would keep it busy for longer. So each time more patience is had, until it
+        before the next entries; to send those again would keep it busy for longer. So the timeout grows each time, until it
         has answered all.
         """
-        if now_ms - self.moved_ms < self.patience * heartbeat_ms:
+        if now_ms - self.moved_ms < self.resend_heartbeats * heartbeat_ms:
             return False
-        self.patience = min(2 * self.patience, LONGEST_PATIENCE)
+        self.resend_heartbeats = min(2 * self.resend_heartbeats, MAX_RESEND_HEARTBEATS)
         self.moved_ms = now_ms
         return True

@@ -30,18 +30,18 @@ from typing import Any, Final, Protocol
 import msgpack
 
 from exdbsql.cluster.core import messages as msg
-from exdbsql.cluster.core.bootstrap import Founding
+from exdbsql.cluster.core.bootstrap import Bootstrap
 from exdbsql.cluster.core.configuration import EMPTY, Configuration, Member
 from exdbsql.cluster.core.elections import Elections
 from exdbsql.cluster.core.entries import CONFIG, RECOVERY, Append, AppendReply, Entry
-from exdbsql.cluster.core.follower import Following
-from exdbsql.cluster.core.leader import Leading
+from exdbsql.cluster.core.follower import Follower
+from exdbsql.cluster.core.leader import Leader
 from exdbsql.cluster.core.lineage import Lineage
 from exdbsql.cluster.core.log import Log
 from exdbsql.cluster.core.membership import Membership
 from exdbsql.cluster.core.message_codec import configuration_from_wire, configuration_to_wire
 from exdbsql.cluster.core.messages import Message
-from exdbsql.cluster.core.persistence import Saving
+from exdbsql.cluster.core.persistence import Persistence
 from exdbsql.cluster.core.phases import (
     ASKING,
     ENDED,
@@ -158,20 +158,20 @@ class Core:
         self.unsaved_snapshot: SnapshotData | None = None
 
         self.elections = Elections(self)
-        self.leading = Leading(self)
-        self.following = Following(self)
+        self.leading = Leader(self)
+        self.following = Follower(self)
         self.recovery = Recovery(self)
-        self.founding = Founding(self)
+        self.bootstrap = Bootstrap(self)
         self.membership = Membership(self)
-        self.saving = Saving(self)
+        self.persistence = Persistence(self)
         self._handlers = self._handlers_by_kind()
         self._begin()
 
     def _handlers_by_kind(self) -> dict[type[Any], Callable[[int, Any], None]]:
         return {
-            msg.Hello: self.founding.on_hello,
-            msg.Found: self.founding.on_found,
-            msg.FoundReply: self.founding.on_found_reply,
+            msg.Hello: self.bootstrap.on_hello,
+            msg.Found: self.bootstrap.on_found,
+            msg.FoundReply: self.bootstrap.on_found_reply,
             msg.Ask: self.recovery.on_ask,
             msg.Answer: self.recovery.on_answer,
             msg.PreVote: self.elections.on_pre_vote,
@@ -198,10 +198,10 @@ class Core:
         if marker is not None:
             self.cluster, self.lineage = marker.cluster, marker.lineage
             self.adopted = marker.configuration
-        if self.saving.load():
+        if self.persistence.load():
             self.enter(NORMAL)
         elif marker is not None and marker.founding:
-            self.founding.resume(marker)
+            self.bootstrap.resume(marker)
         elif marker is not None:
             self.recovery.start()
         else:
@@ -216,7 +216,7 @@ class Core:
         self._last_tick = now_ms
         if self.phase in ENDED:
             return
-        self.founding.tick()
+        self.bootstrap.tick()
         self.recovery.tick()
         self.membership.tick()
         if self._is_leaderless() and not self._missed_a_leader:
@@ -253,7 +253,7 @@ class Core:
         if node_id == self.id:
             return
         self.present[node_id] = incarnation
-        self.founding.greet(node_id)
+        self.bootstrap.greet(node_id)
         self.recovery.ask(node_id)
         self.leading.on_connected(node_id, incarnation)
         self.refresh_presence()
@@ -261,7 +261,7 @@ class Core:
     def disconnected(self, node_id: int) -> None:
         """It no longer does. A leader without quorum steps down at once; a follower stands soon."""
         self.present.pop(node_id, None)
-        self.founding.forget(node_id)
+        self.bootstrap.forget(node_id)
         if self.role == LEADER:
             self.leading.on_disconnected(node_id)
         elif node_id == self.leader:
@@ -359,7 +359,7 @@ class Core:
             self.leaderless_since = self.now
             self._missed_a_leader = False
             if leader is not None:
-                self.founding.told.clear()  # from before it led: who has no leader again asks again what the others are
+                self.bootstrap.told.clear()  # from before it led: who has no leader again asks again what the others are
             self.events.append(LeaderChanged(leader, self.term))
             self.refresh_presence()
 
@@ -380,11 +380,11 @@ class Core:
             raise ClusterStoppedError(f"this node is {self.phase}: start it again first")
         alone = self.me._replace(rank=max(1, self.me.rank))
         if self.phase not in IN_CLUSTER and self.phase != HALTED:
-            self.founding.found_alone(alone)
+            self.bootstrap.found_alone(alone)
             return "This node held no state: it begins an empty cluster of its own; all replicated rows are lost."
         old, held = self.cluster, self.log.last_index
         self.become_follower(None)
-        self.cluster, self.lineage = self.founding.new_id(), ()
+        self.cluster, self.lineage = self.bootstrap.new_id(), ()
         self.enter(NORMAL)
         self.adopt_term(self.term + 1)
         self.vote_for(self.id, self.incarnation)
@@ -447,7 +447,7 @@ class Core:
 
     def _committed_configuration(self, index: int) -> None:
         place = next(i for i, c in enumerate(self.configurations) if c.log_index == index)
-        # Only a change that takes this node off ends it, and only the last one of this life: a log that is replayed, or
+        # Only a change that takes this node off ends it, and only the last one of this incarnation: a log that is replayed, or
         # that is older than this node's return, may tell of an earlier one.
         self.membership.on_committed(self.configurations[place])
         if place and self.id in self.configurations[place - 1].ids() and index > self._own_mark:
@@ -556,7 +556,7 @@ class Core:
             self.marker = self.last_marker = marker
 
     def _is_replaying(self, last: Marker, newest: Configuration) -> bool:
-        """Whether this node has acknowledged a newer list in an earlier life, and is not back there yet."""
+        """Whether this node has acknowledged a newer list in an earlier incarnation, and is not back there yet."""
         return self.phase == RECOVERING and newest.place < last.configuration.place
 
     def refresh_presence(self) -> None:
@@ -606,12 +606,12 @@ class Core:
         led for a while: they have a vote again only when enough others tell them of terms (R6 a)."""
         if not self._is_leaderless():
             return {self.id, *self.present}
-        told = self.founding.told
+        told = self.bootstrap.told
         return {self.id, *(i for i in self.present if i not in told or told[i] in VOTING)}
 
     def remembering(self) -> set[int]:
         """Of these, the ones that do not recover: without half of them there is no election (R6 b)."""
-        phases = self.founding.told | {self.id: self.phase}
+        phases = self.bootstrap.told | {self.id: self.phase}
         return {i for i in self.counting() if phases.get(i) != RECOVERING}
 
     def _is_leaderless(self) -> bool:

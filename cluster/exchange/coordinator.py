@@ -1,7 +1,7 @@
 """Scatter and gather: rows of DISTRIBUTED tables shipped between nodes, all or nothing (DESIGN.md section 6, R10, R11).
 
-Sans-IO: :class:`ExchangeDesk` is one node's part in all operations under way, as origin and as the other side. It is
-called from the listener's thread, and sends through its :class:`ExchangeLine`.
+Sans-IO: :class:`ExchangeCoordinator` is one node's part in all operations under way, as origin and as the other side. It is
+called from the listener's thread, and sends through its :class:`ExchangeHost`.
 
 A scatter, step by step:
 
@@ -27,7 +27,7 @@ changed since, are dropped first.
 Deleted rows are remembered (as tombstones) until every member knows of them: now and then, and only while there are
 some and all members are connected, a node asks everybody for vectors (:class:`Sweep`), and forgets what all of them cover.
 
-A durable target has what it has prepared on its disk before it says so. When it is killed, it has that prepared again in its next life, and
+A durable target has what it has prepared on its disk before it says so. When it is killed, it has that prepared again in its next incarnation, and
 hears the verdict from the log, where it comes to the place; where there is none, it is one that has lost its origin. (The log remembers a bounded number of verdicts,
 ``cluster/replica/agreements.py``: to who was away for longer, "abort" is said, and the next scatter brings the rows.) A target in memory loses its distributed rows with it. A gather needs
 none of that: it takes the rows, or nothing has happened.
@@ -41,7 +41,7 @@ from typing import Any, ClassVar, Protocol
 
 from exdbsql.cluster.exchange import frames
 from exdbsql.cluster.exchange.operations import Done, Gather, Operation, Scatter, Sweep, changes_behind, check_complete
-from exdbsql.cluster.exchange.replies import Answers
+from exdbsql.cluster.exchange.replies import Replies
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.state_machine import ExchangeStore, Vector
 from exdbsql.cluster.threads.waits import cancelled
@@ -53,7 +53,7 @@ log = logging.getLogger("exdbsql.cluster")
 SWEEP_EVERY = 100
 """After so many calls of `settle_orphans` deleted rows are looked at."""
 
-PATIENCE = 600
+TIMEOUT_CHECKS = 600
 """After so many calls of `settle_orphans` an operation that was prepared here is asked about, and one of this node's own ends if nothing
 was heard of it."""
 
@@ -62,8 +62,8 @@ MANY = 1000
 """Shipments that may be on their way to a node; who begins more of them speaks out of protocol."""
 
 
-class ExchangeLine(Protocol):
-    """What an exchange desk needs of its node."""
+class ExchangeHost(Protocol):
+    """What an exchange coordinator needs of its node."""
 
     def send_bulk(self, node_id: int, frame: Frame) -> bool:
         """Send over the bulk connection; False if the node is not connected."""
@@ -100,7 +100,7 @@ class Prepared:
 
     Attributes:
         origin: whose operation it is.
-        rows: how many there are to take, as far as this life of the node has counted them.
+        rows: how many there are to take, as far as this incarnation of the node has counted them.
         unsaid: what the origin is to hear as soon as a crash cannot take it back any more; None when it has.
         age: calls of `settle_orphans` that it has seen.
     """
@@ -111,26 +111,26 @@ class Prepared:
     age: int = 0
 
 
-class ExchangeDesk:
+class ExchangeCoordinator:
     """One node's part in scatter and gather; see the module."""
 
-    def __init__(self, node_id: int, incarnation: int, store: ExchangeStore, line: ExchangeLine) -> None:
+    def __init__(self, node_id: int, incarnation: int, store: ExchangeStore, host: ExchangeHost) -> None:
         self.node_id = node_id
         self._name = f"{node_id}-{incarnation:x}"
         self._store = store
-        self._line = line
+        self._host = host
         self._count = 0
         self._own: dict[str, Operation] = {}
         self._incoming: dict[tuple[int, str], frames.ShipmentReader] = {}
         self._told: dict[tuple[int, str], Mapping[str, Vector]] = {}  # the vectors that an operation is founded on here
         self._prepared: dict[str, Prepared] = {}
         self._turns = 0
-        self._answers = Answers(line, PATIENCE)
+        self._answers = Replies(host, TIMEOUT_CHECKS)
         self._orphans: set[str] = set()  # prepared here, origin lost, no verdict proposed yet; and what is in doubt
         self._in_doubt: set[str] = set()  # own ones, of which nobody knows whether the proposed commit is in the log
 
     def take_up(self) -> None:
-        """The node begins to take part: what it had prepared in a former life has no origin that would care for it."""
+        """The node begins to take part: what it had prepared in a former incarnation has no origin that would care for it."""
         self._prepared.update((name, Prepared(origin)) for name, origin in self._store.kept().items())
         self._orphans.update(self._prepared)
 
@@ -168,7 +168,7 @@ class ExchangeDesk:
             return
         self._count += 1
         name = f"{self._name}-{self._count}"
-        operation = kind(name, self.node_id, others, vectors, self._store, self._line, done, self._ended, keep)
+        operation = kind(name, self.node_id, others, vectors, self._store, self._host, done, self._ended, keep)
         self._own[name] = operation
         self._guarded(operation, operation.start)
 
@@ -187,20 +187,20 @@ class ExchangeDesk:
 
     def sweep(self) -> None:
         """Forget deleted rows that all members know of, if there are any and all members are connected."""
-        others = sorted(self._line.members() - {self.node_id})
+        others = sorted(self._host.members() - {self.node_id})
         tables = [table for table in self._store.distributed_tables() if self._store.has_tombstones(table)]
         sweeping = any(isinstance(operation, Sweep) for operation in self._own.values())
-        if tables and not sweeping and self._line.members() and set(others) <= set(self._line.connected()):
+        if tables and not sweeping and self._host.members() and set(others) <= set(self._host.connected()):
             self._begin(Sweep, tables, others, lambda result: None)
 
     def _others(self, nodes: Sequence[int] | None) -> list[int]:
-        connected = self._line.connected()
+        connected = self._host.connected()
         if nodes is None:
             return connected
         others = [node for node in dict.fromkeys(nodes) if node != self.node_id]
         missing = [node for node in others if node not in connected]
         if missing:
-            members = self._line.members()
+            members = self._host.members()
             unknown = bool(members) and not members.issuperset(missing)
             raise ClusterError(
                 f"node {_listed(missing)} cannot be reached, so nothing was shipped to or from any node",
@@ -266,15 +266,15 @@ class ExchangeDesk:
         for name, prepared in list(self._prepared.items()):
             self._say_prepared(name, prepared)
             prepared.age += 1
-            if prepared.age % PATIENCE == 0:
+            if prepared.age % TIMEOUT_CHECKS == 0:
                 self._orphans.add(name)
         for operation in list(self._own.values()):
             operation.silent_for += 1
-            if operation.silent_for >= PATIENCE:
+            if operation.silent_for >= TIMEOUT_CHECKS:
                 self._guarded(operation, operation.give_up)
         for name in list(self._orphans):
             self._orphans.discard(name)
-            self._line.propose_verdict(name, False, partial(self._orphan_settled, name))
+            self._host.propose_verdict(name, False, partial(self._orphan_settled, name))
 
     def _orphan_settled(self, name: str, result: object) -> None:
         if isinstance(result, bool):
@@ -288,11 +288,11 @@ class ExchangeDesk:
         self._orphans.discard(name)
         self._in_doubt.discard(name)
         if prepared is not None:
-            self._line.expect_silence(prepared.rows if commit else 0)
+            self._host.expect_silence(prepared.rows if commit else 0)
             try:
                 self._store.finish(name, commit)
             except Error as error:  # the others have the rows: this node gets them when it starts again
-                self._line.finish(error)
+                self._host.finish(error)
                 return
             self._answers.send(prepared.origin, name, frames.frame(frames.FINISHED, name, commit))
         operation = self._own.get(name)
@@ -303,7 +303,7 @@ class ExchangeDesk:
         """The node stops: what is under way here ends without result, what is prepared here is dropped.
 
         Args:
-            leaves: it leaves its cluster; else what its next life will have prepared again stays as it is.
+            leaves: it leaves its cluster; else what its next incarnation will have prepared again stays as it is.
         """
         for operation in list(self._own.values()):
             operation.stop()
@@ -343,7 +343,7 @@ class ExchangeDesk:
         wanted = frames.vectors_from_wire(fields[0])
         try:
             vectors = self._store.vectors(list(wanted))  # an unknown table is told before anything travels
-            self._line.expect_silence(sum(changes_behind(wanted[table], vector) for table, vector in vectors.items()))
+            self._host.expect_silence(sum(changes_behind(wanted[table], vector) for table, vector in vectors.items()))
             shipments = [self._store.changes_unknown_to(table, vector) for table, vector in wanted.items()]
         except Error as error:
             self._tell_failure(sender, name, error)
@@ -376,7 +376,7 @@ class ExchangeDesk:
             return
         try:
             keep = frames.keep_from_wire(fields)
-            self._line.expect_silence(reader.count)
+            self._host.expect_silence(reader.count)
             shipments = reader.shipments()
             check_complete(self._store, told, shipments)
             (taken,) = self._store.prepare(name, [(sender, shipments)], keep)
@@ -411,7 +411,7 @@ class ExchangeDesk:
             self._store.finish(name, False)
 
     def _tell_failure(self, sender: int, name: str, error: Error) -> None:
-        waits_for = isinstance(error, ProgrammingError) and self._line.waits_for()
+        waits_for = isinstance(error, ProgrammingError) and self._host.waits_for()
         if waits_for:  # it lacks what the others have defined meanwhile
             error = ClusterError(f"the node is not ready: it waits for {waits_for}", retryable=True)
         self._answers.send(sender, name, frames.frame(frames.FAILED, name, frames.error_to_wire(error)))

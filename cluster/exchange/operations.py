@@ -15,8 +15,8 @@ Done = Callable[[ExchangeReport | Exception], None]
 """Who waits for an operation; called once."""
 
 
-class OperationLine(Protocol):
-    """What an operation needs of its node; see ``exchange.ExchangeLine``."""
+class OperationHost(Protocol):
+    """What an operation needs of its node; see ``exchange.ExchangeHost``."""
 
     def send_bulk(self, node_id: int, frame: Frame) -> bool: ...
 
@@ -45,7 +45,7 @@ class Operation(ABC):
         nodes: Sequence[int],
         vectors: Mapping[str, Vector],
         store: ExchangeStore,
-        line: OperationLine,
+        host: OperationHost,
         asker: Done,
         on_end: "Callable[[Operation, ExchangeReport | Exception], None]",
         keep: str | None = None,
@@ -59,7 +59,7 @@ class Operation(ABC):
         self.silent_for = 0
         self._vectors = vectors
         self._store = store
-        self._line = line
+        self._host = host
         self._on_end = on_end
         self._keep = keep
         self._report = ExchangeReport()
@@ -114,7 +114,7 @@ class Operation(ABC):
             self._report.travelled[shipment.table, source, target] = rows
 
     def _send(self, node_id: int, step: int, *rest: object) -> None:
-        if not self._line.send_bulk(node_id, frames.frame(step, self.name, *rest)):
+        if not self._host.send_bulk(node_id, frames.frame(step, self.name, *rest)):
             raise ClusterError(f"node {node_id} cannot be reached, so nothing was shipped to or from any node")
 
 
@@ -173,7 +173,7 @@ class Scatter(Operation):
 
     def _ship(self, target: int, known: Mapping[str, Vector]) -> None:
         behind = (changes_behind(known.get(table, {}), vector) for table, vector in self._vectors.items())
-        self._line.expect_silence(sum(behind))  # also where all is packed: it may have to be compressed
+        self._host.expect_silence(sum(behind))  # also where all is packed: it may have to be compressed
         self._pack({table: known.get(table, {}) for table in self._vectors})
         sent = [packed for packed in self._packed.values() if packed.frames]
         if not self._asked:
@@ -185,7 +185,7 @@ class Scatter(Operation):
         for packed in sent:
             self._count_travelled(packed.shipment, self.node_id, target)
             for frame in packed.frames:
-                self._line.send_bulk(target, frame)
+                self._host.send_bulk(target, frame)
         self._send(target, frames.SHIPPED, self._keep)
 
     def _pack(self, known: Mapping[str, Vector]) -> None:
@@ -209,7 +209,7 @@ class Scatter(Operation):
             self.finish(self._report)
         else:
             self._deciding = True
-            self._line.propose_verdict(self.name, True, self._decided)
+            self._host.propose_verdict(self.name, True, self._decided)
 
     def _decided(self, result: object) -> None:
         if isinstance(result, bool):
@@ -267,7 +267,7 @@ class Scatter(Operation):
 
     def _cancel(self) -> None:
         for target in self._targets:
-            self._line.send_bulk(target, frames.frame(frames.CANCEL, self.name))
+            self._host.send_bulk(target, frames.frame(frames.CANCEL, self.name))
 
 
 class Gather(Operation):
@@ -321,7 +321,7 @@ class Gather(Operation):
 
     def _prepare_and_take(self) -> None:
         """All sources' rows in one step: they become visible together, or not at all."""
-        self._line.expect_silence(sum(len(one.changes) for _, shipments in self._shipped for one in shipments))
+        self._host.expect_silence(sum(len(one.changes) for _, shipments in self._shipped for one in shipments))
         for _, shipments in self._shipped:
             check_complete(self._store, self._vectors, shipments)
         shipped = without_superseded(self._shipped)

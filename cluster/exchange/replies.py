@@ -15,19 +15,19 @@ MANY: Final = 1000
 """Operations of one origin that are remembered; the oldest is forgotten first."""
 
 
-class AnswerLine(Protocol):
-    """What is needed of the node; see ``exchange.ExchangeLine``."""
+class ReplyHost(Protocol):
+    """What is needed of the node; see ``exchange.ExchangeHost``."""
 
     def send_bulk(self, node_id: int, frame: Frame) -> bool: ...
 
 
-class Answers:
+class Replies:
     """See the module."""
 
-    def __init__(self, line: AnswerLine, turns: int) -> None:
+    def __init__(self, host: ReplyHost, turns: int) -> None:
         """`turns`: an operation that had no answer for so many calls of `look` is over for its origin too."""
-        self._line = line
-        self._patience = turns
+        self._host = host
+        self._timeout_checks = turns
         self._turn = 0
         self._given: dict[int, dict[str, int]] = {}  # origin -> operations that were answered -> when last
         self._lost: dict[int, dict[str, int]] = {}  # origin -> operations of which something may be lost -> since when
@@ -40,7 +40,7 @@ class Answers:
         given[name] = self._turn
         if len(given) > MANY:
             del given[next(iter(given))]
-        if not self._line.send_bulk(origin, frame):
+        if not self._host.send_bulk(origin, frame):
             self._lose(origin, (name,))
 
     def doubt(self, origin: int, begun: Iterable[str]) -> None:
@@ -62,7 +62,7 @@ class Answers:
         """To be called now and then: tells what could not be told before, and forgets what is long over."""
         self._turn += 1
         self._tell()
-        if self._turn % self._patience == 0:
+        if self._turn % self._timeout_checks == 0:
             for remembered in (self._given, self._lost):
                 self._forget(remembered)
             self._untold &= self._lost.keys()
@@ -70,11 +70,13 @@ class Answers:
     def _tell(self) -> None:
         """Over the connection of the operation itself: an answer that is given afterwards must not be there before."""
         for origin in list(self._untold):
-            if all(self._line.send_bulk(origin, frames.frame(frames.LOST, name)) for name in self._lost[origin]):
+            if all(self._host.send_bulk(origin, frames.frame(frames.LOST, name)) for name in self._lost[origin]):
                 self._untold.discard(origin)
 
     def _forget(self, remembered: dict[int, dict[str, int]]) -> None:
         for origin, names in list(remembered.items()):
-            remembered[origin] = {name: turn for name, turn in names.items() if self._turn - turn < 2 * self._patience}
+            remembered[origin] = {
+                name: turn for name, turn in names.items() if self._turn - turn < 2 * self._timeout_checks
+            }
             if not remembered[origin]:
                 del remembered[origin]

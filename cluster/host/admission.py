@@ -22,7 +22,7 @@ MANY_LINES: Final = 100
 
 
 class Admission:
-    """The :class:`~exdbsql.cluster.transport.tcp.Doorkeeper` of one stay in a cluster.
+    """The :class:`~exdbsql.cluster.transport.tcp.AdmissionPolicy` of one incarnation in a cluster.
 
     Attributes:
         reasons: by node id, what other nodes say against this one, and this one against them.
@@ -37,7 +37,7 @@ class Admission:
         finish: Callable[[Error], None],
         on_change: Callable[[], None],
     ) -> None:
-        """`schema_text`: the dictionary that the node was started with. `finish`: ends the stay. `on_change`: told of new reasons."""
+        """`schema_text`: the dictionary that the node was started with. `finish`: ends the incarnation. `on_change`: told of new reasons."""
         self.reasons: dict[int, str] = {}
         self._replica = replica
         self._machine = machine

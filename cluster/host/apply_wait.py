@@ -3,7 +3,7 @@
 A question with a log position goes to every member that is connected; each answers once it has applied up to there. A
 node that is lost meanwhile is no longer waited for, because it is no longer active. The two ends of a connection learn of
 its loss one after the other, so that a question or an answer may vanish between nodes that stay connected: what is open
-is asked again, now and then. Numbers of questions begin anywhere, so that an answer to a former life of this node fits
+is asked again, now and then. Numbers of questions begin anywhere, so that an answer to a former incarnation of this node fits
 none of this one. Nothing of this touches the log: a commit is decided by its quorum, and this only waits.
 """
 
@@ -18,7 +18,7 @@ MANY: Final = 100_000
 """Questions of one node that may be open; a node that asks for more speaks out of protocol."""
 
 
-class Line(Protocol):
+class ApplyWaitHost(Protocol):
     """What this module needs of its node."""
 
     def send_control(self, node_id: int, frame: Frame) -> bool:
@@ -30,14 +30,14 @@ class Line(Protocol):
         ...
 
 
-class Everywhere:
+class ApplyWait:
     """One node's questions and answers; all calls come from the listener's thread.
 
-    `first` is drawn at random for each life of a node: the number before that of its first question, below 2**62.
+    `first` is drawn at random for each incarnation of a node: the number before that of its first question, below 2**62.
     """
 
-    def __init__(self, line: Line, first: int) -> None:
-        self._line = line
+    def __init__(self, host: ApplyWaitHost, first: int) -> None:
+        self._host = host
         self._count = first
         self._waiting: dict[int, tuple[set[int], int, Callable[[object], None]]] = {}  # nodes asked, position, settle
         self._asked: dict[tuple[int, int], int] = {}  # (who asked, its number) -> position
@@ -45,7 +45,7 @@ class Everywhere:
     def wait(self, members: Iterable[int], settle: Callable[[object], None]) -> None:
         """`settle` is called with None when these other nodes have applied what this one has by now."""
         self._count += 1
-        position = self._line.applied()
+        position = self._host.applied()
         asked = {node_id for node_id in members if self._ask(node_id, self._count, position)}
         if asked:
             self._waiting[self._count] = (asked, position, settle)
@@ -53,7 +53,7 @@ class Everywhere:
             settle(None)
 
     def _ask(self, node_id: int, number: int, position: int) -> bool:
-        return self._line.send_control(node_id, [ASK_APPLIED, number, position])
+        return self._host.send_control(node_id, [ASK_APPLIED, number, position])
 
     def ask_again(self) -> None:
         """Whoever has not answered is asked once more: the question or the answer may have been lost."""
@@ -77,11 +77,11 @@ class Everywhere:
         """More may have been applied here: answer who waits for that."""
         if not self._asked:
             return
-        applied = self._line.applied()
+        applied = self._host.applied()
         for (sender, number), position in list(self._asked.items()):
             if position <= applied:
                 del self._asked[sender, number]
-                self._line.send_control(sender, [APPLIED, number])
+                self._host.send_control(sender, [APPLIED, number])
 
     def peer_lost(self, node_id: int) -> None:
         """A node is gone: nobody waits for it."""

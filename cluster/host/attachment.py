@@ -1,4 +1,4 @@
-"""Leaving the cluster and coming back: what a node carries from one stay to the next.
+"""Leaving the cluster and coming back: what a node carries from one incarnation to the next.
 
 A node leaves in one of two ways. With a quorum, the change of the member list is committed, and the node is *seen off*:
 its rank is out of the sum, and it comes back as any node joins. Without one, nobody can write down that it left. It is
@@ -12,7 +12,7 @@ be another one than the node left, somebody has to agree first: it may be that n
 
 from collections.abc import Callable, Sequence
 
-from exdbsql.cluster.host.incarnations import Stays, usable
+from exdbsql.cluster.host.incarnations import RuntimeFactory, usable
 from exdbsql.cluster.host.listener import Listener
 from exdbsql.cluster.host.runtime import Runtime
 from exdbsql.cluster.parameters import ClusterParams, wrong
@@ -33,11 +33,13 @@ def refuse_another_cluster(another: bool) -> None:
 class Attachment:
     """The node's leaving and coming back, for any thread but the listener's."""
 
-    def __init__(self, listener: Listener, machine: CountedMachine, stays: Stays, first_state: Sequence[bytes]) -> None:
+    def __init__(
+        self, listener: Listener, machine: CountedMachine, runtimes: RuntimeFactory, first_state: Sequence[bytes]
+    ) -> None:
         """`first_state`: a snapshot of what a log from its beginning is applied to."""
         self._listener = listener
         self._machine = machine
-        self._stays = stays
+        self._runtimes = runtimes
         self._first_state = first_state
         self._left_cluster = 0
         listener.join_anew = self._join_anew
@@ -52,25 +54,25 @@ class Attachment:
 
     def _join_anew(self) -> Runtime:
         """The node was taken off the list while it was down. It has heard of that from its own log, and joins like a new one."""
-        runtime = self._stays.begin(self._listener.note_change, founds=False)
+        runtime = self._runtimes.begin(self._listener.note_change, founds=False)
         self.begin_anew()
         return runtime
 
-    def detach(self, patience_s: float) -> None:
+    def detach(self, timeout_s: float) -> None:
         """Leave; wait for being seen off at most so long, and not at all without a quorum."""
         listener = self._listener
         listener.refuse_when_over()
         if listener.is_detached or listener.detach_unheard():
             return
-        listener.put(Request(lambda request: self._leave(patience_s)))
+        listener.put(Request(lambda request: self._leave(timeout_s)))
         listener.wait_until(lambda: listener.is_detached, None)
         listener.refuse_when_over()
 
-    def _leave(self, patience_s: float) -> None:
+    def _leave(self, timeout_s: float) -> None:
         runtime = self._listener.runtime
         if runtime.was_ready:
             self._left_cluster = runtime.status.cluster
-        runtime.departure.leave(patience_s if runtime.replica.has_quorum() else 0.0)
+        runtime.departure.leave(timeout_s if runtime.replica.has_quorum() else 0.0)
 
     def attach(
         self,
@@ -80,7 +82,7 @@ class Attachment:
         *,
         takes_another: bool = False,
     ) -> None:
-        """Begin a new stay; see ``ClusterNode.attach``.
+        """Begin a new incarnation; see ``ClusterNode.attach``.
 
         Raises:
             ClusterError: the node is attached.
@@ -90,12 +92,12 @@ class Attachment:
             params = usable(params)
 
         def attach(request: Request) -> None:
-            stays = self._stays
-            before, stays.params = stays.params, params or stays.params
+            runtimes = self._runtimes
+            before, runtimes.params = runtimes.params, params or runtimes.params
             try:
-                self._begin_stay(before_replacing, takes_another=takes_another)
+                self._begin_incarnation(before_replacing, takes_another=takes_another)
             except Error as error:
-                stays.params = before
+                runtimes.params = before
                 request.settle(error)
             else:
                 request.settle(None)
@@ -104,15 +106,15 @@ class Attachment:
         if isinstance(result, Error):
             raise result
 
-    def _begin_stay(self, before_replacing: Callable[[bool], None], *, takes_another: bool) -> None:
+    def _begin_incarnation(self, before_replacing: Callable[[bool], None], *, takes_another: bool) -> None:
         listener, former = self._listener, self._listener.runtime
         if not listener.is_detached:
             raise ClusterError(f"node {former.node_id} is attached already")
-        # A stay that was refused before it replaced anything may have made this node a member already; there is nothing
+        # An incarnation that was refused before it replaced anything may have made this node a member already; there is nothing
         # to go on from then, and whoever wants the rows here saved has to be asked again.
         goes_on = not former.departure.seen_off and former.replica.can_come_back and self._machine.holds_its_log
         founds = takes_another or (False if self._left_cluster else None)  # a new one would be refused once it is there
-        runtime = self._stays.begin(listener.note_change, former if goes_on else None, founds=founds)
+        runtime = self._runtimes.begin(listener.note_change, former if goes_on else None, founds=founds)
         if goes_on:
             if (runtime.addr, runtime.rank) != (former.addr, former.rank):
                 raise wrong(

@@ -9,7 +9,7 @@ from exdbsql.cluster.threads.request_queue import Request
 
 
 class BarrierCall:
-    """One call of barrier(), in the stay in which the listener comes to it: the node may be on its way into a cluster."""
+    """One call of barrier(), in the incarnation in which the listener comes to it: the node may be on its way into a cluster."""
 
     def __init__(self, listener: Listener) -> None:
         self._listener = listener

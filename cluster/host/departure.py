@@ -1,4 +1,4 @@
-"""The ways in which a node's stay in its cluster ends because somebody wants it to end.
+"""The ways in which a node's incarnation in its cluster ends because somebody wants it to end.
 
 - `stop`: all nodes together. The log says when all have asked for it. Without a quorum it cannot, and then the word of the connected nodes is enough,
   for nothing that was committed can be lost by that.
@@ -27,10 +27,10 @@ HANDOVER_S: Final = 0.2
 
 
 class Departure:
-    """That of one stay.
+    """That of one incarnation.
 
     Attributes:
-        detached: the stay has ended because the node left the cluster.
+        detached: the incarnation has ended because the node left the cluster.
         seen_off: the node was taken off the member list.
         is_stopping: the application has called stop().
         also_stopping: other connected nodes that want to stop.
@@ -53,7 +53,7 @@ class Departure:
             if self.detached:
                 why = f"node {runtime.node_id} was detached before all active nodes had called stop()"
                 call.settle(ClusterError(why, hint="Call it again to end this node alone."))
-            elif isinstance(result, Error) and not runtime.pump.ended:
+            elif isinstance(result, Error) and not runtime.ready_loop.ended:
                 call.settle(result)
 
         runtime.ask(runtime.replica.submit_stop, refused)
@@ -73,7 +73,7 @@ class Departure:
 
     def waits_for(self) -> str:
         """What a node that wants to stop waits for, in words; else ""."""
-        if not self.is_stopping or self._runtime.pump.ended:
+        if not self.is_stopping or self._runtime.ready_loop.ended:
             return ""
         others = sorted(self._runtime.status.present - self.also_stopping - {self._runtime.node_id})
         return (
@@ -82,7 +82,7 @@ class Departure:
 
     def wishes_of_others(self) -> tuple[str, ...]:
         """What others wait for this node for, a sentence each."""
-        if self.is_stopping or self._runtime.pump.ended:
+        if self.is_stopping or self._runtime.ready_loop.ended:
             return ()
         what = "has called stop(), and waits until all active nodes have: ALTER CLUSTER STOP, or stop() in Python"
         return tuple(f"node {i} {what}" for i in sorted(self.also_stopping))
@@ -101,16 +101,16 @@ class Departure:
             runtime.finish()
             return
         runtime.replica.transfer_leadership()
-        runtime.pump.schedule_pump()
+        runtime.ready_loop.schedule_run()
         asyncio.get_running_loop().call_later(HANDOVER_S, runtime.finish)
 
-    def leave(self, patience_s: float) -> None:
-        """Take this node off the member list; the stay ends once that is done, or cannot be within `patience_s`."""
+    def leave(self, timeout_s: float) -> None:
+        """Take this node off the member list; the incarnation ends once that is done, or cannot be within `timeout_s`."""
         runtime = self._runtime
         runtime.proposals.ended_by = proposals.DETACH
         runtime.replica.leave()
-        runtime.pump.schedule_pump()
-        asyncio.get_running_loop().call_later(patience_s, self._left)
+        runtime.ready_loop.schedule_run()
+        asyncio.get_running_loop().call_later(timeout_s, self._left)
 
     def taken_off(self) -> None:
         """This node is off the member list."""
@@ -122,13 +122,13 @@ class Departure:
         self._left()
 
     def _left(self) -> None:
-        if not self._runtime.pump.ended:
+        if not self._runtime.ready_loop.ended:
             self.detached = True
             self._runtime.finish()
 
     @property
     def was_unasked(self) -> bool:
-        """Whether the stay has ended because the node, which had not been told to leave, was off the list when it started; or because it had been
-        told so in the stay that this one goes on with, and the others carry that out only now."""
+        """Whether the incarnation has ended because the node, which had not been told to leave, was off the list when it started; or because it had been
+        told so in the incarnation that this one goes on with, and the others carry that out only now."""
         runtime = self._runtime
         return self.seen_off and not runtime.replica.is_leaving and (runtime.goes_on or not runtime.was_ready)

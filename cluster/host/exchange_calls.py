@@ -70,9 +70,11 @@ class ExchangeCalls:
             raise wrong("keep", f"{keep!r} is neither side", '"source" or "target"')
 
         def begin(request: Request) -> None:
-            desk = self._listener.runtime.desk
-            if wait.begins(request, lambda: desk.cancel(request.settle)):
-                (desk.scatter if call == "scatter()" else desk.gather)(tables, nodes, request.settle, keep)
+            coordinator = self._listener.runtime.coordinator
+            if wait.begins(request, lambda: coordinator.cancel(request.settle)):
+                (coordinator.scatter if call == "scatter()" else coordinator.gather)(
+                    tables, nodes, request.settle, keep
+                )
 
         try:
             with suppress(ClusterError):  # what keeps a node from it is said by the exchange

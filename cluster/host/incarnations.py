@@ -7,18 +7,18 @@ from exdbsql.cluster.host.runtime import Runtime
 from exdbsql.cluster.parameters import ClusterParams
 from exdbsql.cluster.replica.disk import LogDisk
 from exdbsql.cluster.replica.machine import CountedMachine
-from exdbsql.cluster.replica.membership_file import MarkerFile
+from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.cluster.state_machine import ExchangeStore
 from exdbsql.cluster.transport.handshake import check_size
 from exdbsql.cluster.transport.mpi_job import settled
 from exdbsql.cluster.transport.sockets import Sockets
 
 
-class Stays:
+class RuntimeFactory:
     """Makes them. Arguments are those of :class:`~exdbsql.cluster.host.node.ClusterNode`.
 
     Attributes:
-        params: how the node takes part, from the next stay on.
+        params: how the node takes part, from the next incarnation on.
     """
 
     def __init__(
@@ -26,7 +26,7 @@ class Stays:
         params: ClusterParams,
         machine: CountedMachine,
         store: ExchangeStore,
-        marker_file: MarkerFile,
+        marker_file: MembershipFile,
         disk: LogDisk | None,
         *,
         debug: bool,
@@ -44,7 +44,7 @@ class Stays:
     def begin(
         self, on_change: Callable[[], None], resumed: Runtime | None = None, *, founds: bool | None = None
     ) -> Runtime:
-        """The next stay, of the former one where that goes on. `on_change`, `founds`: see :class:`Runtime`."""
+        """The next incarnation, of the former one where that goes on. `on_change`, `founds`: see :class:`Runtime`."""
         return Runtime(
             self.params,
             self._machine,
@@ -60,7 +60,7 @@ class Stays:
         )
 
     def _read_disk(self) -> Saved | None:
-        """What the node's first stay in a cluster begins with. Each further one begins with nothing, but where it goes on with the
+        """What the node's first incarnation in a cluster begins with. Each further one begins with nothing, but where it goes on with the
         former: what that has left on the disk is not the log of this one."""
         if self._disk is None:
             return None

@@ -1,11 +1,12 @@
 """A leader that its own process keeps waiting hands over: ``gil_contention.py`` says when and to whom, this hears, tells and does it."""
 
 import logging
+import sys
 import time
-from typing import TYPE_CHECKING
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Final
 
-from exdbsql.cluster.host.gil_contention import Lateness
-from exdbsql.cluster.transport.frames import LATENESS
+from exdbsql.cluster.transport.frames import GIL_CONTENTION, REACH
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema.errors import ProtocolError
 
@@ -14,33 +15,116 @@ if TYPE_CHECKING:
 
 log = logging.getLogger("exdbsql.cluster")
 
+SAMPLES: Final = 25
+"""Of one window; one is taken at each tick."""
 
-class Succession:
-    """One stay's part in it; all calls come from the listener's thread.
+WINDOWS: Final = 2
+LATE: Final = 80
+"""From so many late samples in a hundred on a window counts as late. A thread that calculates makes all of them late; on a
+machine with too little of everything half of them may be."""
+
+BETTER: Final = 40
+"""So many less than the leader has a node that may be handed the leadership."""
+
+FRESH_S: Final = 3.0
+"""For how long another node's word counts, in s."""
+
+REST_S: Final = 10.0
+"""Between two hand-overs of this node, in s."""
+
+LEADERLESS_S: Final = 0.4
+"""For how long a node has no leader before it says so, in s: an election takes less, and so does it to connect with all."""
+
+INTERVAL_S: Final = 0.5
+"""Between two words of one node, or two hand-overs, in s."""
+
+
+class GilContention:
+    """What one node knows of it.
 
     Attributes:
-        lateness: what this node knows of its own, and of the others'.
+        percent: late samples of the last window, in a hundred.
+    """
+
+    def __init__(self) -> None:
+        self.percent = 0
+        self._taken = self._late = 0
+        self._windows = 0
+        self._rest_until = 0.0
+        self._others: dict[int, tuple[int, float]] = {}
+
+    def sample(self) -> bool:
+        """Give the interpreter's lock up, for long enough that another thread takes it, and see when it comes back;
+        whether that ends a window."""
+        begun = time.perf_counter()
+        time.sleep(0)
+        return self.count(time.perf_counter() - begun)
+
+    def count(self, waited_s: float) -> bool:
+        """One sample; whether it ends a window."""
+        self._taken += 1
+        self._late += waited_s > sys.getswitchinterval() / 2
+        if self._taken < SAMPLES:
+            return False
+        self.percent = 100 * self._late // self._taken
+        self._windows = self._windows + 1 if self.percent >= LATE else 0
+        self._taken = self._late = 0
+        return True
+
+    def hear(self, node_id: int, percent: int, now: float) -> None:
+        """Another node tells its `percent`."""
+        self._others[node_id] = (percent, now)
+
+    def forget(self, node_id: int) -> None:
+        """It is gone."""
+        self._others.pop(node_id, None)
+
+    def successor(self, ranks: Iterable[tuple[int, int]], now: float) -> int | None:
+        """To whom this node, which leads, should hand over now, or None.
+
+        Args:
+            ranks: (node id, rank) of members that could lead.
+            now: a clock's time, in s; the same clock as that of `hear`.
+        """
+        if self._windows < WINDOWS or now < self._rest_until:
+            return None
+        fit = []
+        for node_id, rank in ranks:
+            percent, heard = self._others.get(node_id, (100, 0.0))
+            if percent <= self.percent - BETTER and heard + FRESH_S >= now:
+                fit.append((rank, -percent, -node_id))
+        if not fit:
+            return None
+        self._rest_until = now + REST_S
+        return -max(fit)[2]
+
+
+class ContentionTransfer:
+    """One incarnation's part in it; all calls come from the listener's thread.
+
+    Attributes:
+        contention: what this node knows of its own, and of the others'.
     """
 
     def __init__(self, runtime: "Runtime") -> None:
-        self.lateness = Lateness()
+        self.contention = GilContention()
         self._runtime = runtime
-        self._voyages = 0
+        self._inline_commits = 0
 
     def look(self, now: float) -> None:
         """At each tick: measure, tell the others, and hand over where that is due. `now`: by `time.monotonic()`."""
         runtime = self._runtime
-        voyages, self._voyages = self._voyages, runtime.pump.helm.voyages
-        if voyages != self._voyages or not runtime.proposals.is_idle or not self.lateness.sample():
+        inline_commits, self._inline_commits = self._inline_commits, runtime.ready_loop.io_lock.inline_commits
+        if inline_commits != self._inline_commits or not runtime.proposals.is_idle or not self.contention.sample():
             return
         for node_id in runtime.connected():
-            runtime.send_control(node_id, [LATENESS, self.lateness.percent])
+            runtime.send_control(node_id, [GIL_CONTENTION, self.contention.percent])
         status = runtime.status
         if status.role != "leader" or not status.ready:
             return
         others = status.present - {runtime.node_id}
         voters = [(m.node_id, m.rank) for m in status.members if m.node_id in others and m.rank]
-        successor = self.lateness.successor(voters, now)
+        successor = self.contention.successor(voters, now)
         if successor is not None:
             log.info("node %d waits for its interpreter: node %d is to lead", runtime.node_id, successor)
             runtime.replica.transfer_leadership(successor)
@@ -49,4 +133,55 @@ class Succession:
         """Another node tells how late it is. Raises ProtocolError for garbage."""
         if len(frame) != 2 or type(frame[1]) is not int or not 0 <= frame[1] <= 100:
             raise ProtocolError("a share of late samples is a number from 0 to 100")
-        self.lateness.hear(node_id, frame[1], time.monotonic())
+        self.contention.hear(node_id, frame[1], time.monotonic())
+
+
+class ReachabilityTransfer:
+    """One incarnation's part in it; all calls come from the listener's thread. Times are those of `time.monotonic`, in s."""
+
+    def __init__(self, runtime: "Runtime") -> None:
+        self._runtime = runtime
+        self._report_at = self._rest_until = 0.0
+
+    def look(self, now: float) -> None:
+        """Now and then: whether a leader is all that this node lacks."""
+        status = self._runtime.status
+        if status.leader is not None or not status.has_quorum:
+            self._report_at = now + LEADERLESS_S
+        elif now >= self._report_at:
+            self._tell(self._runtime.connected(), now)
+
+    def _tell(self, to: list[int], now: float) -> None:
+        if self._is_too_soon(now):
+            return
+        runtime = self._runtime
+        reached = sorted({runtime.node_id, *runtime.connected()} - runtime.silences.keys())
+        for node_id in to:
+            runtime.send_control(node_id, [REACH, reached])
+
+    def _is_too_soon(self, now: float) -> bool:
+        if now < self._rest_until:
+            return True
+        self._rest_until = now + INTERVAL_S
+        return False
+
+    def received(self, node_id: int, frame: Frame) -> None:
+        """Another node tells whom it reaches. Raises ProtocolError for garbage."""
+        if len(frame) != 2 or type(frame[1]) is not list or any(type(one) is not int for one in frame[1]):
+            raise ProtocolError("whom a node reaches is a list of node ids")
+        leader, now = self._runtime.status.leader, time.monotonic()
+        if leader == self._runtime.node_id:
+            self._compare(node_id, frozenset(frame[1]), now)
+        elif leader is not None:
+            self._tell([leader], now)
+
+    def _compare(self, node_id: int, reached: frozenset[int], now: float) -> None:
+        """This node leads: hand over where the other one is a better place for that."""
+        replica = self._runtime.replica
+        voters = {member.node_id for member in self._runtime.status.members if member.rank}
+        reached, answering = reached & self._runtime.members(), replica.answering()
+        if node_id not in voters & answering or len(reached) <= len(answering) or self._is_too_soon(now):
+            return
+        missed = ", ".join(f"node {i}" for i in sorted(reached - answering))
+        log.warning("%s cannot be reached from here, but from node %d: that is to lead", missed, node_id)
+        replica.transfer_leadership(node_id)

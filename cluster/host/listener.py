@@ -1,7 +1,7 @@
 """The listener: the thread that called ``listen()``, its event loop, and the node's lives in clusters one after another.
 
-A node is in a cluster (a :class:`Runtime` runs), or detached (nothing runs, and letters are answered with an error), and
-goes from one to the other until it stops. Each stay in a cluster is a runtime of its own, with a new incarnation.
+A node is in a cluster (a :class:`Runtime` runs), or detached (nothing runs, and requests are answered with an error), and
+goes from one to the other until it stops. Each incarnation in a cluster is a runtime of its own, with a new incarnation.
 
 While it listens, the interpreter's switch interval is lowered to :data:`SWITCH_INTERVAL_S`: a busy thread of the
 application would otherwise keep each message waiting for 5 ms, and a commit needs several.
@@ -17,10 +17,10 @@ from exdbsql.cluster.host.proposals import DETACH
 from exdbsql.cluster.host.runtime import Runtime, carry_out
 from exdbsql.cluster.threads import callbacks
 from exdbsql.cluster.threads.descriptors import descriptors_of
-from exdbsql.cluster.threads.event_loop import HelmLoop, HelmSelector
-from exdbsql.cluster.threads.io_lock import Helm, get_ident
-from exdbsql.cluster.threads.polled_connections import Lines
-from exdbsql.cluster.threads.request_queue import Alarm, Mailbox, Request, Submission
+from exdbsql.cluster.threads.event_loop import ListenerLoop, ListenerSelector
+from exdbsql.cluster.threads.io_lock import IoLock, get_ident
+from exdbsql.cluster.threads.polled_connections import PolledConnections
+from exdbsql.cluster.threads.request_queue import Request, RequestQueue, Submission, WakeupQueue
 from exdbsql.cluster.threads.switch_interval import switch_interval
 from exdbsql.schema.errors import ClusterError, ClusterStoppedError, Error, InternalError
 
@@ -42,7 +42,7 @@ STATES = (
     "detached",
     "stopped",
 )
-"""In the order of a node's life; `waiting` is for other nodes, `recovering` from a restart, `catching up` with the log,
+"""In the order of a node's incarnation; `waiting` is for other nodes, `recovering` from a restart, `catching up` with the log,
 `held up` by a callback, `stopping` until all others want to stop, too."""
 
 _WORDS: Final = {"founded": "waiting", "asking": "recovering", "left": "stopped", "halted": "stopped"}
@@ -53,14 +53,14 @@ class Listener:
     """See the module.
 
     Attributes:
-        runtime: the node's stay in a cluster: the present one, or the last.
+        runtime: the node's incarnation in a cluster: the present one, or the last.
         is_detached: the node is in no cluster, by its own wish.
         is_over: `listen()` has returned.
-        alarm: wakes the threads whose commits have an outcome.
+        wakeups: wakes the threads whose commits have an outcome.
         since: when `has_quorum` last changed, by `time.monotonic()`, in s.
         state: what the node is doing, in one word or two; see :data:`STATES`.
         state_since: when that last changed, in s since the epoch.
-        join_anew: makes the next stay of a node that hears when it starts, or attaches, that it was taken off the list meanwhile.
+        join_anew: makes the next incarnation of a node that hears when it starts, or attaches, that it was taken off the list meanwhile.
     """
 
     def __init__(self, node_id: int, make_runtime: Callable[[Callable[[], None]], Runtime], detached: bool) -> None:
@@ -71,9 +71,9 @@ class Listener:
         self._attached_again = False
         self.state = "detached" if detached else "not listening"
         self.state_since = time.time()
-        self._mailbox = Mailbox()
-        self._helm, self._lines = Helm(), Lines()
-        self.alarm = Alarm()
+        self._request_queue = RequestQueue()
+        self._io_lock, self._polled = IoLock(), PolledConnections()
+        self.wakeups = WakeupQueue()
         self._thread: int | None = None
         self._loop: asyncio.AbstractEventLoop | None = None
         self.is_over = False
@@ -94,7 +94,7 @@ class Listener:
             self._thread = get_ident()
             self._changed.notify_all()
         switch_interval.lower(self, SWITCH_INTERVAL_S)
-        self._helm.lock.acquire()
+        self._io_lock.lock.acquire()
         try:
             with asyncio.Runner(loop_factory=self._make_loop) as runner:
                 runner.run(self._live())
@@ -103,25 +103,25 @@ class Listener:
             raise
         finally:
             switch_interval.restore(self)
-            self._helm.board(None)
+            self._io_lock.set_loop(None)
             self._end()
-            self._helm.abandon()
-            self._helm.timer = None
-            self._lines.close()
+            self._io_lock.abandon()
+            self._io_lock.timer = None
+            self._polled.close()
 
     def descriptors(self) -> list[int]:
         """Those that it has open; from any thread, also of a process that was forked meanwhile."""
-        return [*descriptors_of(self._loop), *self._lines.descriptors()]
+        return [*descriptors_of(self._loop), *self._polled.descriptors()]
 
     def _make_loop(self) -> asyncio.AbstractEventLoop:
-        loop = HelmLoop(HelmSelector(self._helm, self._lines, self._mailbox))
-        self._helm.board(loop)
+        loop = ListenerLoop(ListenerSelector(self._io_lock, self._polled, self._request_queue))
+        self._io_lock.set_loop(loop)
         self._loop = loop
         return loop
 
     def _end(self) -> None:
         self.is_over = True
-        self._mailbox.close()
+        self._request_queue.close()
         self.note_change()
 
     async def _live(self) -> None:
@@ -138,13 +138,13 @@ class Listener:
                 return
 
     async def _live_in_cluster(self) -> None:
-        """One stay. An attach that the cluster refuses leaves the node detached, as it was before."""
+        """One incarnation. An attach that the cluster refuses leaves the node detached, as it was before."""
         try:
-            await self.runtime.run(self._mailbox, self.alarm, self._helm, self._lines)
+            await self.runtime.run(self._request_queue, self.wakeups, self._io_lock, self._polled)
             while self.join_anew is not None and self.runtime.departure.was_unasked:
                 self.runtime.part_from_all()
                 self.runtime = self.join_anew()
-                await self.runtime.run(self._mailbox, self.alarm, self._helm, self._lines)
+                await self.runtime.run(self._request_queue, self.wakeups, self._io_lock, self._polled)
         except Error as error:
             if not self._attached_again or self.runtime.was_ready:
                 raise
@@ -156,19 +156,21 @@ class Listener:
     async def _wait_detached(self) -> None:
         """Until `go_on` is called, after `enter` or without it."""
         self._go_on.clear()
-        self._mailbox.attach(asyncio.get_running_loop(), self._open_letters_detached)
+        self._request_queue.attach(asyncio.get_running_loop(), self._handle_requests_detached)
         await self._go_on.wait()
 
-    def _open_letters_detached(self) -> None:
+    def _handle_requests_detached(self) -> None:
         if not self.is_detached:
-            return  # `enter` was called: the new runtime opens them, when it takes the mailbox over
-        requests = self._mailbox.take_requests()
-        for submission in self._mailbox.take_commands():
+            return  # `enter` was called: the new runtime opens them, when it takes the request queue over
+        requests = self._request_queue.take_requests()
+        for submission in self._request_queue.take_commands():
             # where the node left by its own wish, the database sends no commits any more: this is one that it sent before it knew
             submission.settle(self.detached_error(runs_again=self.runtime.proposals.ended_by == DETACH))
         for request in requests:
             if not self.is_detached:
-                self._mailbox.put(request)  # the one before has ended that: the new runtime opens what came behind it
+                self._request_queue.put(
+                    request
+                )  # the one before has ended that: the new runtime opens what came behind it
             elif request.detached_too:
                 carry_out(request)
             else:
@@ -243,7 +245,7 @@ class Listener:
     def is_current_thread(self) -> bool:
         """Whether the caller is a callback, or something else in the loop, or runs inside of a commit of its own thread."""
         own = get_ident()
-        return (own == self._thread and not self.is_over) or own == self._helm.steersman
+        return (own == self._thread and not self.is_over) or own == self._io_lock.inline_thread
 
     def refuse_in_callback(self, call: str) -> None:
         """Raise ClusterError if the caller is a callback; `call` names what it wanted."""
@@ -265,10 +267,10 @@ class Listener:
         """
         if self._thread is not None:
             return
-        patience = UNHEARD_S if timeout is None else min(timeout, UNHEARD_S)
-        if not self.wait_until(lambda: self._thread is not None, patience):
+        max_wait = UNHEARD_S if timeout is None else min(timeout, UNHEARD_S)
+        if not self.wait_until(lambda: self._thread is not None, max_wait):
             raise ClusterError(
-                f"{call} needs the node's listener: nobody has called listen() within {patience:g} s",
+                f"{call} needs the node's listener: nobody has called listen() within {max_wait:g} s",
                 hint="Call listen() in a thread of its own; it returns when the cluster stops.",
             )
 
@@ -282,39 +284,41 @@ class Listener:
             retryable=runs_again,
         )
 
-    def put(self, letter: Submission | Request) -> None:
+    def put(self, item: Submission | Request) -> None:
         """Give the loop something to do."""
-        self._mailbox.put(letter)
+        self._request_queue.put(item)
 
     def leave(self, submission: Submission) -> None:
-        """Begin a commit without waiting or steering, for a fiber: whoever waits at the helm is woken, where no answers are due that will,
+        """Begin a commit without waiting or committing inline, for a fiber: whoever waits under the I/O lock is woken, where no answers are due that will,
         and once for all commits until it looks."""
-        mailbox, bell = self._mailbox, self._lines.bell
-        mailbox.leave(submission)
-        if bell is None or self._lines.crew is None:
-            mailbox.wake()
-        elif not (mailbox.expecting or mailbox.rung):
-            mailbox.rung = True
-            bell.ring()
+        request_queue, self_pipe = self._request_queue, self._polled.self_pipe
+        request_queue.leave(submission)
+        if self_pipe is None or self._polled.handler is None:
+            request_queue.wake()
+        elif not (request_queue.expecting or request_queue.notified):
+            request_queue.notified = True
+            self_pipe.notify()
 
     def carry_through(self, submission: Submission) -> None:
         """Begin a commit, and take it as far as this thread may; then it has an outcome, or others go on with it."""
-        mailbox, lock = self._mailbox, self._helm.lock
-        if not self._helm.may_steer():
+        request_queue, lock = self._request_queue, self._io_lock.lock
+        if not self._io_lock.may_commit_inline():
             # Nor take the lock for a moment: Ctrl-C may hit the main thread between that and the release.
-            mailbox.put(submission)
+            request_queue.put(submission)
             return
-        mailbox.leave(submission)
-        voyage: Submission | None = submission
-        while not self._helm.away and lock.acquire(False):  # who is away looks into the mailbox afterwards
+        request_queue.leave(submission)
+        inline_loop: Submission | None = submission
+        while not self._io_lock.inline and lock.acquire(
+            False
+        ):  # an inline committer looks into the request queue afterwards
             runtime = self.runtime
-            if not runtime.pump.can_be_steered:
+            if not runtime.ready_loop.can_commit_inline:
                 lock.release()
-                mailbox.wake()
+                request_queue.wake()
                 return
-            runtime.pump.steer(voyage)
-            voyage = None
-            if not mailbox.has_submissions:
+            runtime.ready_loop.commit_inline(inline_loop)
+            inline_loop = None
+            if not request_queue.has_submissions:
                 return
 
     def call(
@@ -331,7 +335,7 @@ class Listener:
         self.wait_heard(call, timeout)
         self.refuse_when_over()
         request = Request(action, detached_too)
-        self._mailbox.put(request)
+        self._request_queue.put(request)
         if not request.wait(timeout):
             raise ClusterError(f"{call} had no result within {timeout} s", retryable=True)
         if isinstance(request.result, ClusterStoppedError | InternalError):

@@ -2,7 +2,7 @@
 
 One thread of the application calls `listen()`, and is the listener from then on: an asyncio loop (``listener.py``) with
 everything of ``runtime.py`` in it. All other threads call the rest, here, in ``exchange_calls.py`` and in ``operator_calls.py``. Calls that wait
-sleep on a lock of their own and cost the listener one letter (``cluster/threads/request_queue.py``); calls that only look read values that the listener replaces and never
+sleep on a lock of their own and cost the listener one request (``cluster/threads/request_queue.py``); calls that only look read values that the listener replaces and never
 changes.
 
 From a callback (which runs in the listener) only `info()` and `active_nodes()` may be called: anything that waits
@@ -23,7 +23,7 @@ from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.host.attachment import Attachment, refuse_another_cluster
 from exdbsql.cluster.host.barrier import BarrierCall
 from exdbsql.cluster.host.exchange_calls import ExchangeCalls
-from exdbsql.cluster.host.incarnations import Stays, usable
+from exdbsql.cluster.host.incarnations import RuntimeFactory, usable
 from exdbsql.cluster.host.listener import Listener
 from exdbsql.cluster.host.operator_calls import OperatorCalls
 from exdbsql.cluster.host.proposal_timeout import GRACE_S
@@ -34,7 +34,7 @@ from exdbsql.cluster.information import ClusterInfo, ClusterState, MemberInfo, N
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow, ModeMask, wrong
 from exdbsql.cluster.replica.disk import LogDisk
 from exdbsql.cluster.replica.machine import CountedMachine
-from exdbsql.cluster.replica.membership_file import MarkerFile
+from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.cluster.replica.reports import members_of, no_quorum_error, read_transaction_id, report_of, state_of
 from exdbsql.cluster.replica.status import ReplicaStatus
 from exdbsql.cluster.state_machine import ExchangeStore, StateMachine
@@ -55,7 +55,7 @@ COMMAND_LIMIT: Final = FRAME_LIMIT // 4
 """Bytes of the largest command: it must fit into a frame, with what goes around it."""
 
 SHORT_S: Final = 0.1
-"""Whoever has less time than this, in s, does not steer: it may take a while until somebody takes the helm over."""
+"""Whoever has less time than this, in s, does not commit inline: it may take a while until somebody takes the I/O lock over."""
 
 _RAISED: Final = (ClusterError, CommitOutcomeUnknownError)
 """Results that are errors of the cluster itself."""
@@ -68,7 +68,7 @@ class ClusterNode:
         params: how it takes part.
         state_machine: the replicated part of the database.
         exchange_store: its DISTRIBUTED tables.
-        state_dir: folder for the marker (DESIGN.md, R8).
+        state_dir: folder for the marker (R8).
         debug: check after every turn what must hold; where it does not, the node stops.
         disk: where a durable node keeps its part of the log. What it holds is applied to `state_machine`, which is as it was
             when the log began, before this returns. All nodes of a cluster have one, or none.
@@ -104,20 +104,20 @@ class ClusterNode:
         params = usable(params)
         self.node_id = params.nodeId
         self._machine = CountedMachine(params.nodeId, state_machine, synchronised, first_command)
-        self._stays = Stays(
-            params, self._machine, exchange_store, MarkerFile(state_dir, params.nodeId), disk, debug=debug
+        self._runtimes = RuntimeFactory(
+            params, self._machine, exchange_store, MembershipFile(state_dir, params.nodeId), disk, debug=debug
         )
         first_state = list(self._machine.snapshot())
         detached = bool(params.mode_mask & ModeMask.START_DETACHED)
-        self._listener = Listener(self.node_id, self._stays.begin, detached)
+        self._listener = Listener(self.node_id, self._runtimes.begin, detached)
         self._machine.committed = self._machine.rolled_back = 0  # what the disk held was counted in former lives
-        self._attachment = Attachment(self._listener, self._machine, self._stays, first_state)
+        self._attachment = Attachment(self._listener, self._machine, self._runtimes, first_state)
         self.exchange = ExchangeCalls(self._listener, self.wait_applied_everywhere)
         self.operator = OperatorCalls(self._listener)
         self._trace_if_told()
 
     def _trace_if_told(self) -> None:
-        is_told = bool(self._stays.params.mode_mask & ModeMask.DEBUG_OUTPUT)
+        is_told = bool(self._runtimes.params.mode_mask & ModeMask.DEBUG_OUTPUT)
         TRACING.ask(self, wanted=is_told and not self._listener.is_over)
 
     @property
@@ -195,7 +195,7 @@ class ClusterNode:
                 sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED,
                 hint="Commit in smaller parts.",
             )
-        submission = Submission(command, self._listener.alarm)
+        submission = Submission(command, self._listener.wakeups)
         try:
             if submission.of_fiber:
                 self._listener.leave(submission)
@@ -221,7 +221,7 @@ class ClusterNode:
         self._listener.put(Request(lambda request: self._runtime.proposals.give_up(submission, why)))
 
     def ask(self, command: bytes) -> object:
-        """As `submit`, for a thread that an exception of another thread may hit meanwhile: it does not steer, and nobody's
+        """As `submit`, for a thread that an exception of another thread may hit meanwhile: it does not commit inline, and nobody's
         being woken depends on it. Every error comes back as a value.
 
         Raises:
@@ -473,14 +473,14 @@ class ClusterNode:
         """
         if params is not None and params.nodeId != self.node_id:
             raise wrong("nodeId", f"{params.nodeId} is not the id of this node, {self.node_id}")
-        former = self._stays.params
+        former = self._runtimes.params
         self._attachment.attach(params, timeout, before_replacing, takes_another=takes_another)
         self._trace_if_told()
         try:
             self.wait_ready(timeout)
         except Error:
             if self.is_detached:  # it was refused with these, so they are not those "as before" of the next call
-                self._stays.params = former
+                self._runtimes.params = former
                 self._trace_if_told()
             raise
 
@@ -520,7 +520,7 @@ class ClusterNode:
     def active_nodes(self) -> list[NodeInfo]:
         """The members that are connected, this node included, in order of id. May be called from callbacks."""
         if self._listener.is_over or self.is_detached:
-            own = self._stays.params.nodes[self.node_id]
+            own = self._runtimes.params.nodes[self.node_id]
             return [NodeInfo(self.node_id, own.addr, own.qrank)] if self.is_detached else []
         return [NodeInfo(m.node_id, m.addr, m.qrank) for m in self.members() if m.state == "active"]
 
@@ -551,7 +551,7 @@ class ClusterNode:
         return f"this node takes no more commits: {ended_by}" if ended_by else ""
 
     def _configured(self) -> list[Member]:
-        return [Member(node_id, node.addr, node.qrank) for node_id, node in enumerate(self._stays.params.nodes)]
+        return [Member(node_id, node.addr, node.qrank) for node_id, node in enumerate(self._runtimes.params.nodes)]
 
     def cluster_state(self) -> ClusterState:
         """What this node is doing in its cluster."""

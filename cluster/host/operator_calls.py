@@ -48,7 +48,7 @@ class OperatorCalls:
                 request.settle(answer)
             except Error as error:  # this node has left, or was told to
                 request.settle(error)
-            self._listener.runtime.pump.schedule_pump()
+            self._listener.runtime.ready_loop.schedule_run()
 
         result = self._listener.call("force_go_on()", force)
         if isinstance(result, Error):
@@ -96,13 +96,13 @@ class OperatorCalls:
     ) -> None:
         """What is not decided in time is taken back: nobody expects it any more, and it could undo what was decided since."""
         runtime = self._listener.runtime
-        patience_s = math.inf if timeout is None else timeout
+        timeout_s = math.inf if timeout is None else timeout
         begun = time.monotonic()
 
         def begin(request: Request) -> None:
             def is_over() -> bool:
-                if not done(runtime.replica) and time.monotonic() >= begun + patience_s:
-                    request.settle(membership_changes.give_up(runtime.replica, node_id, patience_s))
+                if not done(runtime.replica) and time.monotonic() >= begun + timeout_s:
+                    request.settle(membership_changes.give_up(runtime.replica, node_id, timeout_s))
                 return request.done or done(runtime.replica)
 
             try:

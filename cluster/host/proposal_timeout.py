@@ -3,7 +3,7 @@
 import asyncio
 from typing import Final
 
-from exdbsql.cluster.host.ready_loop import Pump
+from exdbsql.cluster.host.ready_loop import ReadyLoop
 from exdbsql.schema.errors import NoQuorumError
 
 GRACE_S: Final = 1.0
@@ -17,16 +17,16 @@ LONGEST_LOOK_S: Final = 0.5
 """No more than this counts between two looks, in s: a process that was paused has had no leader only since it runs again."""
 
 
-class Patience:
-    """That of one stay in a cluster. Times are the loop's, in s."""
+class ProposalTimeout:
+    """That of one incarnation in a cluster. Times are the loop's, in s."""
 
-    def __init__(self, pump: Pump) -> None:
-        self._pump = pump
+    def __init__(self, ready_loop: ReadyLoop) -> None:
+        self._ready_loop = ready_loop
         self._leaderless_s = self._looked_at = 0.0
         self._quorum_changes = 0
 
     def begin(self, now: float) -> None:
-        """The stay begins: there is time to elect somebody."""
+        """The incarnation begins: there is time to elect somebody."""
         self._leaderless_s, self._looked_at = 0.0, now
 
     def quorum_changed(self, has_quorum: bool) -> None:
@@ -37,13 +37,13 @@ class Patience:
 
     def _give_up_without_quorum(self, loss: int) -> None:
         """The quorum was lost so long ago. One that came back, and was lost again, has its time from then on."""
-        replica = self._pump.replica
-        if loss != self._quorum_changes or replica.has_quorum() or self._pump.ended:
+        replica = self._ready_loop.replica
+        if loss != self._quorum_changes or replica.has_quorum() or self._ready_loop.ended:
             return
-        self._pump.proposals.give_up_all(self._why_none(), NoQuorumError)
+        self._ready_loop.proposals.give_up_all(self._why_none(), NoQuorumError)
 
     def _why_none(self) -> str:
-        return f"no quorum: {self._pump.replica.quorum_report().text}"
+        return f"no quorum: {self._ready_loop.replica.quorum_report().text}"
 
     def look(self, leader: int | None, now: float, why_none: str = "") -> None:
         """Now and then: who leads; or why nobody may, in words."""
@@ -54,5 +54,5 @@ class Patience:
         self._leaderless_s += min(passed_s, LONGEST_LOOK_S)
         if self._leaderless_s > LEADERLESS_S:
             why = f"this node has had no leader for {self._leaderless_s:.0f} s" + (why_none and f"; {why_none}")
-            has_quorum = self._pump.replica.has_quorum()
-            self._pump.proposals.give_up_all(why if has_quorum else self._why_none(), NoQuorumError)
+            has_quorum = self._ready_loop.replica.has_quorum()
+            self._ready_loop.proposals.give_up_all(why if has_quorum else self._why_none(), NoQuorumError)

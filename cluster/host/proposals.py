@@ -41,10 +41,10 @@ def _tell(waiter: Submission | Settle, result: object) -> None:
 
 
 class Proposals:
-    """The proposals of one replica. All calls come from whoever has the helm.
+    """The proposals of one replica. All calls come from whoever holds the I/O lock.
 
     Attributes:
-        ended_by: why this node's stay in its cluster ends, and nothing more is taken; "" before that.
+        ended_by: why this node's incarnation in its cluster ends, and nothing more is taken; "" before that.
     """
 
     def __init__(self, replica: Replica) -> None:
@@ -105,28 +105,28 @@ class Proposals:
         self._waiting[number] = settle
         self._asked.add(number)
 
-    def settle(self, outcomes: list[tuple[int, object]], *, away: bool = False) -> list[tuple[int, object]]:
+    def settle(self, outcomes: list[tuple[int, object]], *, inline: bool = False) -> list[tuple[int, object]]:
         """The replica has found these.
 
         Args:
             outcomes: by number.
-            away: this is not the listener's thread.
+            inline: this is not the listener's thread.
 
         Returns:
             Those that are to be settled there, and still wait: what is no command has its answer dealt with by the node.
         """
-        ashore = []
+        deferred = []
         for number, result in outcomes:
             if self._asked and number in self._asked:
-                if away:
-                    ashore.append((number, result))
+                if inline:
+                    deferred.append((number, result))
                     continue
                 self._asked.discard(number)
             waiter = self._waiting.get(number)
             if waiter is not None:
                 del self._waiting[number]
                 _tell(waiter, result)
-        return ashore
+        return deferred
 
     def forget(self, number: int) -> bool:
         """Nobody waits for this any longer, and it stays proposed. Whether somebody did."""

@@ -1,18 +1,18 @@
-"""What turns a node's stay in its cluster: commands into the replica, and what the replica wants done out of it.
+"""What turns a node's incarnation in its cluster: commands into the replica, and what the replica wants done out of it.
 
-All of it happens at the helm (``cluster/threads/io_lock.py``), in whatever thread has that:
+All of it happens under the I/O lock (``cluster/threads/io_lock.py``), in whatever thread has that:
 
-1. `work` hears what the lines bring, takes all commands that application threads have put into the mailbox, and gives them to
+1. `work` hears what the polled connections bring, takes all commands that application threads have put into the request queue, and gives them to
    the replica (at once, or gathered by the window).
 2. It takes one `Ready` from the replica and carries it out in the order of its fields: marker, disk, messages, outcomes,
    events. Everything that happened in one turn travels together, and is synced together.
-3. An outcome wakes the application thread that waits for it, if that is not the one that steers.
+3. An outcome wakes the application thread that waits for it, if that is not the one that drives the node.
 
 Which commands leave together decides what a commit costs, for a round of messages costs the same for one as for a
 hundred. So there is one round of this node's at a time, two where rounds are slow (:data:`SLOW_S`), and as many as there are
 commits where the others are far: to wait for a round would take longer there than to send another. And when it ends, and its
-threads are woken one after another (``Alarm``), those that come again first do not leave by themselves: the next round
-begins when the last of them is awake, and has told so by the bell of the lines. For others than that nobody waits, and
+threads are woken one after another (``WakeupQueue``), those that come again first do not leave by themselves: the next round
+begins when the last of them is awake, and has told so by the bell of the polled connections. For others than that nobody waits, and
 for the next of these :data:`GATHER_S` at most.
 
 Events, and answers to what is no command, are the owner's, in the listener's thread.
@@ -27,17 +27,17 @@ from exdbsql.cluster.core import ready as core_ready
 from exdbsql.cluster.core.entries import Append
 from exdbsql.cluster.core.message_codec import to_wire
 from exdbsql.cluster.core.messages import Message
-from exdbsql.cluster.host.apply_wait import Everywhere
+from exdbsql.cluster.host.apply_wait import ApplyWait
 from exdbsql.cluster.host.proposals import Proposals
 from exdbsql.cluster.host.window import Window
 from exdbsql.cluster.parameters import ClusterWindow
-from exdbsql.cluster.replica.disk import DiskKeeper
-from exdbsql.cluster.replica.membership_file import MarkerFile
+from exdbsql.cluster.replica.disk import DiskWriter
+from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.cluster.replica.replica import Replica
-from exdbsql.cluster.threads.io_lock import Helm
-from exdbsql.cluster.threads.polled_connections import Events, Lines
-from exdbsql.cluster.threads.request_queue import Alarm, Mailbox, Submission
-from exdbsql.cluster.transport.channels import Lanes
+from exdbsql.cluster.threads.io_lock import IoLock
+from exdbsql.cluster.threads.polled_connections import Events, PolledConnections
+from exdbsql.cluster.threads.request_queue import RequestQueue, Submission, WakeupQueue
+from exdbsql.cluster.transport.channels import ChannelSelector
 from exdbsql.cluster.transport.frames import CONSENSUS
 from exdbsql.cluster.transport.tcp import TcpTransport
 from exdbsql.schema.errors import Error, InternalError
@@ -56,17 +56,17 @@ SLOW_S: Final = 0.02
 GATHER_S: Final = 0.001
 """For how long submissions wait, at most, for the next one of the threads that are being woken to be awake, in s."""
 
-STEER_S: Final = 0.002
+INLINE_COMMIT_S: Final = 0.002
 """For how long a committing thread waits for an answer before it looks around, in s."""
 
 NEWS_S: Final = 0.002
 """For how long followers may be left without the news that something is committed, where none of them waits for it, in s."""
 
 
-class PumpOwner(Protocol):
+class ReadyLoopOwner(Protocol):
     """Whose life this is."""
 
-    everywhere: Everywhere
+    apply_wait: ApplyWait
 
     def finish(self, failure: Error | None = None) -> None:
         """End it soon."""
@@ -77,15 +77,15 @@ class PumpOwner(Protocol):
         ...
 
 
-class Pump:
+class ReadyLoop:
     """See the module.
 
     Attributes:
         window: gathers commands.
         is_far: whether the network takes most of the time that a commit takes.
-        helm, lines, mailbox, alarm: the listener's; others, which nobody uses, before the node's life has begun.
+        io_lock, polled, request_queue, wakeups: the listener's; others, which nobody uses, before the node's incarnation has begun.
         transport: None before that.
-        ended: the node's life is over, and nothing is done any more.
+        ended: the node's incarnation is over, and nothing is done any more.
     """
 
     def __init__(
@@ -93,18 +93,18 @@ class Pump:
         node_id: int,
         replica: Replica,
         proposals: Proposals,
-        marker_file: MarkerFile,
-        owner: PumpOwner,
+        marker_file: MembershipFile,
+        owner: ReadyLoopOwner,
         window: ClusterWindow,
-        may_be_steered: bool,
-        disk: DiskKeeper | None = None,
+        inline_allowed: bool,
+        disk: DiskWriter | None = None,
     ) -> None:
-        """`may_be_steered`: neither asyncio nor the application has a part in commits. `disk`: a durable node's."""
+        """`inline_allowed`: neither asyncio nor the application has a part in commits. `disk`: a durable node's."""
         self.replica = replica
         self.proposals = proposals
         self.window = Window(window, self.submit_all, self._later)
-        self.mailbox, self.alarm = Mailbox(), Alarm()
-        self.helm, self.lines = Helm(), Lines()
+        self.request_queue, self.wakeups = RequestQueue(), WakeupQueue()
+        self.io_lock, self.polled = IoLock(), PolledConnections()
         self.transport: TcpTransport | None = None
         self.is_far = False
         self.ended = False
@@ -112,44 +112,44 @@ class Pump:
         self._marker_file = marker_file
         self._disk = disk
         self._owner = owner
-        self._lanes = Lanes(replica.core.leading)
-        self._everywhere = owner.everywhere
-        self._may_be_steered = may_be_steered
-        self._at_work = self._pump_due = False
+        self._channels = ChannelSelector(replica.core.leading)
+        self._apply_wait = owner.apply_wait
+        self._inline_allowed = inline_allowed
+        self._at_work = self._run_due = False
         self._news_behind, self._news_at = 0, 0.0
         self._gather_until: float | None = None
         self._gathered_at = 0
         self._cut_at = 0.0
 
     def _later(self, action: Callable[[float], None], argument: float) -> None:
-        """`Helm.later`, of the helm that the node's life is given."""
-        self.helm.later(action, argument)
+        """`IoLock.later`, of the I/O lock that the node's incarnation is given."""
+        self.io_lock.later(action, argument)
 
     def submit_all(self, submissions: list[Submission]) -> None:
         """Give the commands of one window to the replica."""
         self.proposals.submit(submissions)
         if not self._at_work:
-            self.pump()
+            self.run()
 
     @property
-    def can_be_steered(self) -> bool:
+    def can_commit_inline(self) -> bool:
         """Whether a committing thread may carry its commit through by itself. Not where asyncio has a part in it, or the
         application: its callbacks run in the listener's thread."""
-        return self._may_be_steered and self.lines.crew is self and not self.window.is_on
+        return self._inline_allowed and self.polled.handler is self and not self.window.is_on
 
-    def steer(self, submission: Submission | None = None) -> None:
-        """In a committing thread that has just got the helm, and gives it back by this: carry a commit through, as far as
-        the listener's thread lets us; without one, look into the mailbox once."""
-        helm, lines = self.helm, self.lines
-        helm.begin_voyage()
+    def commit_inline(self, submission: Submission | None = None) -> None:
+        """In a committing thread that has just got the I/O lock, and gives it back by this: carry a commit through, as far as
+        the listener's thread lets us; without one, look into the request queue once."""
+        io_lock, polled = self.io_lock, self.polled
+        io_lock.begin_inline_commit()
         try:
             if submission is None:
                 self.work([])
             else:
                 submission.awake = True
                 self.work([])
-                while not (submission.done or helm.wanted or self.ended):
-                    events = lines.wait(STEER_S if self._gather_until is None else GATHER_S)
+                while not (submission.done or io_lock.wanted or self.ended):
+                    events = polled.wait(INLINE_COMMIT_S if self._gather_until is None else GATHER_S)
                     if not events and self.replica.owes_news():
                         self.replica.tell()  # those who should have answered do not: others may
                     self.work(events)
@@ -161,19 +161,19 @@ class Pump:
             if not isinstance(problem, Exception):
                 raise
         finally:
-            helm.end_voyage()
+            io_lock.end_inline_commit()
 
     def _open_commands(self) -> None:
         """Take the commands that may leave now: all, or none while answers are due, or others are about to come."""
-        mailbox = self.mailbox
-        mailbox.rung = False  # before the commands are looked at: whoever leaves one afterwards rings again
-        wait = not self.window.is_on and (self._expects_answers() or (not mailbox.is_empty and self._gathers()))
-        if not wait and not mailbox.is_empty:
+        request_queue = self.request_queue
+        request_queue.notified = False  # before the commands are looked at: whoever leaves one afterwards rings again
+        wait = not self.window.is_on and (self._expects_answers() or (not request_queue.is_empty and self._gathers()))
+        if not wait and not request_queue.is_empty:
             self._cut_at = time.monotonic()
-            self.window.add(mailbox.take_commands())
-            self.pump()
+            self.window.add(request_queue.take_commands())
+            self.run()
             wait = not self.window.is_on and self._expects_answers()
-        mailbox.expecting = wait
+        request_queue.expecting = wait
 
     def _expects_answers(self) -> bool:
         """Whether groups are on their way, and another one should not follow them yet."""
@@ -184,41 +184,41 @@ class Pump:
 
     def _gathers(self) -> bool:
         """Whether threads are being woken, which is worth waiting for: those in a loop of commits come again at once."""
-        alarm = self.alarm
-        alarm.awaited = True  # before `waking` is read: whoever resets that looks here afterwards
-        if alarm.waking and self.lines.bell is not None:
+        wakeups = self.wakeups
+        wakeups.awaited = True  # before `waking` is read: whoever resets that looks here afterwards
+        if wakeups.waking and self.polled.self_pipe is not None:
             now = time.monotonic()
-            if self._gather_until is None or alarm.woken != self._gathered_at:
-                self._gather_until, self._gathered_at = now + GATHER_S, alarm.woken
+            if self._gather_until is None or wakeups.woken != self._gathered_at:
+                self._gather_until, self._gathered_at = now + GATHER_S, wakeups.woken
             if now < self._gather_until:
                 return True
-        alarm.awaited = False
+        wakeups.awaited = False
         self._gather_until = None
         return False
 
     def work(self, events: Events) -> None:
-        """At the helm: hear what the lines bring, open the letters with commands, and do what follows."""
+        """Under the I/O lock: hear what the polled connections bring, open the requests with commands, and do what follows."""
         assert self.transport is not None
         turn = self.transport.turn
         turn.hold()
         self._at_work = True
         try:
             if events:
-                self.lines.hear(events)
-            self.pump()
+                self.polled.hear(events)
+            self.run()
             self._open_commands()
         finally:
             self._at_work = False
             turn.let_go()
 
-    def schedule_pump(self) -> None:
-        """Pump once more in this turn, however much has happened."""
-        if not (self._pump_due or self._at_work):
-            self._pump_due = True
-            self.helm.later(self.pump)
+    def schedule_run(self) -> None:
+        """Run once more in this turn, however much has happened."""
+        if not (self._run_due or self._at_work):
+            self._run_due = True
+            self.io_lock.later(self.run)
 
-    def pump(self) -> None:
-        self._pump_due = False
+    def run(self) -> None:
+        self._run_due = False
         while not self.ended and self.replica.has_ready():
             try:
                 self._carry_out(self.replica.ready())
@@ -257,26 +257,26 @@ class Pump:
             self._send(ready.messages)
         if ready.outcomes:
             self._settle(ready.outcomes)
-        self._everywhere.advance()
+        self._apply_wait.advance()
         if ready.events:
-            if self.helm.away:
-                self.helm.later(self._owner.take_events, ready.events)
+            if self.io_lock.inline:
+                self.io_lock.later(self._owner.take_events, ready.events)
             else:
                 self._owner.take_events(ready.events)
 
     def _settle(self, outcomes: list[tuple[int, object]]) -> None:
         """Wake those who wait."""
-        alarm = self.alarm
-        alarm.held = True
+        wakeups = self.wakeups
+        wakeups.held = True
         try:
-            ashore = self.proposals.settle(outcomes, away=self.helm.away)
+            deferred = self.proposals.settle(outcomes, inline=self.io_lock.inline)
         finally:
-            alarm.held = False
-            alarm.ring()
-        if not self._at_work:  # asyncio has heard them: it looks into the mailbox before it waits again
-            self.mailbox.expecting = False
-        if ashore:
-            self.helm.later(self.proposals.settle, ashore)
+            wakeups.held = False
+            wakeups.notify()
+        if not self._at_work:  # asyncio has heard them: it looks into the request queue before it waits again
+            self.request_queue.expecting = False
+        if deferred:
+            self.io_lock.later(self.proposals.settle, deferred)
 
     def _send(self, outgoing: list[tuple[int, Message]]) -> None:
         """All messages of a turn; what several nodes are told alike is packed once."""
@@ -288,7 +288,7 @@ class Pump:
             is_repeated = isinstance(message, Append) and isinstance(packed, Append) and message.repeats(packed)
             if message is not packed and not is_repeated:
                 packed, data = message, transport.pack([CONSENSUS, to_wire(message)])
-            transport.send_packed(to, data, self._lanes.choose(to, message, len(data)), may_drop=True)
+            transport.send_packed(to, data, self._channels.choose(to, message, len(data)), may_drop=True)
         transport.turn.flush()
 
     def before_waiting(self) -> float | None:
@@ -323,4 +323,4 @@ class Pump:
         """Somebody waits for all nodes: a leader does not leave followers without the news."""
         if self.replica.owes_news():
             self.replica.tell()
-            self.schedule_pump()
+            self.schedule_run()

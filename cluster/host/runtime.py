@@ -1,6 +1,6 @@
-"""One node's life in its cluster: replica, transport and exchange desk, and what joins them.
+"""One node's incarnation in its cluster: replica, transport and exchange coordinator, and what joins them.
 
-Commits go through the pump (``ready_loop.py``), in whatever thread has the helm. All else is here, in the listener's thread: the beginning
+Commits go through the Ready loop (``ready_loop.py``), in whatever thread holds the I/O lock. All else is here, in the listener's thread: the beginning
 and the end, time, what the application asks besides commits, what other nodes say. What is a subject of its own has a module, and is held here: see the
 attributes of :class:`Runtime`. `status`, `silences`, `failure` and `traffic` are read by other threads: they are replaced, never changed.
 """
@@ -17,36 +17,35 @@ from zlib import crc32
 from exdbsql.cluster.core import ready as core_ready
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.message_codec import from_wire
-from exdbsql.cluster.exchange.coordinator import ExchangeDesk
+from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
 from exdbsql.cluster.features import MemberLevels
 from exdbsql.cluster.host.admission import Admission
-from exdbsql.cluster.host.apply_wait import Everywhere
+from exdbsql.cluster.host.apply_wait import ApplyWait
 from exdbsql.cluster.host.departure import Departure
-from exdbsql.cluster.host.leader_transfer import Succession
-from exdbsql.cluster.host.proposal_timeout import Patience
+from exdbsql.cluster.host.leader_transfer import ContentionTransfer, ReachabilityTransfer
+from exdbsql.cluster.host.proposal_timeout import ProposalTimeout
 from exdbsql.cluster.host.proposals import CLOSE, Proposals
-from exdbsql.cluster.host.reachability import Reach
-from exdbsql.cluster.host.ready_loop import TICK_S, Pump
+from exdbsql.cluster.host.ready_loop import TICK_S, ReadyLoop
 from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
-from exdbsql.cluster.replica.disk import DiskKeeper, LogDisk
+from exdbsql.cluster.replica.disk import DiskWriter, LogDisk
 from exdbsql.cluster.replica.machine import CountedMachine
-from exdbsql.cluster.replica.membership_file import MarkerFile
+from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.cluster.replica.replica import Replica, ReplicaConfig
 from exdbsql.cluster.replica.reports import why_no_leader
 from exdbsql.cluster.replica.status import ReplicaStatus
 from exdbsql.cluster.state_machine import ExchangeStore, Origin
 from exdbsql.cluster.threads import callbacks
-from exdbsql.cluster.threads.io_lock import Helm
-from exdbsql.cluster.threads.polled_connections import Lines
-from exdbsql.cluster.threads.request_queue import Alarm, Call, Mailbox, Request
+from exdbsql.cluster.threads.io_lock import IoLock
+from exdbsql.cluster.threads.polled_connections import PolledConnections
+from exdbsql.cluster.threads.request_queue import Call, Request, RequestQueue, WakeupQueue
 from exdbsql.cluster.transport.discover import ask_who_is_there
 from exdbsql.cluster.transport.frames import (
     APPLIED,
     ASK_APPLIED,
     CONSENSUS,
     EXCHANGE,
-    LATENESS,
+    GIL_CONTENTION,
     MAX_BULK,
     MEMBERS,
     REACH,
@@ -99,16 +98,16 @@ class Runtime:
         silences: the nodes that are connected and did not answer then, with for how long, in s.
         failure: why the runtime ended by itself, or None.
         was_ready: it has been a synchronised member of a quorum.
-        goes_on: it goes on with a former stay, which the others had not seen off.
-        left_cluster: the cluster that the node left in a former stay or life; 0 where it left none, or is in one again.
-        pump: what carries commits.
+        goes_on: it goes on with a former incarnation, which the others had not seen off.
+        left_cluster: the cluster that the node left in a former incarnation or life; 0 where it left none, or is in one again.
+        ready_loop: what carries commits.
         proposals: what this node has proposed, and who waits for it.
         levels: the feature levels that the nodes support.
         admission: who is let in, and what others say against this node while it waits.
         departure: how it ends when somebody wants it to.
-        patience: for how long proposals wait where nobody decides them.
-        succession: hands the leadership over where this process is busy.
-        reach: hands it over where another node reaches more members.
+        proposal_timeout: for how long proposals wait where nobody decides them.
+        contention_transfer: hands the leadership over where this process is busy.
+        reachability_transfer: hands it over where another node reaches more members.
     """
 
     def __init__(
@@ -116,7 +115,7 @@ class Runtime:
         params: ClusterParams,
         machine: CountedMachine,
         store: ExchangeStore,
-        marker_file: MarkerFile,
+        marker_file: MembershipFile,
         schema_text: str,
         on_change: Callable[[], None],
         resumed: "Runtime | None" = None,
@@ -154,20 +153,22 @@ class Runtime:
         self.silences: dict[int, float] = {}
         self._why_no_leader = ""
         self.proposals = Proposals(self.replica)
-        self.desk = ExchangeDesk(self.node_id, secrets.randbits(63), store, self)
-        self.everywhere = Everywhere(self, secrets.randbits(62))
+        self.coordinator = ExchangeCoordinator(self.node_id, secrets.randbits(63), store, self)
+        self.apply_wait = ApplyWait(self, secrets.randbits(62))
         plain = params.nwtype == "TCP" and params.tcp.ssl_params is None and params.quorumCallback is None
         bounds = params.window or ClusterWindow()
-        self._keeper = None if disk is None else DiskKeeper(disk, self.replica)
-        self.pump = Pump(self.node_id, self.replica, self.proposals, marker_file, self, bounds, plain, self._keeper)
-        self.window = self.pump.window
+        self._disk_writer = None if disk is None else DiskWriter(disk, self.replica)
+        self.ready_loop = ReadyLoop(
+            self.node_id, self.replica, self.proposals, marker_file, self, bounds, plain, self._disk_writer
+        )
+        self.window = self.ready_loop.window
         levels_file = None if disk is None else marker_file.path.with_name(f"node-{self.node_id}.levels.json")
         self.levels = MemberLevels(self.node_id, levels_file)
         self.admission = Admission(self.replica, machine, schema_text, self.levels, self.finish, on_change)
         self.departure = Departure(self)
-        self.patience = Patience(self.pump)
-        self.succession = Succession(self)
-        self.reach = Reach(self)
+        self.proposal_timeout = ProposalTimeout(self.ready_loop)
+        self.contention_transfer = ContentionTransfer(self)
+        self.reachability_transfer = ReachabilityTransfer(self)
         self._machine = machine
         self._on_change = on_change
         self._transport: TcpTransport | None = None
@@ -178,7 +179,7 @@ class Runtime:
         self._is_passing_over = False
         self._connected_to: set[int] = set()
         self._there: dict[int, Member] = {}
-        """The nodes that the application was told have come, in this stay: that those of the former one are gone, it knows."""
+        """The nodes that the application was told have come, in this incarnation: that those of the former one are gone, it knows."""
 
     def _replica_config(self, marker: core_ready.Marker | None, debug: bool) -> ReplicaConfig:
         members = tuple(Member(i, node.addr, node.qrank) for i, node in enumerate(self.params.nodes))
@@ -214,7 +215,9 @@ class Runtime:
 
     # ---- life ----
 
-    async def run(self, mailbox: Mailbox, alarm: Alarm, helm: Helm, lines: Lines) -> None:
+    async def run(
+        self, request_queue: RequestQueue, wakeups: WakeupQueue, io_lock: IoLock, polled: PolledConnections
+    ) -> None:
         """Take part in the cluster until it stops, this node leaves, or `finish` is called.
 
         Raises:
@@ -223,10 +226,15 @@ class Runtime:
         loop = asyncio.get_running_loop()
         params = self.params
         pool = max(1, MAX_BULK * params.conn_pool_factor // 100)
-        pump = self.pump
-        pump.mailbox, pump.alarm, pump.helm, pump.lines = mailbox, alarm, helm, lines
-        if lines.bell is not None:
-            alarm.tell = lines.bell.ring
+        ready_loop = self.ready_loop
+        ready_loop.request_queue, ready_loop.wakeups, ready_loop.io_lock, ready_loop.polled = (
+            request_queue,
+            wakeups,
+            io_lock,
+            polled,
+        )
+        if polled.self_pipe is not None:
+            wakeups.tell = polled.self_pipe.notify
         over_mpi = MpiNetwork(this_job(), params.clusterRecvBuf) if params.nwtype == "MPI" else None
         self._transport = TcpTransport(
             self.node_id,
@@ -237,33 +245,33 @@ class Runtime:
             params.clusterSendBuf,
             params.clusterRecvBuf if over_mpi is None else 0,
             pool,
-            (helm, lines),
+            (io_lock, polled),
             over_mpi,
         )
         try:
             await self._transport.start()
         except ClusterError as error:
             raise self._duplicate_or(error) from error
-        pump.transport = self._transport
+        ready_loop.transport = self._transport
         try:
             self._connect_to_peers()
-            self.patience.begin(loop.time())
-            self.desk.take_up()
-            lines.crew = pump
-            mailbox.attach(loop, self._open_letters)
+            self.proposal_timeout.begin(loop.time())
+            self.coordinator.take_up()
+            polled.handler = ready_loop
+            request_queue.attach(loop, self._handle_requests)
             self._tick()
             await self._finished.wait()
         finally:
-            lines.crew = None
-            pump.ended = True
+            polled.handler = None
+            ready_loop.ended = True
             self.proposals.ended_by = self.proposals.ended_by or CLOSE
-            mailbox.expecting = False
+            request_queue.expecting = False
             self.window.flush()
             self.proposals.give_up_all(
                 "this node's cluster runtime stopped before the answer came", ClusterStoppedError
             )
-            self.desk.close(leaves=self.departure.detached)
-            self.everywhere.close()
+            self.coordinator.close(leaves=self.departure.detached)
+            self.apply_wait.close()
             await self._transport.close()
             self._close_disk()
             self._refresh()
@@ -272,9 +280,9 @@ class Runtime:
 
     def _close_disk(self) -> None:
         """A durable node that ends in good order leaves nothing for the others to tell it."""
-        if self._keeper is not None and self.failure is None:
+        if self._disk_writer is not None and self.failure is None:
             try:
-                self._keeper.end()
+                self._disk_writer.end()
             except Error as error:
                 self.failure = error
 
@@ -291,32 +299,32 @@ class Runtime:
 
     def finish(self, failure: Error | None = None) -> None:
         """End `run` soon; with a failure, `run` raises it."""
-        if failure is not None and self.failure is None and not self.pump.ended:
+        if failure is not None and self.failure is None and not self.ready_loop.ended:
             self.failure = failure
             if failure.sqlstate == DISK_FULL:  # the writer's own advice is for a commit
                 failure.hint = "Make room, and start the node again. The others go on, and have what it lacks then."
             log.error("node %d stops: %s", self.node_id, failure)
-        self.pump.ended = True
-        if self.pump.helm.away:
-            self.pump.helm.later(self._finished.set)
+        self.ready_loop.ended = True
+        if self.ready_loop.io_lock.inline:
+            self.ready_loop.io_lock.later(self._finished.set)
         else:
             self._finished.set()
 
     # ---- what application threads ask ----
 
-    def _open_letters(self) -> None:
-        """In the listener's thread: everything that is in the mailbox. At the end of this stay it is for whoever comes next."""
-        if self.pump.ended:
+    def _handle_requests(self) -> None:
+        """In the listener's thread: everything that is in the request queue. At the end of this incarnation it is for whoever comes next."""
+        if self.ready_loop.ended:
             return
-        requests = self.pump.mailbox.take_requests()
-        self.pump.work([])
+        requests = self.ready_loop.request_queue.take_requests()
+        self.ready_loop.work([])
         for request in requests:
             carry_out(request)
 
     def ask(self, propose: Callable[[], int], settle: Callable[[object], None]) -> None:
         """Propose something to the replica; `settle` gets its outcome, or the error."""
         self.proposals.ask(propose, settle)
-        self.pump.schedule_pump()
+        self.ready_loop.schedule_run()
 
     def settle_when(self, condition: Callable[[], bool], call: Call) -> None:
         """Settle a call once a condition holds, which is asked with every tick, or this runtime ends."""
@@ -325,11 +333,11 @@ class Runtime:
         elif self._finished.is_set():
             call.settle(ClusterStoppedError("this node's cluster runtime stopped before the answer came"))
         else:
-            self.pump.schedule_pump()
+            self.ready_loop.schedule_run()
             asyncio.get_running_loop().call_later(TICK_S, self.settle_when, condition, call)
 
     def propose_verdict(self, operation: str, commit: bool, done: Callable[[object], None]) -> None:
-        """A scatter's verdict, for the exchange desk."""
+        """A scatter's verdict, for the exchange coordinator."""
         if not self.replica.has_quorum():
             done(NoQuorumError(f"no quorum: {self.replica.quorum_report().text}"))
             return
@@ -351,31 +359,31 @@ class Runtime:
     # ---- the loop ----
 
     def _tick(self) -> None:
-        if self.pump.ended:
+        if self.ready_loop.ended:
             return
         loop = asyncio.get_running_loop()
         loop.call_later(TICK_S, self._tick)
         self.replica.tick(int(loop.time() * 1000))
         self._ticks += 1
-        self.pump.alarm.ring()
-        self.pump.mailbox.expecting = False
+        self.ready_loop.wakeups.notify()
+        self.ready_loop.request_queue.expecting = False
         if self._ticks % STATUS_TICKS == 0:
             self._refresh()
-            self.pump.is_far = self._transport is not None and self._transport.round_trip_s() > FAR_S
-            self.desk.settle_orphans()
-            self.everywhere.ask_again()
+            self.ready_loop.is_far = self._transport is not None and self._transport.round_trip_s() > FAR_S
+            self.coordinator.settle_orphans()
+            self.apply_wait.ask_again()
             self.departure.stop_without_quorum()
-            self.patience.look(self.status.leader, loop.time(), self._why_no_leader)
-            self.reach.look(loop.time())
-        self.succession.look(loop.time())
-        self.pump.tend_disk()
+            self.proposal_timeout.look(self.status.leader, loop.time(), self._why_no_leader)
+            self.reachability_transfer.look(loop.time())
+        self.contention_transfer.look(loop.time())
+        self.ready_loop.tend_disk()
         if self.replica.has_ready():
-            self.pump.pump()
+            self.ready_loop.run()
 
     def take_events(self, events: Sequence[core_ready.Event]) -> None:
         for event in events:
             if isinstance(event, core_ready.VerdictReached):  # before anybody hears that the node is ready
-                self.desk.verdict(event.operation, event.commit)
+                self.coordinator.verdict(event.operation, event.commit)
         self._refresh()
         for event in events:
             self._take_event(event)
@@ -416,7 +424,7 @@ class Runtime:
         """Propose the first command of a new cluster. A follower waits for the leader's, as the command may be large."""
         if self._first_due is None:
             self._first_due = self._ticks + int(FIRST_COMMAND_S / TICK_S)
-        if (leads or self._ticks >= self._first_due) and not (self._is_proposing_first or self.pump.ended):
+        if (leads or self._ticks >= self._first_due) and not (self._is_proposing_first or self.ready_loop.ended):
             self._is_proposing_first = True
             self.ask(partial(self.replica.submit, command), self._first_settled)
 
@@ -436,7 +444,7 @@ class Runtime:
                 elif self._there.pop(member.node_id, None) is not None:
                     self._notify(1, member)
             case core_ready.QuorumChanged(has_quorum):
-                self.patience.quorum_changed(has_quorum)
+                self.proposal_timeout.quorum_changed(has_quorum)
             case core_ready.Refused(reason, text):
                 self.finish(_refused(reason, text))
             case core_ready.Diverged(text):
@@ -452,7 +460,7 @@ class Runtime:
             callbacks.notify(callback, code, NodeInfo(node.node_id, node.addr, node.rank))
 
     def part_from_all(self) -> None:
-        """The stay is over, and the node lives on: the application hears that it is connected with nobody any more."""
+        """The incarnation is over, and the node lives on: the application hears that it is connected with nobody any more."""
         there, self._there = self._there, {}
         members = {member.node_id: member for member in self.status.members}  # some have another rank by now
         for node_id, member in sorted(there.items()):
@@ -474,41 +482,41 @@ class Runtime:
         log.debug("node %d: node %d is connected", self.node_id, node_id)
         self.replica.peer_connected(node_id, incarnation)
         self.departure.tell(node_id)
-        self.pump.schedule_pump()
+        self.ready_loop.schedule_run()
 
     def peer_down(self, node_id: int) -> None:
         """Frames to and from a node no longer go through."""
         log.debug("node %d: node %d is disconnected", self.node_id, node_id)
         self.departure.forget(node_id)
-        self.succession.lateness.forget(node_id)
+        self.contention_transfer.contention.forget(node_id)
         self.replica.peer_disconnected(node_id)
-        self.desk.peer_lost(node_id)
-        self.everywhere.peer_lost(node_id)
-        self.pump.schedule_pump()
+        self.coordinator.peer_lost(node_id)
+        self.apply_wait.peer_lost(node_id)
+        self.ready_loop.schedule_run()
 
     def bulk_down(self, node_id: int) -> None:
         """Frames of an exchange may be lost."""
-        self.desk.peer_lost(node_id)
+        self.coordinator.peer_lost(node_id)
 
     def received(self, node_id: int, frame: Frame) -> None:
         """A frame of a peer. Raises ProtocolError for garbage."""
-        if self.pump.ended:
+        if self.ready_loop.ended:
             return
         kind: int = frame[0]
         if kind == CONSENSUS and len(frame) == 2:
             self.replica.step(node_id, from_wire(frame[1]))
-            self.pump.schedule_pump()
+            self.ready_loop.schedule_run()
         elif kind == STOP:
             self.departure.hear(node_id)
-        elif kind == LATENESS:
-            self.succession.received(node_id, frame)
+        elif kind == GIL_CONTENTION:
+            self.contention_transfer.received(node_id, frame)
         elif kind == REACH:
-            self.reach.received(node_id, frame)
+            self.reachability_transfer.received(node_id, frame)
         elif kind == EXCHANGE:
-            self.desk.received(node_id, frame)
+            self.coordinator.received(node_id, frame)
         elif kind in (ASK_APPLIED, APPLIED):
-            self.pump.tell_now()
-            self.everywhere.received(node_id, frame)
+            self.ready_loop.tell_now()
+            self.apply_wait.received(node_id, frame)
         else:
             raise ProtocolError(f"unknown kind of frame {kind}")
 
@@ -518,7 +526,7 @@ class Runtime:
         members: list[Any] = [list(member) for member in status.members]
         return [MEMBERS, self.node_id, status.cluster, members]
 
-    # ---- what the exchange desk, and waiting for all nodes, need ----
+    # ---- what the exchange coordinator, and waiting for all nodes, need ----
 
     def send_control(self, node_id: int, frame: Frame) -> bool:
         """Send over the control connection."""
@@ -531,8 +539,8 @@ class Runtime:
     def wait_applied_everywhere(self, settle: Callable[[object], None]) -> None:
         """`settle` is called when all active members have applied what this node has by now."""
         core = self.replica.core
-        self.pump.tell_now()
-        self.everywhere.wait(sorted(core.configuration.ids().intersection(core.present)), settle)
+        self.ready_loop.tell_now()
+        self.apply_wait.wait(sorted(core.configuration.ids().intersection(core.present)), settle)
 
     def send_bulk(self, node_id: int, frame: Frame) -> bool:
         """Send over a bulk connection: what belongs to one operation over one, beside that of snapshots if there are more."""
@@ -542,7 +550,7 @@ class Runtime:
         return self._transport.send(node_id, frame, lane)
 
     def expect_silence(self, rows: int) -> None:
-        """The exchange desk is about to deal with so many rows in one step."""
+        """The exchange coordinator is about to deal with so many rows in one step."""
         if rows >= LONG_ROWS and self._transport is not None:
             self._transport.announce_silence(int(rows * ROW_MS))
 

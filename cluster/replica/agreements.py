@@ -84,7 +84,7 @@ class Agreements:
 
     def __init__(self) -> None:
         self.inside: dict[tuple[int, int], list[int]] = {}
-        """(Node, incarnation) -> numbers of its barrier entries. (An entry of an earlier life may come late.)"""
+        """(Node, incarnation) -> numbers of its barrier entries. (An entry of an earlier incarnation may come late.)"""
         self.asked_to_stop: dict[int, tuple[int, int]] = {}
         self.stopped: dict[int, int] = {}
         """Node -> its last incarnation that a common stop has ended."""
@@ -114,19 +114,21 @@ class Agreements:
 
     def exit(self, entry: Entry) -> bool:
         """A barrier is given up. Whether its node was inside until now."""
-        life = entry.node_id, entry.incarnation
-        numbers, number = self.inside.get(life, []), left_by(entry.data)
+        caller = entry.node_id, entry.incarnation
+        numbers, number = self.inside.get(caller, []), left_by(entry.data)
         if number not in numbers:
             return False
         numbers.remove(number)
         if not numbers:
-            del self.inside[life]
+            del self.inside[caller]
         return True
 
     def started_again(self, node_id: int, incarnation: int) -> None:
         """A node has come back without memory: nobody there waits in a barrier any more."""
         self.inside = {
-            life: numbers for life, numbers in self.inside.items() if life[0] != node_id or life[1] == incarnation
+            caller: numbers
+            for caller, numbers in self.inside.items()
+            if caller[0] != node_id or caller[1] == incarnation
         }
 
     def begins(self, node_id: int, incarnation: int) -> None:
@@ -138,7 +140,7 @@ class Agreements:
         """Whom to let out of the barrier, by the member list of now."""
         if not self.inside or not members <= {node_id for node_id, _ in self.inside}:
             return []
-        released = [(*life, n) for life, numbers in sorted(self.inside.items()) for n in numbers]
+        released = [(*caller, n) for caller, numbers in sorted(self.inside.items()) for n in numbers]
         self.inside.clear()
         return released
 
@@ -159,7 +161,7 @@ class Agreements:
     def to_wire(self) -> list[Any]:
         """For a snapshot."""
         return [
-            [[*life, numbers] for life, numbers in sorted(self.inside.items())],
+            [[*caller, numbers] for caller, numbers in sorted(self.inside.items())],
             [[i, *e] for i, e in sorted(self.asked_to_stop.items())],
             sorted(self.stopped.items()),
             [[operation, commit] for operation, commit in self.verdicts.items()],

@@ -72,7 +72,7 @@ class _Incarnations:
                 del self.over[next(iter(self.over))]
 
 
-class Duplicates:
+class Deduplicator:
     """The memory that decides whether an entry is the first of its name, and of an incarnation that may propose."""
 
     def __init__(self) -> None:
@@ -192,7 +192,7 @@ class Duplicates:
         return [nodes, [[*name, self._outcomes[name]] for name in self._order]]
 
     @classmethod
-    def from_wire(cls, wire: list[Any]) -> "Duplicates":
+    def from_wire(cls, wire: list[Any]) -> "Deduplicator":
         """From a snapshot."""
         made = cls()
         for node_id, newest, settled, over in wire[0]:

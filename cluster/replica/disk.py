@@ -18,7 +18,7 @@ from exdbsql.schema.errors import OperationalError
 
 
 class LogDisk(Protocol):
-    """A durable node's disk. All calls come from whoever has the helm, one at a time.
+    """A durable node's disk. All calls come from whoever holds the I/O lock, one at a time.
 
     Raises:
         OperationalError: from any call: the disk refuses. Nothing else is asked of it then.
@@ -81,8 +81,8 @@ def replay(state: SnapshotData | None, saves: Iterable[Save]) -> Saved | None:
     return Saved(*last[:3], state, tuple(entries), last.committed, last.cluster)
 
 
-class DiskKeeper:
-    """Does with one stay's disk what its replica asks for."""
+class DiskWriter:
+    """Does with one incarnation's disk what its replica asks for."""
 
     def __init__(self, disk: LogDisk, replica: Replica) -> None:
         self._disk = disk

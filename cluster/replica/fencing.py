@@ -1,7 +1,7 @@
 """A node's part in R4's order of incarnations: it proposes nothing before the log says that its incarnation has begun.
 
 The entry that says so (FENCE) names the incarnation before, as this node knows it from the log, and counts only where that is the newest
-still (`deduplication.py`). So what an earlier life of this node has on its way, to a leader or in the queue of one, can never come behind
+still (`deduplication.py`). So what an earlier incarnation of this node has on its way, to a leader or in the queue of one, can never come behind
 it and be applied: its fate is settled on every node with that entry, whoever knows of the node's death or not. A node that is merely cut off
 stays the newest of its id and is fenced off by nobody; only its own next start, or the committed word that it is no member, does that.
 
@@ -17,7 +17,7 @@ from exdbsql.cluster.core.entries import FENCE, Proposal
 from exdbsql.cluster.core.phases import ENDED, LEADER, LEFT, NORMAL
 from exdbsql.cluster.core.raft import Core
 from exdbsql.cluster.core.ready import Refused
-from exdbsql.cluster.replica.deduplication import Duplicates
+from exdbsql.cluster.replica.deduplication import Deduplicator
 
 
 class OwnIncarnation:
@@ -34,7 +34,7 @@ class OwnIncarnation:
         self._asked: tuple[int | None, int, int] | None = None
         self._again_ms = 0
 
-    def wish(self, duplicates: Duplicates, patience_ms: int) -> tuple[Proposal, ...]:
+    def wish(self, duplicates: Deduplicator, retry_ms: int) -> tuple[Proposal, ...]:
         """What is to be proposed now, so that this incarnation begins: one entry, or nothing."""
         core = self._core
         if core.phase != NORMAL or core.id not in core.configuration.ids() or self.is_over:
@@ -45,10 +45,10 @@ class OwnIncarnation:
         asked = (core.leader, core.term, before)
         if asked == self._asked and core.now < self._again_ms:
             return ()
-        self._asked, self._again_ms = asked, core.now + patience_ms
+        self._asked, self._again_ms = asked, core.now + retry_ms
         return (Proposal(FENCE, 0, 0, msgpack.packb(before)),)
 
-    def look(self, duplicates: Duplicates) -> bool:
+    def look(self, duplicates: Deduplicator) -> bool:
         """Incarnations have begun or ended, by the log that is applied here. Whether this one may propose since."""
         core, before = self._core, self.may_propose
         self.may_propose = duplicates.may_propose(core.id, core.incarnation)

@@ -1,4 +1,4 @@
-"""The marker: what a node that keeps nothing else remembers of its cluster (DESIGN.md, R8).
+"""The marker: what a node that keeps nothing else remembers of its cluster (R8).
 
 A node whose data lives in memory comes back with nothing after a crash. If it then founded a cluster, it would be a
 second one, and the first one's rows would be lost without a word. So from the moment it is a member, every node keeps
@@ -30,7 +30,7 @@ FORMER: Final = 1
 """Still read: without the term of the list, the list before it, the cluster's lineage, and whether nothing has been done yet."""
 
 
-class MarkerFile:
+class MembershipFile:
     """The marker of one node in its state folder; the folder is made when the first marker is written.
 
     Raises:

@@ -45,16 +45,16 @@ class Outbox:
         known = self.unsettled.pop(number, None) is not None
         return known and number > self._ever_sent
 
-    def take(self, route: tuple[int, int], now_ms: int, patience_ms: int) -> list[Proposal]:
+    def take(self, route: tuple[int, int], now_ms: int, retry_ms: int) -> list[Proposal]:
         """What is to be sent now along this route (leader, term).
 
-        Everything unsettled when the route is new, or when nothing was settled for `patience_ms`; else what is new.
+        Everything unsettled when the route is new, or when nothing was settled for `retry_ms`; else what is new.
         """
         if route != self._route:
             self._route = route
             self._sent_up_to = 0
             self._since_ms = now_ms
-        elif self._sent_up_to and self.unsettled and now_ms >= self._since_ms + patience_ms:
+        elif self._sent_up_to and self.unsettled and now_ms >= self._since_ms + retry_ms:
             oldest = next(iter(self.unsettled))
             self._since_ms = now_ms
             if oldest <= self._stuck_at:

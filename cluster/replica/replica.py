@@ -51,7 +51,7 @@ from exdbsql.cluster.replica.agreements import (
     is_sound,
     left_by,
 )
-from exdbsql.cluster.replica.deduplication import Duplicates
+from exdbsql.cluster.replica.deduplication import Deduplicator
 from exdbsql.cluster.replica.fencing import OwnIncarnation
 from exdbsql.cluster.replica.outbox import Outbox, batches
 from exdbsql.cluster.replica.status import QuorumCount, ReplicaStatus, count_of, status_of
@@ -72,7 +72,7 @@ class Replica:
     def __init__(self, config: ReplicaConfig, state_machine: StateMachine) -> None:
         self.config = config
         self._machine = state_machine
-        self._duplicates = Duplicates()
+        self._duplicates = Deduplicator()
         self._agreements = Agreements()
         self._outbox = Outbox()
         self._outcomes: list[tuple[int, object]] = []
@@ -153,7 +153,7 @@ class Replica:
         if self._passed:
             core.events += self._passed
             self._passed = []
-        ready = Ready(core.marker, core.saving.take(), core.remove_marker, core.out, self._outcomes, core.events)
+        ready = Ready(core.marker, core.persistence.take(), core.remove_marker, core.out, self._outcomes, core.events)
         if core.remove_marker:
             core.holds_what_it_promised = False  # the disk is erased, and stays so
         core.marker, core.remove_marker, core.out, core.events = None, False, [], []
@@ -176,18 +176,18 @@ class Replica:
     def saved(self, save: Save) -> None:
         """A durable host has synced this save."""
         self._dirty = True
-        self.core.saving.saved(save)
+        self.core.persistence.saved(save)
 
     def last_save(self) -> Save | None:
         """For a durable host that ends: what the disk does not know yet."""
-        return self.core.saving.take(last=True)
+        return self.core.persistence.take(last=True)
 
     def checkpoint(self) -> Checkpoint | None:
         """The state of now, for a durable host's disk; None where this node is in no state to give it."""
         core = self.core
         if core.phase != NORMAL or self._detached:
             return None
-        return Checkpoint(*core.snapshot_place(), self.pieces(), core.saving.since_applied())
+        return Checkpoint(*core.snapshot_place(), self.pieces(), core.persistence.since_applied())
 
     # ---- what the application asks for; each gives a number whose outcome Ready.outcomes brings ----
 
@@ -297,7 +297,7 @@ class Replica:
         assert self.can_come_back
         self._dirty = True
         self._detached = False
-        self.core.saving.repeat()
+        self.core.persistence.repeat()
         self.core.membership.stay()
         for node_id in list(self.core.present):
             self.core.disconnected(node_id)
@@ -377,12 +377,12 @@ class Replica:
             return
         elif core.role == LEADER:
             if core.leading.accepts():
-                proposals = self._outbox.take((core.id, core.term), core.now, self._patience())
+                proposals = self._outbox.take((core.id, core.term), core.now, self._retry_ms())
                 if proposals:
                     self._append(core.id, core.incarnation, tuple(proposals))
         elif core.leader in core.present:
             route = (core.leader, core.term)
-            for some in batches(self._outbox.take(route, core.now, self._patience())):
+            for some in batches(self._outbox.take(route, core.now, self._retry_ms())):
                 core.send(core.leader, Propose(core.cluster, core.incarnation, some))
 
     def _begin_incarnation(self) -> None:
@@ -396,7 +396,7 @@ class Replica:
         elif wish and core.leader is not None:
             core.send(core.leader, Propose(core.cluster, core.incarnation, wish))
 
-    def _patience(self) -> int:
+    def _retry_ms(self) -> int:
         return 4 * self.config.election_ms
 
     def _on_propose(self, sender: int, m: Propose) -> None:
@@ -507,7 +507,7 @@ class Replica:
     # ---- the common end ----
 
     def _is_stopped(self) -> bool:
-        """Whether the log has ended this node's life. Without disks nothing is left of a cluster that has stopped, whoever hears of
+        """Whether the log has ended this node's incarnation. Without disks nothing is left of a cluster that has stopped, whoever hears of
         it; with them it goes on in the next lives of its nodes, which read of the end of the former ones."""
         stopped = self._agreements.stopped
         if not self.config.durable:
@@ -560,7 +560,7 @@ class Replica:
         rest = iter(pieces)
         try:
             duplicates, agreements, term = msgpack.unpackb(next(rest), strict_map_key=False)
-            made = Duplicates.from_wire(duplicates), Agreements.from_wire(agreements)
+            made = Deduplicator.from_wire(duplicates), Agreements.from_wire(agreements)
         except Exception as error:  # noqa: BLE001  whatever reading nonsense may raise
             raise ProtocolError(f"the head of a snapshot cannot be read: {error!r:.100}") from None
         if self._detached:

@@ -107,7 +107,7 @@ def _waiting_for(core: Core, caught_up: bool, may_propose: bool, count: QuorumCo
     if core.phase in ENDED:
         return f"its next start: it is {core.phase}"
     if core.phase in (WAITING, FOUNDED, ASKING):
-        return core.founding.waiting_text()
+        return core.bootstrap.waiting_text()
     if not count.has_quorum:
         return f"a quorum: {count.text}"
     if core.leader is None:

@@ -1,4 +1,4 @@
-"""asyncio's loop of the listener's thread, which waits at the lookout (``poller.py``) instead of in a system call."""
+"""asyncio's loop of the listener's thread, which waits at the poller (``poller.py``) instead of in a system call."""
 
 import asyncio
 import selectors
@@ -7,18 +7,18 @@ from contextvars import Context
 from typing import TypeVarTuple
 
 from exdbsql.cluster.threads.fine_timer import TimerDescriptor
-from exdbsql.cluster.threads.io_lock import Helm
-from exdbsql.cluster.threads.polled_connections import Lines
-from exdbsql.cluster.threads.poller import Lookout
-from exdbsql.cluster.threads.request_queue import Mailbox
+from exdbsql.cluster.threads.io_lock import IoLock
+from exdbsql.cluster.threads.polled_connections import PolledConnections
+from exdbsql.cluster.threads.poller import Poller
+from exdbsql.cluster.threads.request_queue import RequestQueue
 
 Ts = TypeVarTuple("Ts")
 
 
-class HelmLoop(asyncio.SelectorEventLoop):
+class ListenerLoop(asyncio.SelectorEventLoop):
     """asyncio's loop, which tells its selector when there is something to do before it should wait again."""
 
-    def __init__(self, selector: "HelmSelector") -> None:
+    def __init__(self, selector: "ListenerSelector") -> None:
         self._stir = selector.stir
         super().__init__(selector)
 
@@ -35,23 +35,23 @@ class HelmLoop(asyncio.SelectorEventLoop):
         return super().call_at(when, callback, *args, context=context)
 
 
-class HelmSelector(selectors.DefaultSelector):
+class ListenerSelector(selectors.DefaultSelector):
     """What asyncio waits with."""
 
-    def __init__(self, helm: Helm, lines: Lines, mailbox: Mailbox) -> None:
+    def __init__(self, io_lock: IoLock, polled: PolledConnections, request_queue: RequestQueue) -> None:
         super().__init__()
-        self._lookout = Lookout(helm, lines, mailbox, self._poll)
-        if lines.available:
-            helm.timer = TimerDescriptor()
-            lines.watch(self.fileno(), helm.timer.descriptor)
+        self._poller = Poller(io_lock, polled, request_queue, self._poll)
+        if polled.available:
+            io_lock.timer = TimerDescriptor()
+            polled.watch(self.fileno(), io_lock.timer.descriptor)
 
     def _poll(self, timeout: float | None) -> bool:
         return bool(super().select(timeout))
 
     def stir(self) -> None:
         """asyncio has got something to do."""
-        self._lookout.stirred = True
+        self._poller.has_asyncio_work = True
 
     def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:
-        self._lookout.wait(timeout)
+        self._poller.wait(timeout)
         return super().select(0)

@@ -27,7 +27,7 @@ from typing import Any, Final, Protocol, TypeVar, cast
 
 from greenlet import GreenletExit, getcurrent, greenlet
 
-from exdbsql.cluster.threads.self_pipe import Bell
+from exdbsql.cluster.threads.self_pipe import SelfPipe
 
 log = logging.getLogger("exdbsql.cluster")
 
@@ -158,7 +158,7 @@ class Fibers:
         self._is_signalled = False
         self._look: asyncio.TimerHandle | None = None
         self._thread = 0
-        self._bell = _bell_in(loop, self._heard)
+        self._self_pipe = _self_pipe_in(loop, self._heard)
 
     def begin(self, work: Callable[[], T], finished: Callable[[T | None, BaseException | None], None]) -> None:
         """Run `work` in a fiber; `finished` is called with its value or its error, now or later."""
@@ -228,16 +228,16 @@ class Fibers:
         self._woken.append(fiber)
         if not self._is_signalled:
             self._is_signalled = True
-            bell = self._bell
-            if bell is not None:
-                bell.ring()
+            self_pipe = self._self_pipe
+            if self_pipe is not None:
+                self_pipe.notify()
                 return
             with suppress(RuntimeError):  # the loop is closed, and nobody goes on in it
                 self.loop.call_soon_threadsafe(self._wake_all)
 
     def _heard(self) -> None:
-        assert self._bell is not None
-        self._bell.hear()
+        assert self._self_pipe is not None
+        self._self_pipe.hear()
         self._wake_all()
 
     def _wake_all(self) -> None:
@@ -256,7 +256,7 @@ class Fibers:
             self._look = self.loop.call_later(LOOK_S, self._look_up)
 
     def _look_up(self) -> None:
-        """Here, without the bell: whoever was about to ring may have been hit by Ctrl-C too."""
+        """Here, without the self-pipe: the thread that was about to notify it may have been hit by Ctrl-C too."""
         self._look = None
         for fiber in list(self.waiting):
             if fiber.waits_for is not None and fiber.waits_for.done:
@@ -266,7 +266,7 @@ class Fibers:
 
     def descriptors(self) -> list[int]:
         """What is open."""
-        return [] if self._bell is None else self._bell.descriptors()
+        return [] if self._self_pipe is None else self._self_pipe.descriptors()
 
     def close(self) -> None:
         """Nothing is begun any more: let go of the stacks. A fiber that was begun, and waits, is interrupted, and `finished` not called."""
@@ -278,22 +278,22 @@ class Fibers:
         self._idle.clear()  # in another thread, that of the loop has ended, or is about to let go of them
         if self._look is not None:
             self._look.cancel()
-        bell, self._bell = self._bell, None
-        if bell is not None:
+        self_pipe, self._self_pipe = self._self_pipe, None
+        if self_pipe is not None:
             with suppress(RuntimeError):  # the loop is closed, and has let go of it
-                self.loop.remove_reader(bell.fileno())
-            bell.close()
+                self.loop.remove_reader(self_pipe.fileno())
+            self_pipe.close()
 
 
-def _bell_in(loop: asyncio.AbstractEventLoop, heard: Callable[[], None]) -> Bell | None:
+def _self_pipe_in(loop: asyncio.AbstractEventLoop, heard: Callable[[], None]) -> SelfPipe | None:
     """One that the loop hears; None where the loop waits for no descriptors."""
-    bell = Bell()
+    self_pipe = SelfPipe()
     try:
-        loop.add_reader(bell.fileno(), heard)
+        loop.add_reader(self_pipe.fileno(), heard)
     except NotImplementedError:  # asyncio's loop on Windows, by default
-        bell.close()
+        self_pipe.close()
         return None
-    return bell
+    return self_pipe
 
 
 _borrowed: Final[dict[asyncio.AbstractEventLoop, list[Any]]] = {}

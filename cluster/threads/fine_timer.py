@@ -65,7 +65,7 @@ class FineTimer:
             with suppress(OSError):
                 self._timer = TimerDescriptor()
         if self._timer is not None:
-            self._loop.add_reader(self._timer.descriptor, self._ring)
+            self._loop.add_reader(self._timer.descriptor, self._expire)
 
     def set(self, seconds: float) -> None:
         """Ring after so long, and not when it was to before."""
@@ -79,7 +79,7 @@ class FineTimer:
             self._handle.cancel()
         self._handle = self._loop.call_later(seconds, self._action)
 
-    def _ring(self) -> None:
+    def _expire(self) -> None:
         self._is_set = False
         self._action()
         if not self._is_set and self._timer is not None:

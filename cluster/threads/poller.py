@@ -1,82 +1,88 @@
-"""The lookout: where the listener's thread waits, for the lines and for asyncio, without the helm (``io_lock.py``).
+"""The poller: where the listener's thread waits, for the polled connections and for asyncio, without the I/O lock (``io_lock.py``).
 
-What arrives on the lines is dealt with here: a loop of asyncio takes as long for one event as a follower for a message.
+What arrives on the polled connections is dealt with here: a loop of asyncio takes as long for one event as a follower for a message.
 """
 
 import time
 from collections.abc import Callable
 
-from exdbsql.cluster.threads.io_lock import Helm
-from exdbsql.cluster.threads.polled_connections import Events, Lines
-from exdbsql.cluster.threads.request_queue import Mailbox
+from exdbsql.cluster.threads.io_lock import IoLock
+from exdbsql.cluster.threads.polled_connections import Events, PolledConnections
+from exdbsql.cluster.threads.request_queue import RequestQueue
 
 
-class Lookout:
+class Poller:
     """See the module.
 
     Attributes:
-        stirred: asyncio has got something to do.
+        has_asyncio_work: asyncio has got something to do.
     """
 
-    def __init__(self, helm: Helm, lines: Lines, mailbox: Mailbox, poll: Callable[[float | None], bool]) -> None:
-        """`poll` waits for asyncio's descriptors alone, for so many s, and tells whether there is something: where there are no lines."""
-        self.stirred = False
-        self._helm = helm
-        self._lines = lines
-        self._mailbox = mailbox
+    def __init__(
+        self,
+        io_lock: IoLock,
+        polled: PolledConnections,
+        request_queue: RequestQueue,
+        poll: Callable[[float | None], bool],
+    ) -> None:
+        """`poll` waits for asyncio's descriptors alone, for so many s, and tells whether there is something: where there are no polled connections."""
+        self.has_asyncio_work = False
+        self._io_lock = io_lock
+        self._polled = polled
+        self._request_queue = request_queue
         self._poll = poll
 
     def wait(self, timeout: float | None) -> None:
         """Until asyncio has something to do, or `timeout` s have passed."""
-        if not self._lines.available:
-            self._wait_without_lines(timeout)
+        if not self._polled.available:
+            self._wait_without_epoll(timeout)
             return
         end = None if timeout is None else time.monotonic() + timeout
-        self.stirred = False
+        self.has_asyncio_work = False
         while True:
-            self._mailbox.look()
-            crew = self._lines.crew
-            patience = None if crew is None else crew.before_waiting()
-            rest = 0.0 if self.stirred else None if end is None else end - time.monotonic()
+            self._request_queue.look()
+            handler = self._polled.handler
+            max_wait = None if handler is None else handler.before_waiting()
+            rest = 0.0 if self.has_asyncio_work else None if end is None else end - time.monotonic()
             if rest is not None and rest <= 0:
-                self._lines.serve(self._lines.wait_for_all(0))
+                self._polled.serve(self._polled.wait_for_all(0))
                 return
-            if patience is not None and (rest is None or patience < rest):
-                rest = patience
-            if self._lines.serve(self._listen(rest, end)):
+            if max_wait is not None and (rest is None or max_wait < rest):
+                rest = max_wait
+            if self._polled.serve(self._listen(rest, end)):
                 return
 
-    def _wait_without_lines(self, timeout: float | None) -> None:
-        self._mailbox.look()
+    def _wait_without_epoll(self, timeout: float | None) -> None:
+        self._request_queue.look()
         try:
-            self._helm.lock.release()
-            self._poll(0 if self._mailbox.has_submissions else timeout)
+            self._io_lock.lock.release()
+            self._poll(0 if self._request_queue.has_submissions else timeout)
         finally:
-            self._helm.demand()
+            self._io_lock.demand()
 
     def _listen(self, rest: float | None, end: float | None) -> Events:
-        """What happened, with the helm in our hands again."""
-        helm = self._helm
+        """What happened, with the I/O lock in our hands again."""
+        io_lock = self._io_lock
         try:
-            helm.lock.release()
-            if self._mailbox.has_submissions:
-                events: Events = []  # of one who found the helm taken
+            io_lock.lock.release()
+            if self._request_queue.has_submissions:
+                events: Events = []  # of one who found the I/O lock taken
             else:
-                events = self._lines.wait_for_all(rest)
-            if helm.lock.acquire(False):
+                events = self._polled.wait_for_all(rest)
+            if io_lock.lock.acquire(False):
                 return events
-            if self._doze(end):
+            if self._stand_by(end):
                 return []
         except BaseException:
-            helm.demand()
+            io_lock.demand()
             raise
-        helm.demand()
+        io_lock.demand()
         return []
 
-    def _doze(self, end: float | None) -> bool:
-        """Somebody else steers, and reads the lines. Whether the helm could be had when nobody did any longer; else there is
+    def _stand_by(self, end: float | None) -> bool:
+        """Somebody else drives the node, and reads the polled connections. Whether the I/O lock could be had when nobody did any longer; else there is
         something to do."""
-        while self._lines.wait_ashore(None if end is None else max(0.0, end - time.monotonic())):
-            if self._helm.lock.acquire(False):  # else whoever has it sets the timer again
+        while self._polled.wait_standby(None if end is None else max(0.0, end - time.monotonic())):
+            if self._io_lock.lock.acquire(False):  # else whoever has it sets the timer again
                 return True
         return False

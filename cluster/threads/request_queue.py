@@ -1,6 +1,6 @@
-"""From application threads to whoever has the helm (``io_lock.py``) and back, cheaply.
+"""From application threads to whoever holds the I/O lock (``io_lock.py``) and back, cheaply.
 
-A commit costs one `deque.append`, and one lock that the caller sleeps on where it does not steer itself. `Event` and
+A commit costs one `deque.append`, and one lock that the caller sleeps on where it does not commit inline itself. `Event` and
 `Future` would cost several times that: they are built of a condition, which is built of a lock and a list of locks.
 """
 
@@ -70,7 +70,7 @@ class Call:
         return self._result
 
 
-class Alarm:
+class WakeupQueue:
     """Wakes sleeping threads one after another: each that wakes up wakes the next.
 
     Woken all at once they would queue for the interpreter's lock, where each forces a switch after every switch
@@ -97,15 +97,15 @@ class Alarm:
         """This one is to be woken."""
         self._sleepers.append(sleeper)  # before `held` is read: whoever resets it rings for this one too
         if not self.held:
-            self.ring()
+            self.notify()
 
     def add_watcher(self, watcher: Callable[[], object]) -> None:
         """This is to be called, for a fiber: those of a turn together, as a loop that is woken for each would run one at a time."""
         self._watchers.append(watcher)
         if not self.held:
-            self.ring()
+            self.notify()
 
-    def ring(self) -> None:
+    def notify(self) -> None:
         """Wake the next; and who comes after it, where the next did not sleep any more. And all fibers."""
         while self._watchers:
             try:
@@ -134,24 +134,24 @@ class Submission(Call):
 
     Attributes:
         number: what the replica calls it, 0 before it has got it.
-        awake: nobody sleeps on it any more; with an alarm, whoever did has woken the next, or is about to.
+        awake: nobody sleeps on it any more; with a wakeup queue, whoever did has woken the next, or is about to.
         of_fiber: who waits for it is a fiber.
     """
 
-    __slots__ = ("_alarm", "awake", "command", "number", "of_fiber")
+    __slots__ = ("_wakeups", "awake", "command", "number", "of_fiber")
 
-    def __init__(self, command: bytes, alarm: Alarm | None = None) -> None:
-        """With an alarm the thread that waits is woken in its turn, and has to call `leave` in any case; without, at once."""
+    def __init__(self, command: bytes, wakeups: WakeupQueue | None = None) -> None:
+        """With a wakeup queue the thread that waits is woken in its turn, and has to call `leave` in any case; without, at once."""
         super().__init__()
         self.command = command
         self.number = 0
         self.awake = False
         self.of_fiber = type(getcurrent()) is Fiber  # `fibers.current`, which cannot be compiled
-        self._alarm = alarm
+        self._wakeups = wakeups
 
     def settle(self, result: object) -> None:
         """Give the result, an exception for a failure; the first one counts."""
-        if self._alarm is None:
+        if self._wakeups is None:
             super().settle(result)
         elif not self._done:
             self._result = result
@@ -159,10 +159,10 @@ class Submission(Call):
             if self.of_fiber or self.awake:
                 self._lock.release()
             else:
-                self._alarm.add(self)
+                self._wakeups.add(self)
             watcher = self.watcher
             if watcher is not None:
-                self._alarm.add_watcher(watcher)
+                self._wakeups.add_watcher(watcher)
 
     def wait(self, timeout_s: float | None = None) -> bool:
         """As of every call."""
@@ -170,7 +170,7 @@ class Submission(Call):
             return True
         if timeout_s is not None or self.of_fiber:
             return super().wait(timeout_s)
-        if self._alarm is None:  # it may be waited for again, and by a fiber
+        if self._wakeups is None:  # it may be waited for again, and by a fiber
             while not super().wait(LOOK_UP_S):
                 pass
         else:
@@ -185,14 +185,14 @@ class Submission(Call):
             told(self._result)
 
     def wake(self) -> None:
-        """Wake the thread; for the alarm, which does it once."""
+        """Wake the thread; for the wakeup queue, which does it once."""
         self._lock.release()
 
     def leave(self) -> None:
         """The thread no longer sleeps, whatever the reason: it has the result, or was interrupted."""
-        if self._alarm is not None and not self.of_fiber:
+        if self._wakeups is not None and not self.of_fiber:
             self.awake = True
-            self._alarm.ring()
+            self._wakeups.notify()
 
 
 class Request(Call):
@@ -210,36 +210,36 @@ class Request(Call):
         self.detached_too = detached_too
 
 
-class Mailbox:
-    """What application threads ask of the node: commands for whoever has the helm, and requests for the listener's thread.
+class RequestQueue:
+    """What application threads ask of the node: commands for whoever holds the I/O lock, and requests for the listener's thread.
 
-    Before the listener runs, letters wait; after it has ended, they are settled with an error.
+    Before the listener runs, requests wait; after it has ended, they are settled with an error.
 
     Attributes:
         expecting: commands wait, because answers to earlier ones are due: then they leave together.
-        rung: whoever waits at the helm has been told of commands, and has not looked since.
+        notified: whoever waits under the I/O lock has been told of commands, and has not looked since.
     """
 
     def __init__(self) -> None:
         self._submissions: deque[Submission] = deque()
         self._requests: deque[Request] = deque()
         self._signalled = False
-        self.expecting = self.rung = False
+        self.expecting = self.notified = False
         self._loop: asyncio.AbstractEventLoop | None = None
         self._open: Callable[[], None] = lambda: None
         self._closed = False
         self._guard = new_lock()
 
-    def put(self, letter: Submission | Request) -> None:
+    def put(self, item: Submission | Request) -> None:
         """Give the listener something to do, and wake it. Never blocks."""
-        if isinstance(letter, Submission):
-            self._submissions.append(letter)
+        if isinstance(item, Submission):
+            self._submissions.append(item)
         else:
-            self._requests.append(letter)  # before `_signalled` is read: whoever resets it takes this letter too
+            self._requests.append(item)  # before `_signalled` is read: whoever resets it takes this request too
         self.wake()
 
     def leave(self, submission: Submission) -> None:
-        """Give whoever has the helm something to do; without waking anybody, so the caller has to try the helm next."""
+        """Give whoever holds the I/O lock something to do; without waking anybody, so the caller has to try the I/O lock next."""
         self._submissions.append(submission)
         if self._closed:
             with self._guard:
@@ -256,7 +256,7 @@ class Mailbox:
         return not self.expecting and bool(self._submissions)
 
     def look(self) -> None:
-        """In the listener's thread: open the letters if there are commands."""
+        """In the listener's thread: open the requests if there are commands."""
         if self._submissions and not self.expecting:
             self._open()
 
@@ -272,12 +272,12 @@ class Mailbox:
                 with contextlib.suppress(RuntimeError):  # the loop is closed already: `close` follows, and settles this
                     self._loop.call_soon_threadsafe(self._open)
 
-    def attach(self, loop: asyncio.AbstractEventLoop, open_letters: Callable[[], None]) -> None:
-        """From now on `open_letters` is called in `loop` when letters are there, and once at the beginning."""
+    def attach(self, loop: asyncio.AbstractEventLoop, handle_requests: Callable[[], None]) -> None:
+        """From now on `handle_requests` is called in `loop` when requests are there, and once at the beginning."""
         with self._guard:
-            self._loop, self._open = loop, open_letters
-            self._signalled, self.rung = True, False
-            loop.call_soon(open_letters)
+            self._loop, self._open = loop, handle_requests
+            self._signalled, self.notified = True, False
+            loop.call_soon(handle_requests)
 
     def take_commands(self) -> list[Submission]:
         """The commands that are there."""
@@ -295,12 +295,12 @@ class Mailbox:
         return taken
 
     def close(self) -> None:
-        """The loop ends: nobody will take letters any more."""
+        """The loop ends: nobody will take requests any more."""
         with self._guard:
             self._closed = True
             self._loop = None
             self._settle_all()
 
     def _settle_all(self) -> None:
-        for letter in (*self.take_requests(), *self.take_commands()):
-            letter.settle(ClusterStoppedError("the cluster runtime of this node has stopped"))
+        for item in (*self.take_requests(), *self.take_commands()):
+            item.settle(ClusterStoppedError("the cluster runtime of this node has stopped"))

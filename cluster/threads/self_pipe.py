@@ -9,7 +9,7 @@ from exdbsql.cluster.threads.socket_calls import receiver, send
 _SIZE: Final = 64
 
 
-class Bell:
+class SelfPipe:
     """Wakes whoever waits until :meth:`fileno` can be read, and hears it then."""
 
     def __init__(self) -> None:
@@ -19,7 +19,7 @@ class Bell:
             end.setblocking(False)
         self._there = there.detach()
 
-    def ring(self) -> None:
+    def notify(self) -> None:
         """Wake whoever waits; from any thread, without giving up the interpreter's lock. Nobody hears one that is closed."""
         send(self._there, b"!")
 

@@ -8,7 +8,7 @@ That is for speed alone; the core is safe whatever order messages come in.
 from typing import Final
 
 from exdbsql.cluster.core.entries import Append
-from exdbsql.cluster.core.leader import Leading
+from exdbsql.cluster.core.leader import Leader
 from exdbsql.cluster.core.messages import Message, SnapshotChunk
 from exdbsql.cluster.transport.tcp import BULK_FROM
 
@@ -16,10 +16,10 @@ MOST_BEHIND: Final = 1000
 """Small Appends that follow a large one, at most: where commits never pause, some are always unacknowledged."""
 
 
-class Lanes:
+class ChannelSelector:
     """See the module."""
 
-    def __init__(self, leading: Leading) -> None:
+    def __init__(self, leading: Leader) -> None:
         self._leading = leading
         self._in_bulk: dict[int, tuple[int, int, int]] = {}
         """Follower -> term and last index of the latest Append, where that took the bulk connection, and how many more may follow."""

@@ -18,8 +18,8 @@ CONSENSUS   one message of the replica; ``channels.py`` says which go over a bul
 STOP        nothing: the sender's application has called ``stop()``; counts only where there is no quorum
 ASK_APPLIED number of the question, log position: tell when that is applied there
 APPLIED     number of the question
-LATENESS    how often the sender waits for its interpreter, in a hundred (``cluster/host/gil_contention.py``)
-REACH       ids of the nodes that the sender reaches, itself included (``cluster/host/reachability.py``)
+GIL_CONTENTION    how often the sender waits for its interpreter, in a hundred (``cluster/host/leader_transfer.py``)
+REACH       ids of the nodes that the sender reaches, itself included (``cluster/host/leader_transfer.py``)
 EXCHANGE    see ``cluster/exchange/coordinator.py``
 DISCOVER    nothing; in place of HELLO
 MEMBERS     id of the node that answers, its cluster's id, list of (node id, address, rank); the answer to DISCOVER
@@ -37,7 +37,7 @@ CONSENSUS: Final = 10
 STOP: Final = 11
 ASK_APPLIED: Final = 12
 APPLIED: Final = 13
-LATENESS: Final = 14
+GIL_CONTENTION: Final = 14
 REACH: Final = 15
 EXCHANGE: Final = 30
 DISCOVER: Final = 40

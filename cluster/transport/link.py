@@ -17,8 +17,8 @@ from contextlib import suppress
 from time import monotonic
 from typing import Any, Final, Protocol, cast
 
-from exdbsql.cluster.threads.io_lock import Helm
-from exdbsql.cluster.threads.polled_connections import Lines
+from exdbsql.cluster.threads.io_lock import IoLock
+from exdbsql.cluster.threads.polled_connections import PolledConnections
 from exdbsql.cluster.threads.socket_calls import send
 from exdbsql.cluster.transport.frames import CONSENSUS, PING, PONG
 from exdbsql.cluster.transport.wire import Frame, FrameReader, encode_frame
@@ -30,7 +30,7 @@ UNSENT_LIMIT: Final = 1024 * 1024 * 1024
 """Bytes that may wait for a peer that does not read; above, the link is given up."""
 
 LINGER_S: Final = 0.3
-"""For how long a line that is closed waits for the other end to close too, in s: TCP repeats what was lost after 0.2."""
+"""For how long a polled connection that is closed waits for the other end to close too, in s: TCP repeats what was lost after 0.2."""
 
 LONGEST_SILENCE_MS: Final = 600_000
 """Nobody may announce a longer one: a node that dies in it without closing its connections is not missed before."""
@@ -151,14 +151,14 @@ class Link(asyncio.Protocol):
         self._unsent: list[bytes] = []
         self._pings = 0
         self._unsent_before = 0
-        self._helm: Helm | None = None
-        self._lines: Lines | None = None
+        self._io_lock: IoLock | None = None
+        self._polled: PolledConnections | None = None
         self._descriptor = -1
         self._backlog: list[bytes] = []
         self._read_size = 256 * 1024
         self._lingers = False
         self._is_clear = False
-        """It is a line that is open, and asyncio holds nothing of it to send: so that need not be asked for each frame."""
+        """It is a polled connection that is open, and asyncio holds nothing of it to send: so that need not be asked for each frame."""
 
     @property
     def transport(self) -> asyncio.Transport:
@@ -212,24 +212,24 @@ class Link(asyncio.Protocol):
             if size:
                 sock.setsockopt(socket.SOL_SOCKET, option, size)
 
-    def be_steered(self, helm: Helm) -> None:
-        """The handshake is over: what is sent by a thread that steers goes to asyncio in the listener's thread."""
-        self._helm = helm
+    def enable_direct_polling(self, io_lock: IoLock) -> None:
+        """The handshake is over: what is sent by a thread that drives the node goes to asyncio in the listener's thread."""
+        self._io_lock = io_lock
 
-    def become_line(self, helm: Helm, lines: Lines) -> None:
-        """The handshake is over, and the connection is plain: whoever has the helm reads and writes it (``cluster/threads/polled_connections.py``)."""
+    def poll_directly(self, io_lock: IoLock, polled: PolledConnections) -> None:
+        """The handshake is over, and the connection is plain: whoever holds the I/O lock reads and writes it (``cluster/threads/polled_connections.py``)."""
         assert self._transport is not None
-        self._helm, self._lines = helm, lines
+        self._io_lock, self._polled = io_lock, polled
         self._descriptor = self._transport.get_extra_info("socket").fileno()
         self._transport.pause_reading()
-        lines.add(self._descriptor, self)
+        polled.add(self._descriptor, self)
 
     def hear(self) -> None:
         """Something has come, or the end."""
         if not self.is_open:
             return
-        assert self._lines is not None
-        data = self._lines.receive(self._descriptor, self._read_size)
+        assert self._polled is not None
+        data = self._polled.receive(self._descriptor, self._read_size)
         if data is None:
             return
         if data:
@@ -239,10 +239,10 @@ class Link(asyncio.Protocol):
 
     def _give_up(self) -> None:
         """The connection is broken; it is closed in the listener's thread."""
-        assert self._helm is not None
-        if self._lines is not None:
-            self._lines.remove(self._descriptor)
-        self._helm.later(self.abort)
+        assert self._io_lock is not None
+        if self._polled is not None:
+            self._polled.remove(self._descriptor)
+        self._io_lock.later(self.abort)
 
     def data_received(self, data: bytes) -> None:
         self._traffic.received += len(data)
@@ -255,7 +255,7 @@ class Link(asyncio.Protocol):
             self.problem = error
             if self.incarnation:
                 log.warning("closing the connection with %s: %s", self.peer_name, error.message)
-            if self._helm is None:
+            if self._io_lock is None:
                 self.abort()
             else:
                 self._give_up()
@@ -271,12 +271,12 @@ class Link(asyncio.Protocol):
         elif kind == PONG:
             if len(frame) > 1 and type(frame[1]) is int:
                 self.last_pong = frame[1]
-        elif kind != CONSENSUS and self._helm is not None and self._helm.away:
-            self._helm.later(self._take_ashore, frame)
+        elif kind != CONSENSUS and self._io_lock is not None and self._io_lock.inline:
+            self._io_lock.later(self._take_in_listener, frame)
         else:
             self._owner.frame_received(self, frame)
 
-    def _take_ashore(self, frame: Frame) -> None:
+    def _take_in_listener(self, frame: Frame) -> None:
         """A frame for the listener's thread, which a committing thread has read."""
         try:
             self._take(frame)
@@ -302,17 +302,17 @@ class Link(asyncio.Protocol):
         self.close()
 
     def close(self) -> None:
-        """Close once everything that was sent has left. What comes meanwhile is not heard: a line would have it reported over
+        """Close once everything that was sent has left. What comes meanwhile is not heard: a polled connection would have it reported over
         and over.
 
-        The other end may be sending on a line. A socket that is closed answers that by a reset, and drops what it has not delivered
+        The other end may be sending on a polled connection. A socket that is closed answers that by a reset, and drops what it has not delivered
         (RFC 9112, 9.6): so only this direction ends at first, and asyncio reads on.
         """
         self.flush()
         self._is_clear = False
         self._write_backlog()
-        if self._lines is not None:
-            self._lines.remove(self._descriptor)
+        if self._polled is not None:
+            self._polled.remove(self._descriptor)
             self._lingers = True
             with suppress(OSError):  # broken already
                 self.transport.write_eof()
@@ -346,13 +346,13 @@ class Link(asyncio.Protocol):
                 return
         self._is_clear = False
         self._backlog.append(data)  # behind what may wait there
-        if self._helm is not None and self._helm.away:
-            self._helm.later(self._write_backlog)
+        if self._io_lock is not None and self._io_lock.inline:
+            self._io_lock.later(self._write_backlog)
         else:
             self._write_backlog()
 
     def _write_now(self, data: bytes) -> bytes:
-        """Hand a line's bytes to the operating system; what it did not take."""
+        """Hand a polled connection's bytes to the operating system; what it did not take."""
         assert self._transport is not None
         if not self._is_clear:
             if self._backlog or self._transport.get_write_buffer_size() or self._transport.is_closing():
@@ -389,8 +389,8 @@ class Link(asyncio.Protocol):
         self.problem = ConnectionResetError("it closed the connection")
 
     def connection_lost(self, error: Exception | None) -> None:
-        if self._lines is not None:
-            self._lines.remove(self._descriptor)
+        if self._polled is not None:
+            self._polled.remove(self._descriptor)
         self._descriptor, self._is_clear = -1, False
         self.problem = self.problem or error
         if not self.closed.done():

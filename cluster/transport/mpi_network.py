@@ -22,7 +22,7 @@ from exdbsql.cluster.parameters import rank_of
 from exdbsql.cluster.threads.fine_timer import FineTimer
 from exdbsql.cluster.transport.mpi_job import PARTING_S, Arrival, MpiJob
 from exdbsql.cluster.transport.mpi_stream import ACCEPTED, DATA, END, GONE, HEADER, OPEN, MpiStream, read_header
-from exdbsql.cluster.transport.process_wakeup import Doorbell
+from exdbsql.cluster.transport.process_wakeup import ProcessWakeup
 
 log = logging.getLogger("exdbsql.cluster")
 
@@ -32,7 +32,7 @@ LONGEST_S: Final = 0.004
 REST_S: Final = 0.02
 
 FETCHES: Final = 20
-"""MPICH may need several calls to bring forth a message that is there (three were seen): so many are made before a bell was for nothing."""
+"""MPICH may need several calls to bring forth a message that is there (three were seen): so many are made before a wakeup counts as spurious."""
 
 UNDER_WAY: Final = 32
 """DATA messages that MPI has at a time, at most, shared among the other processes. An MPI has room for so many before it is stuck (MPICH
@@ -51,10 +51,10 @@ class MpiNetwork:
         under_way: by rank, how many DATA messages it has not taken in yet.
     """
 
-    is_steerable: Final = False
+    supports_direct_polling: Final = False
 
     def __init__(self, job: MpiJob, turn_bytes: int = 0) -> None:
-        """Made in the running loop, for one node's stay in its cluster. `turn_bytes`: in place of :data:`TURN_BYTES`.
+        """Made in the running loop, for one node's incarnation in its cluster. `turn_bytes`: in place of :data:`TURN_BYTES`.
 
         Raises:
             ClusterError: another node of this process does the same; MPI does not let this thread.
@@ -73,12 +73,12 @@ class MpiNetwork:
         self._arriving: dict[int, deque[Arrival]] = {}
         """By rank, a message that is not there as a whole, and what came behind it."""
         self._timer = FineTimer(self._look)
-        self._bell = Doorbell(lambda: self._look(FETCHES))
+        self._wakeup = ProcessWakeup(lambda: self._look(FETCHES))
         self._far: set[int] = set()
         """Ranks of other machines that there are connections with."""
         self._active_at = self._look_at = 0.0
         self._complaint = ""
-        self._rings = False
+        self._notifies = False
 
     # ---- what the transport asks ----
 
@@ -101,7 +101,7 @@ class MpiNetwork:
         answer: asyncio.Future[Any] = self.loop.create_future()
         self._dialled[stream] = make, answer
         try:
-            stream.say(OPEN, self._bell.name)
+            stream.say(OPEN, self._wakeup.name)
             stream.push()
             return await answer
         except BaseException:
@@ -123,7 +123,7 @@ class MpiNetwork:
         while self._streams and self.loop.time() < deadline:
             await asyncio.sleep(SHORTEST_S)
         self._timer.close()
-        self._bell.close()
+        self._wakeup.close()
         self.job.give_back()
 
     def _say_farewell(self) -> None:
@@ -159,7 +159,7 @@ class MpiNetwork:
     def has_sent(self, rank: int) -> None:
         """A message is on its way there."""
         now, soon = self.loop.time(), LONGEST_S
-        if not self._bell.ring(rank) and rank in self._far:
+        if not self._wakeup.notify(rank) and rank in self._far:
             self._active_at, soon = now, SHORTEST_S
         if self._look_at > now + 2 * soon:
             self._look_within(soon)
@@ -199,9 +199,9 @@ class MpiNetwork:
                 self._complaint = str(error)
                 log.warning("%s", error)
         finally:
-            self._look_within(self._patience())
+            self._look_within(self._poll_interval())
 
-    def _patience(self) -> float:
+    def _poll_interval(self) -> float:
         """How long until the next look, in s."""
         if self._far:
             return min(max((self.loop.time() - self._active_at) / EAGERNESS, SHORTEST_S), LONGEST_S)
@@ -245,27 +245,27 @@ class MpiNetwork:
                 stream.hear_end()
         elif kind == OPEN and self._make is not None:
             stream = self._stream(rank, number)
-            self._learn_bell(arrival)
-            stream.say(ACCEPTED, self._bell.name)
+            self._learn_wakeup(arrival)
+            stream.say(ACCEPTED, self._wakeup.name)
             stream.meet(self._make())
             stream.push()
         elif stream is None:
-            if kind in (OPEN, ACCEPTED, DATA):  # for an earlier life of this node, or too late for this one
+            if kind in (OPEN, ACCEPTED, DATA):  # for an earlier incarnation of this node, or too late for this one
                 self._stream(rank, number).abort()
         elif kind == DATA:
             stream.hear(bytes(memoryview(arrival.data)[HEADER.size :]))
         elif kind == END:
             stream.hear_end()
         elif kind == ACCEPTED and stream in self._dialled:
-            self._learn_bell(arrival)
+            self._learn_wakeup(arrival)
             make, answer = self._dialled.pop(stream)
             stream.meet(protocol := make())
             if not answer.done():
                 answer.set_result(protocol)
 
-    def _learn_bell(self, arrival: Arrival) -> None:
+    def _learn_wakeup(self, arrival: Arrival) -> None:
         """Who dials, and who answers, says how it is woken."""
-        if self._bell.learn(arrival.rank, bytes(arrival.data[HEADER.size :])):
+        if self._wakeup.learn(arrival.rank, bytes(arrival.data[HEADER.size :])):
             self._far.discard(arrival.rank)
         else:
             self._far.add(arrival.rank)

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Any, Protocol
 
 
-class Door(Protocol):
+class Acceptor(Protocol):
     """Where a node takes connections."""
 
     def close(self) -> None:
@@ -21,11 +21,11 @@ class Network(Protocol):
     """How a node listens and dials. Used in a running event loop, by its thread."""
 
     @property
-    def is_steerable(self) -> bool:
+    def supports_direct_polling(self) -> bool:
         """Whether connections are plain sockets, which a committing thread may read and write (``cluster/threads/polled_connections.py``)."""
         ...
 
-    async def listen(self, make: Callable[[], asyncio.Protocol], addr: str) -> Door:
+    async def listen(self, make: Callable[[], asyncio.Protocol], addr: str) -> Acceptor:
         """Accept connections at the node's own address; `make` is called for each. Raises OSError."""
         ...
 

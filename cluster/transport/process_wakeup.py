@@ -16,7 +16,7 @@ from exdbsql.cluster.threads.socket_calls import receiver, send
 _SIZE: Final = 8
 
 
-class Doorbell:
+class ProcessWakeup:
     """This process's bell, and the buttons of others.
 
     Attributes:
@@ -30,24 +30,24 @@ class Doorbell:
         self._heard = heard
         self._receive = receiver(_SIZE)
         self._buttons: dict[int, socket.socket] = {}
-        self._bell: socket.socket | None = None
+        self._wakeup: socket.socket | None = None
         if sys.platform == "linux":
             self.name = f"exdbsql-{secrets.token_hex(16)}".encode()
-            self._bell = _socket()
-            self._bell.bind(b"\0" + self.name)
-            self._loop.add_reader(self._bell, self._ring)
+            self._wakeup = _socket()
+            self._wakeup.bind(b"\0" + self.name)
+            self._loop.add_reader(self._wakeup, self._notify)
 
-    def _ring(self) -> None:
-        assert self._bell is not None
-        while self._receive(self._bell.fileno(), _SIZE):
+    def _notify(self) -> None:
+        assert self._wakeup is not None
+        while self._receive(self._wakeup.fileno(), _SIZE):
             pass
         self._heard()
 
     def learn(self, rank: int, name: bytes) -> bool:
-        """The name of a process's bell. Whether it is on this machine, so that either can wake the other."""
+        """The name of a process's wakeup socket. Whether it is on this machine, so that either can wake the other."""
         if rank in self._buttons:
             self._buttons.pop(rank).close()
-        if not name or self._bell is None:
+        if not name or self._wakeup is None:
             return False
         button = _socket()
         try:
@@ -58,16 +58,16 @@ class Doorbell:
         self._buttons[rank] = button
         return True
 
-    def ring(self, rank: int) -> bool:
+    def notify(self, rank: int) -> bool:
         """Wake a process; False where that cannot be. One that has not heard the last few times needs no more of it."""
         button = self._buttons.get(rank)
         return button is not None and send(button.fileno(), b"!") is not None
 
     def close(self) -> None:
         """No more of it."""
-        if self._bell is not None:
-            self._loop.remove_reader(self._bell)
-            self._bell.close()
+        if self._wakeup is not None:
+            self._loop.remove_reader(self._wakeup)
+            self._wakeup.close()
         for button in self._buttons.values():
             button.close()
         self._buttons.clear()

@@ -50,7 +50,7 @@ class Sockets:
             self._client_context = context_of(self._ssl, server=False)
 
     @property
-    def is_steerable(self) -> bool:
+    def supports_direct_polling(self) -> bool:
         """Not with TLS, of which asyncio has the state."""
         return self._ssl is None
 

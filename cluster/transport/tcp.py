@@ -24,8 +24,8 @@ from dataclasses import replace
 from typing import Any, Final, Protocol
 
 from exdbsql.cluster.parameters import TcpParameters
-from exdbsql.cluster.threads.io_lock import Helm
-from exdbsql.cluster.threads.polled_connections import Lines
+from exdbsql.cluster.threads.io_lock import IoLock
+from exdbsql.cluster.threads.polled_connections import PolledConnections
 from exdbsql.cluster.transport.frames import CONTROL, DISCOVER, HELLO, REFUSED, WELCOME, bulk_channel
 from exdbsql.cluster.transport.handshake import (
     Hello,
@@ -38,7 +38,7 @@ from exdbsql.cluster.transport.handshake import (
     version_of,
 )
 from exdbsql.cluster.transport.link import BufferedLink, Link, Traffic, Turn
-from exdbsql.cluster.transport.network import Door, Network
+from exdbsql.cluster.transport.network import Acceptor, Network
 from exdbsql.cluster.transport.peer import Peer
 from exdbsql.cluster.transport.sockets import Sockets, remove_socket
 from exdbsql.cluster.transport.wire import FRAME_LIMIT, Frame, encode_frame
@@ -69,7 +69,7 @@ POLL_S: Final = 0.02
 """How often an open question about a taken node id is looked at, in s."""
 
 
-class Doorkeeper(Protocol):
+class AdmissionPolicy(Protocol):
     """Who says what a node is, and which others are let in. All calls come from the event loop's thread."""
 
     def own_hello(self, channel: str) -> Hello:
@@ -129,14 +129,14 @@ class TcpTransport:
         addr: str,
         parameters: TcpParameters,
         owner: TransportOwner,
-        door: Doorkeeper,
+        acceptor: AdmissionPolicy,
         send_buffer: int = 0,
         receive_buffer: int = 0,
         pool: int = 1,
-        steered: tuple[Helm, Lines] | None = None,
+        direct_polling: tuple[IoLock, PolledConnections] | None = None,
         network: Network | None = None,
     ) -> None:
-        """`steered`: by whom control connections are read and written; by asyncio where not given. `network`: sockets by default."""
+        """`direct_polling`: by whom control connections are read and written; by asyncio where not given. `network`: sockets by default."""
         self.node_id = node_id
         self.addr = addr
         self.parameters = parameters
@@ -144,13 +144,15 @@ class TcpTransport:
         self.pool = pool
         self._receive_buffer = receive_buffer
         self._network: Network = network or Sockets(parameters)
-        self._steered = steered if self._network.is_steerable and Lines.available else None
+        self._direct_polling = (
+            direct_polling if self._network.supports_direct_polling and PolledConnections.available else None
+        )
         self.traffic = Traffic()
         self.turn = Turn()
         self._owner = owner
-        self._door = door
+        self._acceptor = acceptor
         self._loop = asyncio.get_running_loop()
-        self._server: Door | None = None
+        self._server: Acceptor | None = None
         self._peers: dict[int, Peer] = {}
         self._strangers: dict[Link, None] = {}
         """Whose handshake is not over, the oldest first."""
@@ -208,12 +210,12 @@ class TcpTransport:
     def _part_from(self, peer: Peer) -> None:
         """Close the connections with a node of another cluster, which was let in while this node was in none: in this one somebody
         else has its id."""
-        cluster_id = self._door.own_hello(CONTROL).cluster_id
+        cluster_id = self._acceptor.own_hello(CONTROL).cluster_id
         if not cluster_id or peer.cluster_id in (0, cluster_id):
             return
         for link in peer.links():
-            if self._steered is not None and self._steered[0].away:
-                self._steered[0].later(link.abort)
+            if self._direct_polling is not None and self._direct_polling[0].inline:
+                self._direct_polling[0].later(link.abort)
             else:
                 link.abort()
 
@@ -289,7 +291,9 @@ class TcpTransport:
 
     def _control_link(self, peer: Peer) -> Link | None:
         """The control connection that this node sends on (``frames.py``)."""
-        return (peer.outgoing if self._steered is None or self.node_id < peer.node_id else peer.incoming).get(CONTROL)
+        return (peer.outgoing if self._direct_polling is None or self.node_id < peer.node_id else peer.incoming).get(
+            CONTROL
+        )
 
     def _peer(self, node_id: int) -> Peer:
         peer = self._peers.get(node_id)
@@ -303,8 +307,8 @@ class TcpTransport:
         task = peer.dialling.get(channel)
         if self._closing or not peer.addr or (task is not None and not task.done()):
             return
-        if self._steered is not None and self._steered[0].away:
-            self._steered[0].later(self._keep_dialling, peer, channel)
+        if self._direct_polling is not None and self._direct_polling[0].inline:
+            self._direct_polling[0].later(self._keep_dialling, peer, channel)
             return
         peer.dialling[channel] = self._spawn(self._dial_for_ever(peer, channel))
 
@@ -318,7 +322,7 @@ class TcpTransport:
         while not self._closing:
             link = await self._dial(peer)
             if link is not None:
-                link.send(replace(self._door.own_hello(channel), dials=peer.node_id).to_frame())
+                link.send(replace(self._acceptor.own_hello(channel), dials=peer.node_id).to_frame())
                 link.node_id, link.channel = peer.node_id, channel
                 self._limit_handshake(link)
                 await asyncio.shield(link.closed)  # whoever cancels this task has not closed the connection
@@ -342,7 +346,7 @@ class TcpTransport:
     def _tell_why(self, peer: Peer, message: str) -> None:
         """Once in the log, and wherever this node says what it waits for."""
         self._say(message, peer.node_id)
-        self._door.refused(Refusal("connection", message, refused_by=peer.node_id))
+        self._acceptor.refused(Refusal("connection", message, refused_by=peer.node_id))
 
     def _dialled_link(self) -> Link:
         return self._link(True)
@@ -425,11 +429,11 @@ class TcpTransport:
         if frame[0] == REFUSED:
             refusal = read_refusal(frame)
             link.abort()
-            self._door.refused(refusal)
+            self._acceptor.refused(refusal)
             return
         if frame[0] != WELCOME:
             raise ProtocolError("a hello was answered by something else than welcome or refusal")
-        own = self._door.own_hello(link.channel)
+        own = self._acceptor.own_hello(link.channel)
         refusal_by_us = refuse_version(version_of(frame), own)
         hello = read_hello(frame) if refusal_by_us is None else None
         if hello is None or hello.node_id != link.node_id:
@@ -438,12 +442,12 @@ class TcpTransport:
             link.abort()
             return
         peer = self._peer(hello.node_id)
-        if self._door.judge(hello) is not None or not self._same_life(peer, hello):
+        if self._acceptor.judge(hello) is not None or not self._same_incarnation(peer, hello):
             link.abort()
             return
         self._admit(link, hello)
 
-    def _same_life(self, peer: Peer, hello: Hello) -> bool:
+    def _same_incarnation(self, peer: Peer, hello: Hello) -> bool:
         """Whether the hello is of the incarnation that other connections of the peer are of; else ask these for life."""
         if not peer.links() or peer.incarnation == hello.incarnation:
             return True
@@ -456,18 +460,18 @@ class TcpTransport:
     def _greeted(self, link: Link, frame: Frame) -> None:
         if frame[0] != HELLO:
             raise ProtocolError("a connection did not begin with a hello of exdbsql")
-        refusal = refuse_version(version_of(frame), self._door.own_hello(CONTROL))
+        refusal = refuse_version(version_of(frame), self._acceptor.own_hello(CONTROL))
         if refusal is not None:
             self._refuse(link, refusal)
             return
         hello = read_hello(frame)
-        refusal = self._door.judge(hello)
+        refusal = self._acceptor.judge(hello)
         if refusal is not None:
             self._refuse(link, refusal, hello.node_id)
             return
         peer = self._peer(hello.node_id)
         if peer.incoming:  # which would be replaced, and the other side closes this one as soon as it hears who answers
-            refusal = refuse_another(hello, self._door.own_hello(CONTROL))
+            refusal = refuse_another(hello, self._acceptor.own_hello(CONTROL))
         if refusal is not None:
             self._refuse(link, refusal, hello.node_id)
         elif peer.links() and peer.incarnation != hello.incarnation:
@@ -497,32 +501,32 @@ class TcpTransport:
         while link.is_open and peer.links() and peer.incarnation != hello.incarnation:
             if any(old.last_pong >= number for old, number in asked):
                 addr = peer.addr or asked[0][0].peer_name
-                self._refuse(link, refuse_duplicate(hello, addr, self._door.own_hello(CONTROL)), hello.node_id)
+                self._refuse(link, refuse_duplicate(hello, addr, self._acceptor.own_hello(CONTROL)), hello.node_id)
                 return
             await asyncio.sleep(POLL_S)
         link.deciding = False
         if link.is_open:
-            refusal = self._door.judge(hello)
+            refusal = self._acceptor.judge(hello)
             if refusal is not None:
                 self._refuse(link, refusal, hello.node_id)
             else:
                 self._welcome(link, hello)
 
     def _welcome(self, link: Link, hello: Hello) -> None:
-        link.send(self._door.own_hello(hello.channel).to_frame(WELCOME))
+        link.send(self._acceptor.own_hello(hello.channel).to_frame(WELCOME))
         self._admit(link, hello)
 
     def _admit(self, link: Link, hello: Hello) -> None:
         self._strangers.pop(link, None)
         link.node_id, link.incarnation, link.channel = hello.node_id, hello.incarnation, hello.channel
         link.reader.limit = FRAME_LIMIT
-        if self._steered is not None and hello.channel == CONTROL:
-            link.become_line(*self._steered)
-        elif self._steered is not None:
-            link.be_steered(self._steered[0])
+        if self._direct_polling is not None and hello.channel == CONTROL:
+            link.poll_directly(*self._direct_polling)
+        elif self._direct_polling is not None:
+            link.enable_direct_polling(self._direct_polling[0])
         peer = self._peer(hello.node_id)
         peer.incarnation = hello.incarnation
-        peer.cluster_id = hello.cluster_id if hello.running and not self._door.own_hello(CONTROL).cluster_id else 0
+        peer.cluster_id = hello.cluster_id if hello.running and not self._acceptor.own_hello(CONTROL).cluster_id else 0
         replaced = peer.add(link)
         if replaced is not None:
             replaced.abort()
@@ -530,7 +534,7 @@ class TcpTransport:
         if not link.dialled:
             peer.addr = hello.addr if self._network.leads_to(hello.addr) else peer.addr
             self._keep_dialling(peer, CONTROL)
-        self._door.admitted(hello)
+        self._acceptor.admitted(hello)
         self._update(peer)
 
     def _update(self, peer: Peer) -> None:

@@ -60,7 +60,7 @@ class ModelStore:
 
     Attributes:
         is_busy: it can keep nothing at the moment.
-        kept_from: by operation that a former life had prepared, its origin.
+        kept_from: by operation that a former incarnation had prepared, its origin.
     """
 
     def __init__(self, node_id: int, tables: Sequence[str] = ("x", "y")) -> None:

@@ -111,11 +111,11 @@ class Cluster:
             self.now += 20
             for replica in list(self.nodes.values()):
                 replica.tick(self.now)
-            self._pump()
+            self._process_ready()
         why = {i: r.status().waiting_for for i, r in self.nodes.items()}
         assert done is None or done(), f"not done after {for_ms} ms: {why}"
 
-    def _pump(self) -> None:
+    def _process_ready(self) -> None:
         busy = True
         while busy:
             busy = False

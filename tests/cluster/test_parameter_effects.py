@@ -1,4 +1,4 @@
-"""Each parameter of the cluster has an effect that can be seen; REFERENCE section 1, one test for each."""
+"""Each parameter of the cluster has an effect that can be seen; one test for each."""
 
 import re
 import shutil

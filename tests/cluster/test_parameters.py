@@ -1,4 +1,4 @@
-"""Cluster parameters: defaults of the reference, and one clear error for each wrong one."""
+"""Cluster parameters: their defaults, and one clear error for each wrong one."""
 
 from dataclasses import fields, replace
 from typing import Any

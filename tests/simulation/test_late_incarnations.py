@@ -43,7 +43,7 @@ class LateWorld(World):
         return next(n for n in self.nodes if n.replica.core.role != LEADER)
 
     def start_again(self, node: SimNode) -> None:
-        """Its next life takes part; what it proposes arrives."""
+        """Its next incarnation takes part; what it proposes arrives."""
         self.crash(node)
         self.holds = None
         self.start(node)

@@ -13,7 +13,7 @@ from exdbsim.reads import Reads
 from exdbsim.regrets import Regrets
 from exdbsim.runs import SeedFailure, first_failure, run_kind, run_seed
 from exdbsim.world import World
-from exdbsql.cluster.core.leader import Leading
+from exdbsql.cluster.core.leader import Leader
 from exdbsql.cluster.core.progress import Transfer
 
 BLOCKS, SEEDS_PER_BLOCK = 16, 100
@@ -80,13 +80,13 @@ def test_paced_snapshots_hold() -> None:
 
 
 def test_a_pause_of_a_snapshot_that_never_ends_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Leading, "_pace_snapshots", lambda leading: setattr(leading, "_is_paced", True))
+    monkeypatch.setattr(Leader, "_pace_snapshots", lambda leading: setattr(leading, "_is_paced", True))
     assert first_failure(range(40), lambda replica: None, says="not at rest", kind=Paced) is not None
 
 
 @pytest.mark.parametrize("kind", [World, Reads, Regrets, Cramped, Paced])
 def test_the_command_that_a_failure_names_replays_it(kind: type[World], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Leading, "committed", lambda leading, matches: 0)
+    monkeypatch.setattr(Leader, "committed", lambda leading, matches: 0)
     with pytest.raises(SeedFailure) as first:
         run_seed(4, kind=kind)
     with pytest.raises(SeedFailure) as again:

@@ -5,7 +5,7 @@ from collections.abc import Iterable
 import pytest
 from replicas import Cluster, cluster_of, members
 
-from exdbsql.cluster.core.bootstrap import Founding
+from exdbsql.cluster.core.bootstrap import Bootstrap
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.ready import Refused
 
@@ -89,7 +89,7 @@ def test_a_change_that_others_never_heard_of_makes_no_second_founder() -> None:
 @pytest.mark.patches
 def test_each_by_its_own_list_would_found_two(monkeypatch: pytest.MonkeyPatch) -> None:
     """What the rule about the founder is for."""
-    monkeypatch.setattr(Founding, "_common_list", lambda founding, everyone: founding._remembered().members)
+    monkeypatch.setattr(Bootstrap, "_common_list", lambda founding, everyone: founding._remembered().members)
     cluster = cluster_of(3, 1)
     crash_all(cluster, range(2))
     marker = cluster.markers[1]

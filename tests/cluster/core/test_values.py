@@ -15,7 +15,7 @@ from exdbsql.cluster.core.log import Log
 from exdbsql.cluster.core.message_codec import from_wire, to_wire
 from exdbsql.cluster.core.quorum import QuorumRule, committed_index
 from exdbsql.cluster.replica import deduplication
-from exdbsql.cluster.replica.deduplication import Duplicates
+from exdbsql.cluster.replica.deduplication import Deduplicator
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.schema.errors import ProtocolError
 
@@ -167,17 +167,17 @@ def test_a_batch_keeps_its_bounds_and_gives_at_least_one() -> None:
 # ---- duplicates ----
 
 
-def begun(*incarnations: int) -> Duplicates:
+def begun(*incarnations: int) -> Deduplicator:
     """The memory behind the beginnings of these incarnations of node 1, one after the other."""
-    memory = Duplicates()
+    memory = Deduplicator()
     for before, incarnation in zip((0, *incarnations), incarnations, strict=False):
         assert memory.begin(1, incarnation, before)
     return memory
 
 
-def copied(memory: Duplicates) -> Duplicates:
+def copied(memory: Deduplicator) -> Deduplicator:
     """As it comes with a snapshot."""
-    return Duplicates.from_wire(msgpack.unpackb(msgpack.packb(memory.to_wire()), strict_map_key=False))
+    return Deduplicator.from_wire(msgpack.unpackb(msgpack.packb(memory.to_wire()), strict_map_key=False))
 
 
 def test_each_proposal_is_admitted_once_in_any_order() -> None:

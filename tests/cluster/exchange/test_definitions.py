@@ -40,9 +40,9 @@ class HeldBack:
         self.held = True
         self.asked = threading.Event()
         runtime = hosted.node._runtime
-        self._step, self._received = runtime.replica.step, runtime.everywhere.received
+        self._step, self._received = runtime.replica.step, runtime.apply_wait.received
         runtime.replica.step = self._held_step  # type: ignore[method-assign]
-        runtime.everywhere.received = self._heard  # type: ignore[method-assign]
+        runtime.apply_wait.received = self._heard  # type: ignore[method-assign]
 
     def _held_step(self, sender: int, message: Message) -> None:
         if not (self.held and isinstance(message, Append) and message.entries):

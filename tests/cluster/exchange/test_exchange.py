@@ -1,4 +1,4 @@
-"""Scatter and gather over desks in one process: the worked example of the reference, conflicts, and lost nodes."""
+"""Scatter and gather over exchange coordinators in one process: a worked example, conflicts, and lost nodes."""
 
 from collections import deque
 from collections.abc import Callable
@@ -7,7 +7,7 @@ import msgpack
 import pytest
 
 from exdbsql.cluster.exchange import frames as exchange_frames
-from exdbsql.cluster.exchange.coordinator import PATIENCE, ExchangeDesk
+from exdbsql.cluster.exchange.coordinator import TIMEOUT_CHECKS, ExchangeCoordinator
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema.errors import (
@@ -40,10 +40,10 @@ class Line:
         self.net.silences.append((self.node_id, rows))
 
     def connected(self) -> list[int]:
-        return [n for n in self.net.desks if n != self.node_id and self.net.linked(self.node_id, n)]
+        return [n for n in self.net.coordinators if n != self.node_id and self.net.linked(self.node_id, n)]
 
     def members(self) -> frozenset[int]:
-        return frozenset(self.net.desks)
+        return frozenset(self.net.coordinators)
 
     def waits_for(self) -> str:
         return self.net.waits_for.get(self.node_id, "")
@@ -56,7 +56,7 @@ class Line:
 
 
 class Net:
-    """Three desks, frames between them, and verdicts decided in the order of their proposals."""
+    """Three exchange coordinators, frames between them, and verdicts decided in the order of their proposals."""
 
     def __init__(self, n: int = 3) -> None:
         self.frames: deque[tuple[int, int, Frame]] = deque()
@@ -67,10 +67,10 @@ class Net:
         self.silences: list[tuple[int, int]] = []
         self.quorum = True
         self.waits_for: dict[int, str] = {}
-        self.desks: dict[int, ExchangeDesk] = {}
+        self.coordinators: dict[int, ExchangeCoordinator] = {}
         self.stores = [ModelStore(i) for i in range(n)]
         for i in range(n):
-            self.desks[i] = ExchangeDesk(i, 7 + i, self.stores[i], Line(self, i))
+            self.coordinators[i] = ExchangeCoordinator(i, 7 + i, self.stores[i], Line(self, i))
 
     def linked(self, one: int, other: int) -> bool:
         return one not in self.cut and other not in self.cut
@@ -79,11 +79,11 @@ class Net:
         while self.frames:
             sender, to, frame = self.frames.popleft()
             if self.linked(sender, to):
-                self.desks[to].received(sender, frame)
+                self.coordinators[to].received(sender, frame)
 
     def deliver_one(self) -> None:
         sender, to, frame = self.frames.popleft()
-        self.desks[to].received(sender, frame)
+        self.coordinators[to].received(sender, frame)
 
     def decide(self) -> None:
         while self.proposals:
@@ -92,16 +92,16 @@ class Net:
                 done(NoQuorumError("1 of 3"))
                 return
             verdict = self.verdicts.setdefault(operation, commit)
-            for desk in self.desks.values():
-                desk.verdict(operation, verdict)
+            for coordinator in self.coordinators.values():
+                coordinator.verdict(operation, verdict)
             done(verdict)
 
     def lose(self, node_id: int) -> None:
         self.cut.add(node_id)
-        for i, desk in self.desks.items():
+        for i, coordinator in self.coordinators.items():
             if i != node_id:
-                desk.peer_lost(node_id)
-                self.desks[node_id].peer_lost(i)
+                coordinator.peer_lost(node_id)
+                self.coordinators[node_id].peer_lost(i)
 
     def run(self) -> None:
         while self.frames or (self.proposals and self.quorum):
@@ -112,7 +112,7 @@ class Net:
         self, kind: str, at: int, tables: list[str] | None, nodes: list[int] | None, keep: str | None = None
     ) -> list[object]:
         results: list[object] = []
-        getattr(self.desks[at], kind)(tables, nodes, results.append, keep)
+        getattr(self.coordinators[at], kind)(tables, nodes, results.append, keep)
         return results
 
     def do(
@@ -249,7 +249,7 @@ def test_a_target_lost_before_the_verdict_voids_the_operation() -> None:
     results = net.begin("scatter", A, None, None)
     while not net.stores[B].prepared:
         sender, to, frame = net.frames.popleft()
-        net.desks[to].received(sender, frame)
+        net.coordinators[to].received(sender, frame)
     net.lose(C)
     net.run()
     assert isinstance(results[0], ClusterError)
@@ -295,16 +295,16 @@ def test_an_origin_that_gave_up_waiting_has_the_operation_settled(is_in_the_log:
     if is_in_the_log:
         net.verdicts[operation] = True
     net.quorum = False
-    net.desks[A].settle_orphans()
+    net.coordinators[A].settle_orphans()
     net.decide()
     net.quorum = True
     for _ in range(3):
-        net.desks[A].settle_orphans()
+        net.coordinators[A].settle_orphans()
         net.run()
     assert net.verdicts == {operation: is_in_the_log}
     for node in (B, C):
         assert not net.stores[node].prepared and net.stores[node].values("x") == ({"k": 1} if is_in_the_log else {})
-    net.desks[A].settle_orphans()
+    net.coordinators[A].settle_orphans()
     assert not net.proposals
 
 
@@ -318,11 +318,11 @@ def test_an_operation_of_which_nothing_is_heard_any_more_ends(kind: str, heard: 
     for _ in range(heard):
         if net.frames:
             sender, to, frame = net.frames.popleft()
-            net.desks[to].received(sender, frame)
+            net.coordinators[to].received(sender, frame)
     net.frames.clear()
-    for _ in range(PATIENCE):
+    for _ in range(TIMEOUT_CHECKS):
         for node in (A, B):
-            net.desks[node].settle_orphans()
+            net.coordinators[node].settle_orphans()
         net.run()
     (result,) = results
     assert isinstance(result, ClusterError) and result.retryable and "answered" in str(result)
@@ -333,10 +333,10 @@ def test_a_target_that_lost_sight_of_the_origin_for_a_moment_says_so() -> None:
     net = Net()
     net.stores[A].put("x", "a", 1)
     results = net.begin("scatter", A, ["x"], [B])
-    while not net.desks[B]._incoming:
+    while not net.coordinators[B]._incoming:
         sender, to, frame = net.frames.popleft()
-        net.desks[to].received(sender, frame)
-    net.desks[B].peer_lost(A)
+        net.coordinators[to].received(sender, frame)
+    net.coordinators[B].peer_lost(A)
     net.run()
     assert isinstance(results[0], ClusterError) and "node 1 was lost while rows were shipped" in str(results[0])
     assert results[0].retryable, "nothing was taken anywhere"
@@ -355,7 +355,7 @@ def test_an_answer_that_only_its_sender_knows_to_be_lost_is_told(kind: str, hear
         net.deliver_one()
     assert {sender for sender, _, _ in net.frames} == {B}
     net.frames.clear()
-    net.desks[B].peer_lost(A)
+    net.coordinators[B].peer_lost(A)
     net.run()
     (result,) = results
     assert isinstance(result, ClusterError) and "node 1 was lost" in str(result)
@@ -370,14 +370,14 @@ def test_an_answer_that_cannot_be_sent_yet_is_told_to_be_lost_as_soon_as_it_can(
     results = net.begin("scatter", A, ["x"], [B])
     sender, to, frame = net.frames.popleft()
     net.cut.add(A)
-    net.desks[to].received(sender, frame)
-    net.desks[B].settle_orphans()
+    net.coordinators[to].received(sender, frame)
+    net.coordinators[B].settle_orphans()
     net.cut.clear()
     assert not net.frames and not results
-    net.desks[B].settle_orphans()
+    net.coordinators[B].settle_orphans()
     net.run()
     assert isinstance(results[0], ClusterError) and "node 1 was lost" in str(results[0])
-    net.desks[B].settle_orphans()
+    net.coordinators[B].settle_orphans()
     assert not net.frames
 
 
@@ -387,9 +387,9 @@ def test_the_rest_of_a_shipment_is_not_taken_for_all_of_it() -> None:
     for number in range(2500):
         net.stores[A].put("x", f"k{number}", number)
     results = net.begin("scatter", A, ["x"], [B])
-    while not net.desks[B]._incoming:
+    while not net.coordinators[B]._incoming:
         net.deliver_one()
-    net.desks[B].peer_lost(A)
+    net.coordinators[B].peer_lost(A)
     told = [frame for frame in net.frames if frame[0] == B]
     for frame in told:  # the origin hears of it late
         net.frames.remove(frame)
@@ -428,7 +428,7 @@ def test_an_origin_that_stops_after_its_verdict_says_what_that_was() -> None:
     net.deliver()
     net.decide()
     assert not results
-    net.desks[A].close()
+    net.coordinators[A].close()
     assert [type(result) for result in results] == [ExchangeReport] and net.stores[B].values("x") == {"a": 1}
 
 
@@ -439,7 +439,7 @@ def test_an_origin_that_stops_before_its_verdict_says_what_it_knows(steps: int, 
     results = net.begin("scatter", A, ["x"], [B])
     if steps:
         net.deliver()
-    net.desks[A].close()
+    net.coordinators[A].close()
     (error,) = results
     assert isinstance(error, ClusterError) and says in error.message and error.retryable
 
@@ -455,14 +455,14 @@ def test_a_target_that_waited_too_long_has_its_part_dropped_everywhere() -> None
             late.append(net.frames.popleft())
         else:
             net.deliver_one()
-    for _ in range(PATIENCE - 1):
-        net.desks[B].settle_orphans()
-    net.desks[B].settle_orphans()
+    for _ in range(TIMEOUT_CHECKS - 1):
+        net.coordinators[B].settle_orphans()
+    net.coordinators[B].settle_orphans()
     ((operation, commit, done),) = net.proposals
     net.proposals.clear()
     assert not commit
-    net.desks[B].verdict(operation, False)
-    net.desks[C].verdict(operation, False)
+    net.coordinators[B].verdict(operation, False)
+    net.coordinators[C].verdict(operation, False)
     done(False)
     net.frames.extendleft(late)
     net.run()
@@ -488,8 +488,8 @@ def test_without_quorum_nothing_is_taken_and_orphans_wait_for_it() -> None:
         net.decide()
     assert net.stores[B].prepared
     net.quorum = True
-    for desk in net.desks.values():
-        desk.settle_orphans()
+    for coordinator in net.coordinators.values():
+        coordinator.settle_orphans()
     net.run()
     assert not net.stores[B].prepared and not net.stores[C].prepared
 
@@ -519,8 +519,8 @@ def test_deleted_rows_are_forgotten_once_all_members_know() -> None:
     net.do("scatter", A, ["x"], [B])
 
     def sweep_all() -> None:
-        for desk in net.desks.values():
-            desk.sweep()
+        for coordinator in net.coordinators.values():
+            coordinator.sweep()
         net.run()
 
     sweep_all()
@@ -541,11 +541,11 @@ def test_a_target_says_that_it_has_prepared_when_its_disk_has_that() -> None:
     net.stores[B].is_busy = True
     results = net.begin("scatter", A, None, None)
     net.run()
-    net.desks[B].settle_orphans()
+    net.coordinators[B].settle_orphans()
     net.run()
     assert results == [] and net.verdicts == {} and len(net.stores[B].prepared) == 1
     net.stores[B].is_busy = False
-    net.desks[B].settle_orphans()
+    net.coordinators[B].settle_orphans()
     net.run()
     assert isinstance(results[0], ExchangeReport) and net.stores[B].values("x") == {"x1": 1}
 
@@ -559,14 +559,14 @@ def test_a_target_that_started_again_hears_the_verdict(commit: bool) -> None:
     while not net.proposals:
         net.deliver_one()
     (name,) = net.stores[B].kept_from = dict.fromkeys(net.stores[B].prepared, A)
-    net.desks[B].close(leaves=False)
+    net.coordinators[B].close(leaves=False)
     assert name in net.stores[B].prepared, "it is on the disk, and the process may end"
     if not commit:
         net.proposals.clear()
-    net.desks[A].peer_lost(B)
-    net.desks[B] = ExchangeDesk(B, 99, net.stores[B], Line(net, B))
-    net.desks[B].take_up()
-    net.desks[B].settle_orphans()
+    net.coordinators[A].peer_lost(B)
+    net.coordinators[B] = ExchangeCoordinator(B, 99, net.stores[B], Line(net, B))
+    net.coordinators[B].take_up()
+    net.coordinators[B].settle_orphans()
     net.run()
     assert net.verdicts == {name: commit} and net.stores[B].prepared == {}
     assert net.stores[B].values("x") == ({"x1": 1} if commit else {})
@@ -580,7 +580,7 @@ def test_a_target_that_leaves_drops_what_it_has_prepared() -> None:
     while not net.proposals:
         net.deliver_one()
     net.stores[B].kept_from = dict.fromkeys(net.stores[B].prepared, A)
-    net.desks[B].close()
+    net.coordinators[B].close()
     assert net.stores[B].prepared == {}
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from exdbsql.cluster.replica.membership_file import MarkerFile
+from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.schema.errors import ClusterError, ClusterStoppedError, CommitOutcomeUnknownError, OperationalError
 from waiting import DEADLINE_S, eventually
 
@@ -112,7 +112,7 @@ def test_a_common_stop_ends_the_nodes_and_not_the_cluster(tmp_path: Path) -> Non
             assert made.everywhere(lambda hosted: hosted.node.stop(DEADLINE_S)) == [None, None, None]
             for node_id in (2, 1, 0):
                 made.nodes.pop(node_id).join()
-                assert MarkerFile(tmp_path / f"state{node_id}", node_id).read() is not None
+                assert MembershipFile(tmp_path / f"state{node_id}", node_id).read() is not None
                 begin(made, node_id)
                 assert made.nodes[node_id].machine.values == {f"turn{t}": t for t in range(turn + 1)}
             made.ready()
@@ -141,7 +141,7 @@ def test_who_has_left_keeps_nothing_of_the_log(tmp_path: Path) -> None:
         node = made.nodes[2].node
         node.detach(DEADLINE_S)
         assert FileDisk(tmp_path / "disk2").read() is None
-        assert MarkerFile(tmp_path / "state2", 2).read() is None
+        assert MembershipFile(tmp_path / "state2", 2).read() is None
         made.nodes[0].put("k", 2)
         node.attach(timeout=DEADLINE_S)
         made.same_state()

@@ -5,14 +5,14 @@ from pathlib import Path
 
 import pytest
 
-from exdbsql.cluster.host.gil_contention import FRESH_S, REST_S, SAMPLES, WINDOWS, Lateness
+from exdbsql.cluster.host.leader_transfer import FRESH_S, REST_S, SAMPLES, WINDOWS, GilContention
 from waiting import eventually
 
 from ..host_clusters import cluster
 
 
-def _late(windows: int, late: int = SAMPLES) -> Lateness:
-    made = Lateness()
+def _late(windows: int, late: int = SAMPLES) -> GilContention:
+    made = GilContention()
     for _ in range(windows):
         ends = [made.count(1.0 if number < late else 0.0) for number in range(SAMPLES)]
         assert ends == [False] * (SAMPLES - 1) + [True]
@@ -58,12 +58,14 @@ def test_commits_go_on_while_the_leadership_moves(tmp_path: Path) -> None:
 
         thread = threading.Thread(target=write)
         thread.start()
-        lateness, *others = (made.nodes[node_id].node._runtime.succession.lateness for node_id in (former, to, writer))
-        lateness.sample = lambda: True  # type: ignore[method-assign]
+        contention, *others = (
+            made.nodes[node_id].node._runtime.contention_transfer.contention for node_id in (former, to, writer)
+        )
+        contention.sample = lambda: True  # type: ignore[method-assign]
         for other in others:  # on a busy machine they would say that they are late, too
             other.sample = lambda: False  # type: ignore[method-assign]  # as above, on one object alone
-        lateness.percent, lateness._windows = 100, WINDOWS
-        lateness.hear(to, 0, 2.0**40)
+        contention.percent, contention._windows = 100, WINDOWS
+        contention.hear(to, 0, 2.0**40)
         eventually(lambda: made.nodes[writer].node.status().leader == to, "another leader")
         before = len(results)
         eventually(lambda: len(results) > before + 20, "commits under it")

@@ -13,8 +13,8 @@ import msgpack
 import pytest
 
 from exdbsql.cluster.host.proposals import Proposals
-from exdbsql.cluster.host.ready_loop import Pump
-from exdbsql.cluster.threads.polled_connections import Lines
+from exdbsql.cluster.host.ready_loop import ReadyLoop
+from exdbsql.cluster.threads.polled_connections import PolledConnections
 from exdbsql.cluster.threads.request_queue import Submission
 from exdbsql.cluster.transport import link
 from exdbsql.schema.errors import Error
@@ -23,42 +23,42 @@ from waiting import DEADLINE_S, eventually
 from ..host_clusters import HostedNode, cluster
 
 pytestmark = pytest.mark.skipif(
-    not Lines.available, reason="nobody is waited for where nothing tells that they have come"
+    not PolledConnections.available, reason="nobody is waited for where nothing tells that they have come"
 )
 
 
 @contextmanager
-def _at_the_helm(hosted: HostedNode) -> Iterator[Pump]:
+def _holding_io_lock(hosted: HostedNode) -> Iterator[ReadyLoop]:
     """As a committing thread has it."""
-    helm = hosted.node._listener._helm
-    helm.lock.acquire()
-    helm.begin_voyage()
+    io_lock = hosted.node._listener._io_lock
+    io_lock.lock.acquire()
+    io_lock.begin_inline_commit()
     try:
-        yield hosted.node._runtime.pump
+        yield hosted.node._runtime.ready_loop
     finally:
-        helm.end_voyage()
+        io_lock.end_inline_commit()
 
 
 def test_commands_wait_for_threads_that_are_being_woken(tmp_path: Path) -> None:
-    with cluster(tmp_path, ranks=(1,)) as made, _at_the_helm(made.nodes[0]) as pump:
+    with cluster(tmp_path, ranks=(1,)) as made, _holding_io_lock(made.nodes[0]) as ready_loop:
         first, second = Submission(msgpack.packb(["a", 1])), Submission(msgpack.packb(["b", 1]))
-        pump.alarm.waking = True
-        pump.mailbox.leave(first)
-        pump.work([])
-        assert not first.done and pump.mailbox.expecting
-        pump.mailbox.leave(second)
-        pump.alarm.ring()  # the last one is awake
-        events = pump.lines.wait(DEADLINE_S)
+        ready_loop.wakeups.waking = True
+        ready_loop.request_queue.leave(first)
+        ready_loop.work([])
+        assert not first.done and ready_loop.request_queue.expecting
+        ready_loop.request_queue.leave(second)
+        ready_loop.wakeups.notify()  # the last one is awake
+        events = ready_loop.polled.wait(DEADLINE_S)
         assert events
-        pump.work(events)
+        ready_loop.work(events)
         assert first.done and second.done and second.number == first.number + 1
-        assert not pump.mailbox.expecting and not pump.lines.wait(0)
+        assert not ready_loop.request_queue.expecting and not ready_loop.polled.wait(0)
 
 
 def test_commands_do_not_wait_for_long_for_threads_that_are_being_woken(tmp_path: Path) -> None:
     with cluster(tmp_path, ranks=(1,)) as made:
         hosted = made.nodes[0]
-        hosted.node._listener.alarm.waking = True  # and never awake
+        hosted.node._listener.wakeups.waking = True  # and never awake
         for how in (hosted.node.submit, hosted.node.ask):  # by its own thread, and by the listener's
             outcomes: list[object] = []
 
@@ -69,7 +69,7 @@ def test_commands_do_not_wait_for_long_for_threads_that_are_being_woken(tmp_path
             thread.start()
             thread.join(2 * DEADLINE_S)
             assert outcomes and not isinstance(outcomes[0], Error)
-            hosted.node._listener.alarm.waking = True
+            hosted.node._listener.wakeups.waking = True
 
 
 @pytest.mark.patches
@@ -82,13 +82,13 @@ def test_another_group_follows_one_that_is_slow_and_no_more(
 ) -> None:
     """But any number, where the network takes long."""
     with cluster(tmp_path, ranks=(1,)) as made:
-        with monkeypatch.context() as patch, _at_the_helm(made.nodes[0]) as pump:
-            pump.is_far = is_far
+        with monkeypatch.context() as patch, _holding_io_lock(made.nodes[0]) as ready_loop:
+            ready_loop.is_far = is_far
             command = Submission(msgpack.packb(["a", 1]))
             patch.setattr(Proposals, "rounds", rounds)
-            pump._cut_at = time.monotonic() - age_s
-            pump.mailbox.leave(command)
-            pump.work([])
+            ready_loop._cut_at = time.monotonic() - age_s
+            ready_loop.request_queue.leave(command)
+            ready_loop.work([])
             assert command.done is not waits
         assert command.wait(DEADLINE_S) and not isinstance(command.result, Error)
 
@@ -98,13 +98,13 @@ def test_another_group_follows_one_that_is_slow_and_no_more(
 def test_a_node_knows_how_far_the_others_are(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     with cluster(tmp_path) as made:
         runtimes = [hosted.node._runtime for hosted in made.nodes.values()]
-        transport = runtimes[0].pump.transport
+        transport = runtimes[0].ready_loop.transport
         assert transport is not None
         eventually(lambda: 0 < transport.round_trip_s() < DEADLINE_S)
         monkeypatch.setattr(link, "_round_trip_s", lambda connected: 0.01)
-        eventually(lambda: all(runtime.pump.is_far for runtime in runtimes))
+        eventually(lambda: all(runtime.ready_loop.is_far for runtime in runtimes))
         monkeypatch.setattr(link, "_round_trip_s", lambda connected: 0.0)
-        eventually(lambda: not any(runtime.pump.is_far for runtime in runtimes))
+        eventually(lambda: not any(runtime.ready_loop.is_far for runtime in runtimes))
 
 
 def test_a_node_that_never_listened_leaves_nothing_open(tmp_path: Path) -> None:

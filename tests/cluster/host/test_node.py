@@ -17,7 +17,7 @@ from exdbsql.cluster.core.entries import Propose
 from exdbsql.cluster.core.ready import QuorumChanged
 from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.parameters import ClusterNodeParams, ClusterWindow
-from exdbsql.cluster.replica.membership_file import MarkerFile
+from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.cluster.threads.request_queue import Request
 from exdbsql.cluster.transport.discover import discover
 from exdbsql.schema.errors import (
@@ -185,7 +185,7 @@ def test_a_node_that_comes_back_without_memory_is_synchronised(tmp_path: Path) -
 
 def test_a_marker_of_a_cluster_that_was_lost_leads_to_the_one_that_came_after(tmp_path: Path) -> None:
     with cluster(tmp_path) as made:
-        file = MarkerFile(tmp_path / "state2", 2)
+        file = MembershipFile(tmp_path / "state2", 2)
         former = file.read()
         assert former is not None
         for nodes in ((0, 1, 2), (2,)):  # all lose what they had; then one that has missed what came of it
@@ -215,7 +215,7 @@ def test_stop_returns_after_all_have_called_it_and_forgets_the_cluster(tmp_path:
         for node_id, hosted in made.nodes.items():
             hosted.join()
             assert hosted.error is None
-            assert MarkerFile(tmp_path / f"state{node_id}", node_id).read() is None
+            assert MembershipFile(tmp_path / f"state{node_id}", node_id).read() is None
             with pytest.raises(ClusterStoppedError):
                 hosted.put("k", 3)
             assert hosted.node.active_nodes() == [] and not hosted.node.is_listening
@@ -229,7 +229,7 @@ def test_survivors_without_quorum_can_stop(tmp_path: Path) -> None:
         eventually(lambda: not made.nodes[0].node.status().has_quorum)
         eventually(lambda: not made.nodes[1].node.status().has_quorum)
         assert made.everywhere(lambda hosted: hosted.node.stop(DEADLINE_S)) == [None, None]
-        assert MarkerFile(tmp_path / "state0", 0).read() is not None
+        assert MembershipFile(tmp_path / "state0", 0).read() is not None
 
 
 def test_a_barrier_lets_nobody_out_before_all_are_in(tmp_path: Path) -> None:
@@ -267,11 +267,11 @@ def test_a_barrier_that_was_given_up_was_never_entered(tmp_path: Path) -> None:
 
 
 def test_a_barrier_right_behind_an_attach_is_one_of_the_cluster(tmp_path: Path) -> None:
-    """The listener comes to both at once, and to the second in a stay that began after the call."""
+    """The listener comes to both at once, and to the second in an incarnation that began after the call."""
     with cluster(tmp_path, (1, 1)) as made:
         node, other = made.nodes[0].node, made.nodes[1].node
         node.detach()
-        gate, letters = threading.Event(), node._listener._mailbox._requests
+        gate, letters = threading.Event(), node._listener._request_queue._requests
         node._listener.put(Request(lambda request: gate.wait(DEADLINE_S), detached_too=True))
         eventually(lambda: not letters)
         results: list[object] = []
@@ -430,7 +430,7 @@ def test_a_node_that_is_to_attach_and_to_stop_does_both(tmp_path: Path) -> None:
         node.detach()
         node._listener.put(Request(hold, detached_too=True))
         assert held.wait(DEADLINE_S)
-        waiting = node._listener._mailbox._requests
+        waiting = node._listener._request_queue._requests
         attached = threads.submit(node.attach, timeout=DEADLINE_S)
         eventually(lambda: len(waiting) == 1)
         stopped = threads.submit(node.stop, DEADLINE_S)
@@ -527,7 +527,7 @@ def test_nodes_that_wait_for_each_other_say_why(tmp_path: Path) -> None:
 
 
 def test_members_join_knowing_some_addresses(tmp_path: Path) -> None:
-    """The example of the reference: A and B found; C knows A, B; D knows A, B and learns of C."""
+    """A and B found; C knows A, B; D knows A, B and learns of C."""
     with cluster(tmp_path, (1, 1, 0, 0), start=False) as made:
         a, b, c, d = made.nodes_list
         made.start(0, [a, b])

@@ -3,7 +3,7 @@
 from types import SimpleNamespace
 from typing import Any
 
-from exdbsql.cluster.host.proposal_timeout import LEADERLESS_S, Patience
+from exdbsql.cluster.host.proposal_timeout import LEADERLESS_S, ProposalTimeout
 
 LOOK_S = 0.1
 
@@ -12,8 +12,8 @@ def test_proposals_wait_for_a_leader_for_a_while_that_a_pause_does_not_count_in(
     given_up: list[str] = []
     proposals = SimpleNamespace(give_up_all=lambda why, error: given_up.append(why))
     replica = SimpleNamespace(has_quorum=lambda: True, quorum_report=lambda: SimpleNamespace(text="ranks 1 of 2"))
-    pump: Any = SimpleNamespace(proposals=proposals, replica=replica)
-    patience = Patience(pump)
+    ready_loop: Any = SimpleNamespace(proposals=proposals, replica=replica)
+    patience = ProposalTimeout(ready_loop)
     patience.begin(0.0)
     patience.look(1, LOOK_S)
     now = 3600.0  # the process was paused, and its connections are gone

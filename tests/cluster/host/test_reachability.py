@@ -9,7 +9,7 @@ import pytest
 
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.raft import Core
-from exdbsql.cluster.host.reachability import INTERVAL_S, Reach
+from exdbsql.cluster.host.leader_transfer import INTERVAL_S, ReachabilityTransfer
 from exdbsql.cluster.replica.reports import why_no_leader
 from exdbsql.cluster.transport.frames import REACH
 from exdbsql.cluster.transport.link import Link
@@ -100,7 +100,7 @@ class _Stay:
 
 def test_a_leader_hands_over_to_those_only_who_reach_more_members_and_may_lead() -> None:
     stay: Any = _Stay()
-    reach = Reach(stay)
+    reach = ReachabilityTransfer(stay)
     reach.received(1, [REACH, [1, 2, 3, 4]])  # as many, but others
     reach.received(1, [REACH, [1, 2, 3, 4, 7]])  # node 7 is no member
     reach.received(3, [REACH, [0, 1, 2, 3, 4]])  # has no rank
@@ -115,7 +115,7 @@ def test_who_has_a_leader_tells_it_whom_it_reaches_and_not_more_often_than_neede
     sent: list[tuple[int, Any]] = []
     stay.status.leader, stay.silences = 2, {1: 5.0}
     stay.connected, stay.send_control = lambda: [1, 2, 4], lambda to, frame: sent.append((to, frame))
-    reach = Reach(stay)
+    reach = ReachabilityTransfer(stay)
     reach.received(4, [REACH, [0, 4]])
     reach.received(4, [REACH, [0, 4]])
     assert sent == [(2, [REACH, [0, 2, 4]])]
@@ -125,7 +125,7 @@ def test_a_node_without_a_leader_says_so_only_where_it_could_commit_under_one() 
     stay: Any = _Stay()
     told: list[int] = []
     stay.connected, stay.send_control = lambda: [1, 2], lambda to, frame: told.append(to)
-    reach = Reach(stay)
+    reach = ReachabilityTransfer(stay)
     stay.status.leader, stay.status.has_quorum = None, False
     for tick in range(20):
         reach.look(100 + tick * INTERVAL_S)
@@ -139,7 +139,7 @@ def test_a_node_without_a_leader_says_so_only_where_it_could_commit_under_one() 
 @pytest.mark.parametrize("frame", [[REACH], [REACH, 3], [REACH, ["a"]], [REACH, [1], 2]])
 def test_garbage_is_refused(frame: list[Any]) -> None:
     with pytest.raises(ProtocolError):
-        Reach(Any).received(1, frame)  # type: ignore[arg-type]  # not asked for anything
+        ReachabilityTransfer(Any).received(1, frame)  # type: ignore[arg-type]  # not asked for anything
 
 
 @pytest.mark.patches

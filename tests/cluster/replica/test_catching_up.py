@@ -65,7 +65,7 @@ def test_what_a_busy_follower_has_is_not_sent_again_at_each_of_its_answers() -> 
     cluster.cut.clear()
     cluster.run(lambda: len(cluster.ledgers[busy].lines) == 1)
     leader.step(busy, alive)
-    assert core.leading.progress[busy].patience == 1
+    assert core.leading.progress[busy].resend_heartbeats == 1
 
 
 def test_what_was_just_sent_is_not_taken_for_lost() -> None:
@@ -155,7 +155,7 @@ def test_followers_are_spared_while_a_node_joins() -> None:
     cluster.cut.add(frozenset((leads, 3)))  # it takes its time
     cluster.run(lambda: not cluster.nodes[leads].has_ready())
     number = cluster.nodes[leads].submit(b"beside")
-    cluster._pump()
+    cluster._process_ready()
     assert number in cluster.outcomes[leads] and 3 in core.membership.joiners
     assert cluster.nodes[spared].core.log.last_index == core.log.last_index - 1
     cluster.cut.clear()

@@ -6,7 +6,7 @@ import pytest
 
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.ready import Marker
-from exdbsql.cluster.replica.membership_file import MarkerFile
+from exdbsql.cluster.replica.membership_file import MembershipFile
 from exdbsql.schema.errors import ClusterError
 
 MARKER = Marker(0xC0FFEE, (Member(0, "127.0.0.1:2010", 1), Member(1, "127.0.0.1:2020", 0)), 7, 3)
@@ -15,7 +15,7 @@ CHANGING = MARKER._replace(outgoing=MARKER.members[:1], lineage=(5, 2**64 - 1))
 
 
 def test_written_read_replaced_removed(tmp_path: Path) -> None:
-    file = MarkerFile(tmp_path / "state" / "deep", 1)
+    file = MembershipFile(tmp_path / "state" / "deep", 1)
     assert file.read() is None
     file.write(MARKER)
     assert file.read() == MARKER
@@ -29,7 +29,7 @@ def test_written_read_replaced_removed(tmp_path: Path) -> None:
 
 
 def test_a_marker_of_the_former_format_is_read(tmp_path: Path) -> None:
-    file = MarkerFile(tmp_path, 1)
+    file = MembershipFile(tmp_path, 1)
     file.path.write_text('{"format": 1, "cluster": "a", "node_id": 1, "log_index": 4, "members": [[1, "a:1", 2]]}')
     assert file.read() == Marker(10, (Member(1, "a:1", 2),), 4)
 
@@ -60,7 +60,7 @@ def test_a_marker_of_the_former_format_is_read(tmp_path: Path) -> None:
     ],
 )
 def test_a_damaged_marker_is_an_error_that_names_the_file(tmp_path: Path, text: str) -> None:
-    file = MarkerFile(tmp_path, 1)
+    file = MembershipFile(tmp_path, 1)
     file.path.write_text(text)
     with pytest.raises(ClusterError) as caught:
         file.read()
@@ -70,4 +70,4 @@ def test_a_damaged_marker_is_an_error_that_names_the_file(tmp_path: Path, text: 
 def test_a_state_folder_that_is_a_file_is_told(tmp_path: Path) -> None:
     (tmp_path / "state").write_text("")
     with pytest.raises(ClusterError, match="cannot be used"):
-        MarkerFile(tmp_path / "state", 1).write(MARKER)
+        MembershipFile(tmp_path / "state", 1).write(MARKER)

@@ -21,7 +21,7 @@ def _lazy() -> tuple[Cluster, Replica, int, int]:
 def _commit(cluster: Cluster, node_id: int, command: bytes = b"x") -> None:
     """Without time passing."""
     number = cluster.nodes[node_id].submit(command)
-    cluster._pump()
+    cluster._process_ready()
     assert number in cluster.outcomes[node_id]
 
 
@@ -41,7 +41,7 @@ def test_a_tick_or_the_host_sends_everything_to_everybody() -> None:
     _commit(cluster, cluster.leader())
     assert cluster.nodes[spared].core.log.last_index < leader.core.log.last_index
     leader.tell()
-    cluster._pump()
+    cluster._process_ready()
     assert len(cluster.ledgers[spared].lines) == 2 and not leader.owes_news()
     _commit(cluster, cluster.leader())
     cluster.run(for_ms=20)
@@ -65,7 +65,7 @@ def test_who_asks_is_sent_its_entries_first_and_the_quick_one_is_spared() -> Non
 def test_all_who_ask_are_sent_their_entries_at_once() -> None:
     cluster, leader, quick, spared = _lazy()
     numbers = {node_id: cluster.nodes[node_id].submit(b"x") for node_id in (quick, spared)}
-    cluster._pump()
+    cluster._process_ready()
     assert all(number in cluster.outcomes[node_id] for node_id, number in numbers.items())
     _commit(cluster, cluster.leader())
     assert len(leader.core.leading._quick) == 1
@@ -81,10 +81,10 @@ def test_another_is_quick_when_the_quick_one_does_not_answer() -> None:
     cluster, leader, quick, spared = _lazy()
     cluster.cut.add(frozenset((cluster.leader(), quick)))  # nobody has noticed yet
     number = leader.submit(b"second")
-    cluster._pump()
+    cluster._process_ready()
     assert number not in cluster.outcomes[cluster.leader()]
     leader.tell()
-    cluster._pump()
+    cluster._process_ready()
     assert number in cluster.outcomes[cluster.leader()]
     assert leader.core.leading._quick == {spared}
     _commit(cluster, cluster.leader())

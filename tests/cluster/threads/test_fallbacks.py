@@ -8,12 +8,12 @@ import msgpack
 import pytest
 
 from exdbsql.cluster.host import runtime
-from exdbsql.cluster.host.ready_loop import Pump
-from exdbsql.cluster.threads import self_pipe as bell_module
+from exdbsql.cluster.host.ready_loop import ReadyLoop
+from exdbsql.cluster.threads import self_pipe as self_pipe_module
 from exdbsql.cluster.threads import socket_calls
-from exdbsql.cluster.threads.polled_connections import Lines
+from exdbsql.cluster.threads.polled_connections import PolledConnections
 from exdbsql.cluster.threads.request_queue import Request, Submission
-from exdbsql.cluster.threads.self_pipe import Bell
+from exdbsql.cluster.threads.self_pipe import SelfPipe
 from exdbsql.schema.errors import Error
 from waiting import DEADLINE_S, eventually
 
@@ -24,7 +24,7 @@ def test_a_group_leaves_when_asyncio_has_heard_the_answers_to_the_last_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Where asyncio reads the connections (TLS, no epoll), what ends a round is no turn of `work`. Without ticks nothing else comes."""
-    monkeypatch.setattr(Lines, "available", False)
+    monkeypatch.setattr(PolledConnections, "available", False)
     with cluster(tmp_path) as made:
         ticks = [hosted.node._runtime._ticks for hosted in made.nodes.values()]
         monkeypatch.setattr(runtime, "TICK_S", 3600.0)  # of each node one is on its way
@@ -36,12 +36,14 @@ def test_a_group_leaves_when_asyncio_has_heard_the_answers_to_the_last_one(
             commands = [Submission(msgpack.packb([f"{hosted.node.node_id}/{i}", i])) for i in range(2)]
 
             def propose(
-                request: Request, pump: Pump = hosted.node._runtime.pump, commands: list[Submission] = commands
+                request: Request,
+                ready_loop: ReadyLoop = hosted.node._runtime.ready_loop,
+                commands: list[Submission] = commands,
             ) -> None:
                 for command in commands:
-                    pump.mailbox.leave(command)
-                    pump.work([])
-                request.settle(pump.mailbox.expecting)
+                    ready_loop.request_queue.leave(command)
+                    ready_loop.work([])
+                request.settle(ready_loop.request_queue.expecting)
 
             request = Request(propose)
             hosted.node._listener.put(request)
@@ -51,10 +53,10 @@ def test_a_group_leaves_when_asyncio_has_heard_the_answers_to_the_last_one(
 
 
 @pytest.fixture
-def bell(monkeypatch: pytest.MonkeyPatch) -> Iterator[Bell]:
-    monkeypatch.setattr(bell_module, "send", socket_calls._python_send)
-    monkeypatch.setattr(bell_module, "receiver", lambda size: socket_calls._python_receive)
-    made = Bell()
+def self_pipe(monkeypatch: pytest.MonkeyPatch) -> Iterator[SelfPipe]:
+    monkeypatch.setattr(self_pipe_module, "send", socket_calls._python_send)
+    monkeypatch.setattr(self_pipe_module, "receiver", lambda size: socket_calls._python_receive)
+    made = SelfPipe()
     yield made
     made.close()
 
@@ -65,16 +67,16 @@ def _in_time(work: threading.Thread) -> bool:
     return not work.is_alive()
 
 
-def test_a_bell_that_somebody_else_has_heard_keeps_nobody_waiting(bell: Bell) -> None:
-    """The listener's thread waits without the helm: when it has it again, a committing thread may have read what rang."""
-    bell.ring()
-    bell.hear()
-    assert _in_time(threading.Thread(target=bell.hear, daemon=True))
+def test_a_wakeup_that_somebody_else_has_heard_keeps_nobody_waiting(self_pipe: SelfPipe) -> None:
+    """The listener's thread waits without the I/O lock: when it has it again, a committing thread may have read what rang."""
+    self_pipe.notify()
+    self_pipe.hear()
+    assert _in_time(threading.Thread(target=self_pipe.hear, daemon=True))
 
 
-def test_a_bell_that_nobody_hears_keeps_nobody_waiting(bell: Bell) -> None:
-    def ring() -> None:
+def test_a_wakeup_that_nobody_hears_keeps_nobody_waiting(self_pipe: SelfPipe) -> None:
+    def notify() -> None:
         for _ in range(10_000):
-            bell.ring()
+            self_pipe.notify()
 
-    assert _in_time(threading.Thread(target=ring, daemon=True))
+    assert _in_time(threading.Thread(target=notify, daemon=True))

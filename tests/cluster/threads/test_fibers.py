@@ -11,7 +11,7 @@ import pytest
 
 from exdbsql.cluster.threads import fibers
 from exdbsql.cluster.threads.fibers import Fibers
-from exdbsql.cluster.threads.request_queue import Alarm, Call, Submission
+from exdbsql.cluster.threads.request_queue import Call, Submission, WakeupQueue
 
 
 def in_loop(main: Callable[[Fibers], Coroutine[Any, Any, Any]]) -> Any:
@@ -175,11 +175,11 @@ def test_those_that_are_begun_tell_of_their_end_by_themselves() -> None:
 
 def test_many_are_settled_by_another_thread_in_any_order() -> None:
     async def main(pool: Fibers) -> None:
-        alarm = Alarm()
+        wakeups = WakeupQueue()
         letters: list[Submission] = []
 
         def work(number: int) -> object:
-            submission = Submission(str(number).encode(), alarm)
+            submission = Submission(str(number).encode(), wakeups)
             assert submission.of_fiber
             letters.append(submission)
             submission.wait()
@@ -192,11 +192,11 @@ def test_many_are_settled_by_another_thread_in_any_order() -> None:
 
         def settle() -> None:
             for some in (letters[::3], letters[1::3], letters[2::3]):
-                alarm.held = True
-                for letter in some:
-                    letter.settle(letter.command)
-                alarm.held = False
-                alarm.ring()
+                wakeups.held = True
+                for item in some:
+                    item.settle(item.command)
+                wakeups.held = False
+                wakeups.notify()
 
         threading.Thread(target=settle).start()
         assert await asyncio.gather(*tasks) == [str(i).encode() for i in range(200)]
@@ -277,7 +277,7 @@ def test_a_loop_that_waits_for_no_descriptors_is_woken_its_own_way(monkeypatch: 
     asyncio.run(main())
 
 
-def test_a_bell_that_was_not_rung_is_not_waited_for_for_ever(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_wakeup_that_was_not_rung_is_not_waited_for_for_ever(monkeypatch: pytest.MonkeyPatch) -> None:
     """Whoever rings may be hit by Ctrl-C just before that; whoever comes next takes it for rung."""
     monkeypatch.setattr(fibers, "LOOK_S", 0.05)
 
@@ -300,11 +300,11 @@ def test_a_bell_that_was_not_rung_is_not_waited_for_for_ever(monkeypatch: pytest
 def test_what_was_begun_and_waits_is_interrupted_by_the_end() -> None:
     """A commit hands its end over to others then."""
     told: list[object] = []
-    alarm = Alarm()
+    wakeups = WakeupQueue()
     submissions: list[Submission] = []
 
     def work() -> None:
-        submission = Submission(b"", alarm)
+        submission = Submission(b"", wakeups)
         submissions.append(submission)
         try:
             submission.wait()

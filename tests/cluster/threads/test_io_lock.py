@@ -15,10 +15,10 @@ import msgpack
 import pytest
 
 from exdbsql.cluster.parameters import ClusterWindow
-from exdbsql.cluster.threads.event_loop import HelmSelector
-from exdbsql.cluster.threads.io_lock import Helm
-from exdbsql.cluster.threads.polled_connections import Events, Lines
-from exdbsql.cluster.threads.request_queue import Mailbox, Submission
+from exdbsql.cluster.threads.event_loop import ListenerSelector
+from exdbsql.cluster.threads.io_lock import IoLock
+from exdbsql.cluster.threads.polled_connections import Events, PolledConnections
+from exdbsql.cluster.threads.request_queue import RequestQueue, Submission
 from exdbsql.cluster.transport.frames import STOP
 from exdbsql.cluster.transport.link import Link, Traffic, Turn
 from exdbsql.cluster.transport.wire import encode_frame
@@ -27,7 +27,7 @@ from waiting import DEADLINE_S, eventually
 
 from ..host_clusters import Cluster, HostedNode, cluster
 
-pytestmark = pytest.mark.skipif(not Lines.available, reason="only the listener's thread steers here")
+pytestmark = pytest.mark.skipif(not PolledConnections.available, reason="only the listener's thread steers here")
 
 
 def _writers(
@@ -55,17 +55,17 @@ def _join(threads: list[threading.Thread]) -> None:
         assert not thread.is_alive(), "a commit has no outcome"
 
 
-def _voyages(made: Cluster) -> list[int]:
-    return [hosted.node._listener._helm.voyages for hosted in made.nodes.values()]
+def _inline_commits(made: Cluster) -> list[int]:
+    return [hosted.node._listener._io_lock.inline_commits for hosted in made.nodes.values()]
 
 
-def test_a_commit_is_steered_by_its_own_thread_on_a_leader_and_on_a_follower(tmp_path: Path) -> None:
+def test_a_commit_is_inline_by_its_own_thread_on_a_leader_and_on_a_follower(tmp_path: Path) -> None:
     with cluster(tmp_path) as made:
         for hosted in made.nodes.values():
             outcomes: dict[str, object] = {}
             _join(_writers(hosted, 1, 50, outcomes.__setitem__))
             assert len(outcomes) == 50 and not any(isinstance(outcome, Error) for outcome in outcomes.values())
-        assert min(_voyages(made)) >= 40
+        assert min(_inline_commits(made)) >= 40
         made.same_state()
         assert len(made.nodes[0].machine.values) == 150
 
@@ -111,7 +111,7 @@ def test_a_node_that_stops_leaves_no_commit_behind(tmp_path: Path) -> None:
 
 
 def _outcome(hosted: HostedNode) -> object:
-    submission = Submission(b"\x92\xa1k\x01", hosted.node._listener.alarm)
+    submission = Submission(b"\x92\xa1k\x01", hosted.node._listener.wakeups)
     hosted.node._listener.carry_through(submission)
     assert submission.wait(DEADLINE_S)
     return submission.result
@@ -136,7 +136,7 @@ def test_a_line_that_breaks_under_a_commit_is_mended(tmp_path: Path) -> None:
             assert isinstance(outcome, CommitOutcomeUnknownError | ClusterError) or key in made.nodes[0].machine.values
 
 
-def test_what_is_no_commit_is_settled_by_the_listener_whoever_steers(tmp_path: Path) -> None:
+def test_what_is_no_commit_is_settled_by_the_listener_whoever_commits_inline(tmp_path: Path) -> None:
     with cluster(tmp_path) as made:
         end = threading.Event()
         outcomes: list[object] = []
@@ -160,19 +160,19 @@ def test_what_is_no_commit_is_settled_by_the_listener_whoever_steers(tmp_path: P
 
 
 @pytest.mark.patches
-def test_a_window_that_opens_while_a_thread_steers(tmp_path: Path) -> None:
+def test_a_window_that_opens_while_a_thread_commits_inline(tmp_path: Path) -> None:
     with cluster(tmp_path) as made:
         node = made.nodes[0].node
-        lines, mailbox = node._listener._lines, node._listener._mailbox
-        wait, other = lines.wait, Submission(msgpack.packb(["other", 1]))
+        polled, request_queue = node._listener._polled, node._listener._request_queue
+        wait, other = polled.wait, Submission(msgpack.packb(["other", 1]))
 
         def wait_first(seconds: float) -> Events:
-            lines.wait = wait  # type: ignore[method-assign]
+            polled.wait = wait  # type: ignore[method-assign]
             node._runtime.window.bounds = ClusterWindow(length=5, timeout=1)  # as another thread might
-            mailbox.leave(other)
+            request_queue.leave(other)
             return wait(seconds)
 
-        lines.wait = wait_first  # type: ignore[method-assign]
+        polled.wait = wait_first  # type: ignore[method-assign]
         outcomes: dict[str, object] = {}
         _join(_writers(made.nodes[0], 1, 50, outcomes.__setitem__))  # one at least is steered by its own thread
         assert other.wait(DEADLINE_S)
@@ -181,8 +181,8 @@ def test_a_window_that_opens_while_a_thread_steers(tmp_path: Path) -> None:
 
 
 @pytest.mark.patches
-def test_the_main_thread_does_not_touch_the_helm(tmp_path: Path) -> None:
-    """Not even to give it back at once: an interrupt between the two would leave the node without a helm for ever."""
+def test_the_main_thread_does_not_touch_the_io_lock(tmp_path: Path) -> None:
+    """Not even to give it back at once: an interrupt between the two would leave the node without a I/O lock for ever."""
     takers: set[int] = set()
 
     class Noted:
@@ -195,26 +195,26 @@ def test_the_main_thread_does_not_touch_the_helm(tmp_path: Path) -> None:
 
     assert threading.current_thread() is threading.main_thread()
     with cluster(tmp_path, ranks=(1,)) as made:
-        helm = made.nodes[0].node._listener._helm
-        helm.lock = Noted(helm.lock)  # type: ignore[assignment]  # as much of a lock as the node uses
+        io_lock = made.nodes[0].node._listener._io_lock
+        io_lock.lock = Noted(io_lock.lock)  # type: ignore[assignment]  # as much of a lock as the node uses
         for n in range(20):
             made.nodes[0].node.submit(msgpack.packb(["k", n]))
         eventually(lambda: takers, "the listener has waited once")
         assert threading.get_ident() not in takers
 
 
-def test_a_thread_deep_in_calls_does_not_steer(tmp_path: Path) -> None:
+def test_a_thread_deep_in_calls_does_not_commit_inline(tmp_path: Path) -> None:
     with cluster(tmp_path, ranks=(1,)) as made:
         hosted = made.nodes[0]
 
         def deeply(calls: int) -> object:
             return deeply(calls - 1) if calls else hosted.node.submit(msgpack.packb(["deep", 1]))
 
-        before = _voyages(made)
+        before = _inline_commits(made)
         thread = threading.Thread(target=deeply, args=(900,))
         thread.start()
         _join([thread])
-        assert _voyages(made) == before
+        assert _inline_commits(made) == before
         assert hosted.machine.values["deep"] and hosted.error is None
 
 
@@ -229,11 +229,11 @@ def test_a_node_that_fails_under_a_steering_thread_stops_and_settles_everything(
 ) -> None:
     with cluster(tmp_path) as made:
         hosted = made.nodes[1]
-        helm, replica = hosted.node._listener._helm, hosted.node._runtime.replica
+        io_lock, replica = hosted.node._listener._io_lock, hosted.node._runtime.replica
         step = replica.step
 
         def fail(*arguments: object) -> None:
-            if helm.away:
+            if io_lock.inline:
                 raise problem
             step(*arguments)  # type: ignore[arg-type]
 
@@ -301,61 +301,61 @@ class Alert(BaseException):
     """Raised by a signal handler."""
 
 
-def test_what_a_signal_handler_raises_comes_out_with_the_helm_in_hand() -> None:
-    """The main thread listens. It is hit while it waits, and again while it waits for another thread to give the helm back."""
+def test_what_a_signal_handler_raises_comes_out_with_the_io_lock_in_hand() -> None:
+    """The main thread listens. It is hit while it waits, and again while it waits for another thread to give the I/O lock back."""
 
     def handler(number: int, frame: object) -> None:
         raise Alert
 
-    helm, lines, main = Helm(), Lines(), threading.get_ident()
-    selector = HelmSelector(helm, lines, Mailbox())
+    io_lock, polled, main = IoLock(), PolledConnections(), threading.get_ident()
+    selector = ListenerSelector(io_lock, polled, RequestQueue())
     steering = threading.Event()
 
-    def steer() -> None:
-        with helm.lock:
+    def commit_inline() -> None:
+        with io_lock.lock:
             steering.set()
             for _ in range(3):
                 signal.pthread_kill(main, signal.SIGUSR1)
                 time.sleep(0.05)
 
     before = signal.signal(signal.SIGUSR1, handler)
-    thread = threading.Thread(target=steer)
+    thread = threading.Thread(target=commit_inline)
     try:
-        helm.lock.acquire()
+        io_lock.lock.acquire()
         thread.start()
         with pytest.raises(Alert):
             selector.select(DEADLINE_S)
         assert steering.is_set()
-        helm.lock.release()  # an error, if it were another thread's
-        helm.lock.acquire()
-        helm.abandon()
+        io_lock.lock.release()  # an error, if it were another thread's
+        io_lock.lock.acquire()
+        io_lock.abandon()
         with pytest.raises(RuntimeError):
-            helm.lock.release()
+            io_lock.lock.release()
     finally:
         thread.join()
         signal.signal(signal.SIGUSR1, before)
         selector.close()
-        lines.close()
+        polled.close()
 
 
 def test_a_line_that_closes_with_unsent_bytes_is_not_heard_over_and_over() -> None:
     async def close() -> None:
         loop = asyncio.get_running_loop()
         near, far = socket.socketpair()
-        helm, lines, turn = Helm(), Lines(), Turn()
-        helm.board(loop)
+        io_lock, polled, turn = IoLock(), PolledConnections(), Turn()
+        io_lock.set_loop(loop)
         owner = SimpleNamespace(link_opened=lambda link: None, link_closed=lambda link: None)
         link = Link(owner, Traffic(), turn, False)  # type: ignore[arg-type]  # no frame comes
         await loop.connect_accepted_socket(lambda: link, near)
-        link.become_line(helm, lines)
+        link.poll_directly(io_lock, polled)
         link.send_encoded(b"a" * 5_000_000)
         link.close()
         far.sendall(b"more")
         assert link.unsent_bytes and not link.closed.done()
-        assert lines.wait(0) == [] and lines.wait_for_all(0) == []
+        assert polled.wait(0) == [] and polled.wait_for_all(0) == []
         far.close()
         await link.closed
-        lines.close()
+        polled.close()
 
     asyncio.run(close())
 
@@ -370,21 +370,21 @@ def test_the_last_words_on_a_line_are_heard_though_nothing_can_be_sent_on_it() -
     async def hear() -> None:
         loop = asyncio.get_running_loop()
         near, far = socket.socketpair()
-        helm, lines, owner = Helm(), Lines(), _link_owner()
-        helm.board(loop)
+        io_lock, polled, owner = IoLock(), PolledConnections(), _link_owner()
+        io_lock.set_loop(loop)
         link = Link(owner, Traffic(), Turn(), False)
         await loop.connect_accepted_socket(lambda: link, near)
-        link.become_line(helm, lines)
+        link.poll_directly(io_lock, polled)
         far.sendall(encode_frame([STOP]))
         far.close()
         link.ping()
         link.flush()
-        while events := lines.wait(0):
-            lines.hear(events)
+        while events := polled.wait(0):
+            polled.hear(events)
         await asyncio.wait_for(link.closed, DEADLINE_S)
         owner.frame_received.assert_called_once_with(link, [STOP])
         assert not link.is_open
-        lines.close()
+        polled.close()
 
     asyncio.run(hear())
 
@@ -393,11 +393,11 @@ def test_a_line_that_closes_delivers_all_though_the_other_end_has_sent_meanwhile
     async def close() -> None:
         loop = asyncio.get_running_loop()
         with socket.create_server(("127.0.0.1", 0)) as server, socket.create_connection(server.getsockname()) as far:
-            helm, lines = Helm(), Lines()
-            helm.board(loop)
+            io_lock, polled = IoLock(), PolledConnections()
+            io_lock.set_loop(loop)
             link = Link(_link_owner(), Traffic(), Turn(), False)
             await loop.connect_accepted_socket(lambda: link, server.accept()[0])
-            link.become_line(helm, lines)
+            link.poll_directly(io_lock, polled)
             far.sendall(encode_frame([STOP]))
             link.send_encoded(bytes(1_000_000))
             link.close()
@@ -408,7 +408,7 @@ def test_a_line_that_closes_delivers_all_though_the_other_end_has_sent_meanwhile
                 received += len(some)
             assert received == 1_000_000
             await asyncio.wait_for(link.closed, DEADLINE_S)  # though the other end never closes
-            lines.close()
+            polled.close()
 
     asyncio.run(close())
 
@@ -421,33 +421,33 @@ def test_two_nodes_send_on_one_connection(tmp_path: Path) -> None:
 
 
 def test_the_listener_sleeps_through_a_voyage_and_is_woken_once_after_it() -> None:
-    helm, lines = Helm(), Lines()
-    with HelmSelector(helm, lines, Mailbox()):
+    io_lock, polled = IoLock(), PolledConnections()
+    with ListenerSelector(io_lock, polled, RequestQueue()):
         for _ in range(3):
-            helm.lock.acquire()
-            helm.begin_voyage()
-            assert not lines.wait_ashore(0.01)
-            helm.end_voyage()
-            assert lines.wait_ashore(DEADLINE_S)
-    lines.close()
+            io_lock.lock.acquire()
+            io_lock.begin_inline_commit()
+            assert not polled.wait_standby(0.01)
+            io_lock.end_inline_commit()
+            assert polled.wait_standby(DEADLINE_S)
+    polled.close()
 
 
 def test_what_a_steering_thread_could_not_send_leaves_before_what_is_sent_later() -> None:
     async def send() -> None:
         near, far = socket.socketpair()
         near.setblocking(False)
-        helm, lines, turn = Helm(), Lines(), Turn()
-        helm.board(asyncio.get_running_loop())
+        io_lock, polled, turn = IoLock(), PolledConnections(), Turn()
+        io_lock.set_loop(asyncio.get_running_loop())
         turn.hold()
         link = Link(None, Traffic(), turn, True)  # type: ignore[arg-type]  # nothing is received
         taken = _Taken(near)
         link._transport = taken  # type: ignore[assignment]
-        link.become_line(helm, lines)
+        link.poll_directly(io_lock, polled)
         large, small = b"a" * 5_000_000, b"b" * 10
-        helm.away = True
+        io_lock.inline = True
         link.send_encoded(large)
         turn.flush()
-        helm.away = False  # the listener has taken over, and sends before its loop has come round
+        io_lock.inline = False  # the listener has taken over, and sends before its loop has come round
         link.send_encoded(small)
         turn.flush()
         await asyncio.sleep(0.01)
@@ -458,6 +458,6 @@ def test_what_a_steering_thread_could_not_send_leaves_before_what_is_sent_later(
         assert 0 < len(sent) < len(large)
         assert sent + taken.written == large + small
         far.close()
-        lines.close()
+        polled.close()
 
     asyncio.run(send())

@@ -7,7 +7,7 @@ import pytest
 
 from exdbsql.cluster.host.window import Window
 from exdbsql.cluster.parameters import ClusterWindow
-from exdbsql.cluster.threads.request_queue import Alarm, Mailbox, Request, Submission
+from exdbsql.cluster.threads.request_queue import Request, RequestQueue, Submission, WakeupQueue
 from exdbsql.schema.errors import ClusterStoppedError
 from waiting import DEADLINE_S
 
@@ -21,8 +21,8 @@ def test_the_first_result_counts() -> None:
 
 
 def test_threads_that_are_woken_one_after_another_all_wake_up_though_some_have_gone() -> None:
-    alarm = Alarm()
-    submissions = [Submission(b"", alarm) for _ in range(20)]
+    wakeups = WakeupQueue()
+    submissions = [Submission(b"", wakeups) for _ in range(20)]
 
     def wait(submission: Submission, timeout_s: float) -> None:
         try:
@@ -38,12 +38,12 @@ def test_threads_that_are_woken_one_after_another_all_wake_up_though_some_have_g
         thread.start()
     for thread in threads[::3]:
         thread.join()
-    alarm.held = True
+    wakeups.held = True
     for submission in submissions:
         submission.settle("done")
     assert all(thread.is_alive() for number, thread in enumerate(threads) if number % 3)
-    alarm.held = False
-    alarm.ring()
+    wakeups.held = False
+    wakeups.notify()
     for thread in threads:
         thread.join(DEADLINE_S)
         assert not thread.is_alive()
@@ -52,9 +52,9 @@ def test_threads_that_are_woken_one_after_another_all_wake_up_though_some_have_g
 
 @pytest.mark.patches
 def test_a_thread_wakes_up_though_the_one_that_was_to_wake_it_was_interrupted(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Ctrl-C hits the main thread when it has taken somebody off the alarm's list, and has woken nobody yet."""
-    alarm = Alarm()
-    submissions = [Submission(b"", alarm) for _ in range(3)]
+    """Ctrl-C hits the main thread when it has taken somebody off the wakeup queue's list, and has woken nobody yet."""
+    wakeups = WakeupQueue()
+    submissions = [Submission(b"", wakeups) for _ in range(3)]
 
     def wait(submission: Submission) -> None:
         submission.wait()
@@ -79,26 +79,26 @@ def test_a_thread_wakes_up_though_the_one_that_was_to_wake_it_was_interrupted(mo
 
 def test_who_awaits_it_is_told_when_all_are_awake() -> None:
     told: list[None] = []
-    alarm = Alarm()
-    alarm.tell = lambda: told.append(None)
-    first, second = Submission(b"", alarm), Submission(b"", alarm)
-    alarm.held = True
+    wakeups = WakeupQueue()
+    wakeups.tell = lambda: told.append(None)
+    first, second = Submission(b"", wakeups), Submission(b"", wakeups)
+    wakeups.held = True
     first.settle("done")
     second.settle("done")
-    alarm.held = False
-    alarm.ring()
-    alarm.awaited = True
-    assert alarm.waking and not first._lock.locked() and second._lock.locked()
+    wakeups.held = False
+    wakeups.notify()
+    wakeups.awaited = True
+    assert wakeups.waking and not first._lock.locked() and second._lock.locked()
     first.leave()
-    assert alarm.waking and not second._lock.locked() and not told
+    assert wakeups.waking and not second._lock.locked() and not told
     second.leave()
-    assert not alarm.waking and not alarm.awaited and len(told) == 1
-    alarm.ring()
+    assert not wakeups.waking and not wakeups.awaited and len(told) == 1
+    wakeups.notify()
     assert len(told) == 1
 
 
 def test_a_submission_that_nobody_waits_for_is_settled_at_once() -> None:
-    submission = Submission(b"", Alarm())
+    submission = Submission(b"", WakeupQueue())
     submission.settle(1)
     submission.leave()
     assert submission.wait() and submission.result == 1
@@ -108,46 +108,46 @@ def test_commands_wait_while_answers_are_expected_and_requests_do_not() -> None:
     opened: list[None] = []
 
     async def main() -> None:
-        mailbox = Mailbox()
-        mailbox.attach(asyncio.get_running_loop(), lambda: opened.append(None))
+        request_queue = RequestQueue()
+        request_queue.attach(asyncio.get_running_loop(), lambda: opened.append(None))
         await asyncio.sleep(0)
-        mailbox.take_requests()
+        request_queue.take_requests()
         opened.clear()
-        mailbox.expecting = True
-        mailbox.leave(Submission(b""))
-        mailbox.look()
-        assert not opened and not mailbox.is_empty and not mailbox.has_submissions
-        mailbox.put(Request(lambda request: None))
+        request_queue.expecting = True
+        request_queue.leave(Submission(b""))
+        request_queue.look()
+        assert not opened and not request_queue.is_empty and not request_queue.has_submissions
+        request_queue.put(Request(lambda request: None))
         await asyncio.sleep(0)
         await asyncio.sleep(0)
-        assert len(opened) == 1 and len(mailbox.take_requests()) == 1
-        mailbox.expecting = False
-        mailbox.look()
-        assert len(opened) == 2 and len(mailbox.take_commands()) == 1
+        assert len(opened) == 1 and len(request_queue.take_requests()) == 1
+        request_queue.expecting = False
+        request_queue.look()
+        assert len(opened) == 2 and len(request_queue.take_commands()) == 1
 
     asyncio.run(main())
 
 
-async def _serve(mailbox: Mailbox, enough: threading.Event) -> None:
-    def open_letters() -> None:
-        for letter in (*mailbox.take_requests(), *mailbox.take_commands()):
-            letter.settle("done")
+async def _serve(request_queue: RequestQueue, enough: threading.Event) -> None:
+    def handle_requests() -> None:
+        for item in (*request_queue.take_requests(), *request_queue.take_commands()):
+            item.settle("done")
 
-    mailbox.attach(asyncio.get_running_loop(), open_letters)
+    request_queue.attach(asyncio.get_running_loop(), handle_requests)
     while not enough.is_set():
         await asyncio.sleep(0.001)
 
 
-def test_no_letter_is_lost_when_the_loop_begins_and_ends_under_the_writers() -> None:
-    mailbox, enough = Mailbox(), threading.Event()
+def test_no_request_is_lost_when_the_loop_begins_and_ends_under_the_writers() -> None:
+    request_queue, enough = RequestQueue(), threading.Event()
     results: list[object] = []
 
     def write() -> None:
         for number in range(500):
-            letter = Submission(b"") if number % 2 else Request(lambda request: None)
-            mailbox.put(letter)
-            assert letter.wait(DEADLINE_S), "a letter was lost"
-            results.append(letter.result)
+            item = Submission(b"") if number % 2 else Request(lambda request: None)
+            request_queue.put(item)
+            assert item.wait(DEADLINE_S), "a letter was lost"
+            results.append(item.result)
 
     writers = [threading.Thread(target=write) for _ in range(4)]
     for writer in writers[:2]:
@@ -156,8 +156,8 @@ def test_no_letter_is_lost_when_the_loop_begins_and_ends_under_the_writers() -> 
     stopper.start()
     for writer in writers[2:]:
         writer.start()
-    asyncio.run(_serve(mailbox, enough))
-    mailbox.close()
+    asyncio.run(_serve(request_queue, enough))
+    request_queue.close()
     for writer in writers:
         writer.join(DEADLINE_S)
         assert not writer.is_alive()

@@ -6,7 +6,7 @@ import pytest
 
 from exdbsql.cluster.core.entries import COMMAND, Append, Entry
 from exdbsql.cluster.core.messages import Heartbeat
-from exdbsql.cluster.transport.channels import MOST_BEHIND, Lanes
+from exdbsql.cluster.transport.channels import MOST_BEHIND, ChannelSelector
 from exdbsql.cluster.transport.tcp import BULK_FROM, TcpTransport
 from waiting import eventually
 
@@ -21,7 +21,7 @@ def _append(index: int, term: int = 1) -> Append:
 def test_small_appends_follow_a_large_one_until_all_of_them_are_acknowledged() -> None:
     cluster = cluster_of(1, 1, 1)
     leading = cluster.nodes[cluster.leader()].core.leading
-    lanes, (one, other) = Lanes(leading), leading.progress
+    lanes, (one, other) = ChannelSelector(leading), leading.progress
     assert lanes.choose(one, _append(100), 10) is None
     assert lanes.choose(one, _append(101), BULK_FROM) == 0
     assert lanes.choose(one, _append(102), 10) == 0

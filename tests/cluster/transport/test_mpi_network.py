@@ -233,16 +233,16 @@ def test_what_others_send_under_our_tag_harms_nobody() -> None:
 
 def test_a_timer_rings_once_at_the_time_that_was_set_last() -> None:
     async def main() -> None:
-        rung = []
-        timer = FineTimer(lambda: rung.append(1))
+        notified = []
+        timer = FineTimer(lambda: notified.append(1))
         timer.set(3600)
         timer.set(0.0001)
-        await until(lambda: rung)
+        await until(lambda: notified)
         await asyncio.sleep(0.02)
-        assert rung == [1]
+        assert notified == [1]
         timer.set(0.01)
         timer.close()
         await asyncio.sleep(0.02)
-        assert rung == [1]
+        assert notified == [1]
 
     asyncio.run(main())

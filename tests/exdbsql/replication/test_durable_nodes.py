@@ -619,7 +619,7 @@ def test_a_scatter_whose_verdict_a_target_has_not_carried_out_when_it_ends(
             con.execute("INSERT INTO x VALUES ('b', 0), ('own', 0)")
         target = made.databases[1].replication
         assert target is not None
-        monkeypatch.setattr(target.node._runtime.desk, "verdict", lambda *_: None)
+        monkeypatch.setattr(target.node._runtime.coordinator, "verdict", lambda *_: None)
         errors: list[exdb.Error] = []
 
         def scatter() -> None:
@@ -670,8 +670,8 @@ def test_a_node_that_leaves_its_cluster_drops_what_a_scatter_has_prepared(
     with nodes(tmp_path, ranks=(2, 1), is_disk=True) as made:
         target = made.databases[1].replication
         assert target is not None
-        desk = target.node._runtime.desk
-        monkeypatch.setattr(desk, "verdict", lambda *_: None)
+        coordinator = target.node._runtime.coordinator
+        monkeypatch.setattr(coordinator, "verdict", lambda *_: None)
 
         def scatter() -> None:
             with made.connect(0) as con:

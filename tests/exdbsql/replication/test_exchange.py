@@ -124,11 +124,13 @@ def test_an_exchange_that_waits_for_a_silent_node_can_be_cancelled(
                 con.execute(statement)
             caught.append(error.value)
 
-        with made.node(1)._listener._helm.lock:  # it does nothing meanwhile
+        with made.node(1)._listener._io_lock.lock:  # it does nothing meanwhile
             exchanging = threading.Thread(target=run)
             exchanging.start()
             session: Any = con._session
-            eventually(lambda: made.node(0)._listener.runtime.desk._own if has_begun else session.cluster._waiting)
+            eventually(
+                lambda: made.node(0)._listener.runtime.coordinator._own if has_begun else session.cluster._waiting
+            )
             con.cancel()
             exchanging.join(DEADLINE_S)
         assert [error.sqlstate for error in caught] == ["57014"]
@@ -151,16 +153,16 @@ def test_a_cancellation_that_comes_late_leaves_the_next_exchange_alone(
         def begin(key: str) -> Future[object]:
             con.execute("INSERT INTO x VALUES (?, 1)", (key,))
             exchanging = thread.submit(lambda: con.execute("SCATTER x TO ALL").fetchall())
-            eventually(lambda: listener.runtime.desk._own)
+            eventually(lambda: listener.runtime.coordinator._own)
             return exchanging
 
-        with made.node(1)._listener._helm.lock:  # it does nothing meanwhile
+        with made.node(1)._listener._io_lock.lock:  # it does nothing meanwhile
             first = begin("a")
             monkeypatch.setattr(listener, "put", late.append)
             con.cancel()
             monkeypatch.undo()
         assert first.result(DEADLINE_S) == [("x", 0, 1, 1)]
-        with made.node(1)._listener._helm.lock:
+        with made.node(1)._listener._io_lock.lock:
             second = begin("b")
             listener.put(*late)
             assert late[0].wait(DEADLINE_S)
@@ -170,18 +172,18 @@ def test_a_cancellation_that_comes_late_leaves_the_next_exchange_alone(
 def test_ctrl_c_in_a_program_ends_its_exchange(tmp_path: Path) -> None:
     """Rows that travelled behind its back would be a surprise."""
     with nodes(tmp_path, (1, 1), SCHEMA) as made:
-        con, other, desk = made.connect(0), made.connect(1), made.node(0)._listener.runtime.desk
+        con, other, coordinator = made.connect(0), made.connect(1), made.node(0)._listener.runtime.coordinator
         con.execute("INSERT INTO x VALUES ('a', 1)")
 
         def interrupt() -> None:
-            eventually(lambda: desk._own)
+            eventually(lambda: coordinator._own)
             signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGINT)
 
-        with made.node(1)._listener._helm.lock:
+        with made.node(1)._listener._io_lock.lock:
             threading.Thread(target=interrupt).start()
             with pytest.raises(KeyboardInterrupt):
                 con.execute("SCATTER x TO ALL")
-        eventually(lambda: not desk._own)
+        eventually(lambda: not coordinator._own)
         assert rows(other, "SELECT id FROM x") == []
         assert con.execute("SCATTER x TO ALL").fetchall() == [("x", 0, 1, 1)]
 
@@ -231,7 +233,7 @@ def test_deleted_rows_are_forgotten_when_every_member_knows(tmp_path: Path) -> N
         a.scatter()
         for i in range(2):
             node = made.node(i)
-            node._listener.call("a test", lambda request, node=node: request.settle(node._runtime.desk.sweep()))
+            node._listener.call("a test", lambda request, node=node: request.settle(node._runtime.coordinator.sweep()))
         eventually(lambda: all(exchange.tombstones("x") == 0 for exchange in exchanges))
         assert a.gather().travelled == b.gather().travelled == {}
         assert rows(b, "SELECT * FROM x") == []

@@ -8,7 +8,7 @@ import msgpack
 import pytest
 
 from exdbsql.cluster.exchange import frames
-from exdbsql.cluster.exchange.coordinator import MANY, ExchangeDesk
+from exdbsql.cluster.exchange.coordinator import MANY, ExchangeCoordinator
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.engine.database import Database
 from exdbsql.engine.query.runtime.digests import table_digest
@@ -73,11 +73,11 @@ VALUES: tuple[Any, ...] = (
 )
 
 
-def node() -> tuple[Database, ExchangeDesk, DeadEnd]:
+def node() -> tuple[Database, ExchangeCoordinator, DeadEnd]:
     engine = Database(Dictionary().with_all(parse_ddl(SCHEMA)), node_id=0)
     engine.enter_cluster(0, 5)
     line = DeadEnd()
-    return engine, ExchangeDesk(0, 7, ClusterExchangeStore(engine.exchange), line), line
+    return engine, ExchangeCoordinator(0, 7, ClusterExchangeStore(engine.exchange), line), line
 
 
 def nonsense(rng: Random, names: list[str], forms: list[str]) -> Frame:
@@ -133,19 +133,19 @@ def _packable(value: Any) -> Any:
 @pytest.mark.parametrize("seed", range(20))
 def test_nonsense_is_refused_and_changes_nothing_by_half(seed: int) -> None:
     rng = Random(seed)
-    engine, desk, line = node()
+    engine, coordinator, line = node()
     forms = [form_of(engine.tables[name]) for name in ("x", "y")]
     results: list[object] = []
     for _ in range(300):
         if rng.random() < 0.05:
-            (desk.scatter if rng.random() < 0.5 else desk.gather)(
+            (coordinator.scatter if rng.random() < 0.5 else coordinator.gather)(
                 None, None, results.append, rng.choice((None, "source"))
             )
-        names = ["1-9-1", "2-9-1", *desk._own]
+        names = ["1-9-1", "2-9-1", *coordinator._own]
         try:
-            desk.received(rng.choice((1, 2)), nonsense(rng, names, forms))
+            coordinator.received(rng.choice((1, 2)), nonsense(rng, names, forms))
         except ProtocolError:
-            desk.peer_lost(rng.choice((1, 2)))  # the connection is closed, as the host does it
+            coordinator.peer_lost(rng.choice((1, 2)))  # the connection is closed, as the host does it
         for _, commit, done in line.verdicts:
             done(commit)
         line.verdicts.clear()
@@ -156,20 +156,25 @@ def test_nonsense_is_refused_and_changes_nothing_by_half(seed: int) -> None:
         finally:
             transaction.rollback()
     for peer in (1, 2):
-        desk.peer_lost(peer)
+        coordinator.peer_lost(peer)
     for _ in range(3):
         for _, commit, done in line.verdicts:
             done(commit)
         line.verdicts.clear()
-        desk.settle_orphans()
-    assert not desk._own and not desk._prepared and not desk._incoming and not engine.exchange._pending
+        coordinator.settle_orphans()
+    assert (
+        not coordinator._own
+        and not coordinator._prepared
+        and not coordinator._incoming
+        and not engine.exchange._pending
+    )
 
 
 def test_a_node_that_begins_without_end_is_stopped() -> None:
-    _, desk, _ = node()
+    _, coordinator, _ = node()
     with pytest.raises(ProtocolError, match="too many"):
         for number in range(MANY + 1):
-            desk.received(1, [11, frames.ASK_VECTORS, f"1-9-{number}", ["x"]])
-            desk.received(1, [11, frames.SHIPMENT, f"1-9-{number}", "x", b"", pack_rows([]), False, ""])
-    desk.peer_lost(1)
-    assert not desk._incoming
+            coordinator.received(1, [11, frames.ASK_VECTORS, f"1-9-{number}", ["x"]])
+            coordinator.received(1, [11, frames.SHIPMENT, f"1-9-{number}", "x", b"", pack_rows([]), False, ""])
+    coordinator.peer_lost(1)
+    assert not coordinator._incoming

@@ -12,7 +12,7 @@ from unittest.mock import patch
 import pytest
 
 from exdbsql.cluster.exchange import coordinator, operations
-from exdbsql.cluster.exchange.coordinator import ExchangeDesk
+from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.engine.database import Database
@@ -31,7 +31,7 @@ class Node:
     def __init__(self, node_id: int, post: deque[tuple[int, int, Frame]]) -> None:
         self.node_id = node_id
         self.engine = Database(SCHEMA, node_id=node_id, debug=True)
-        self.desk = ExchangeDesk(node_id, 1, ClusterExchangeStore(self.engine.exchange), self)
+        self.coordinator = ExchangeCoordinator(node_id, 1, ClusterExchangeStore(self.engine.exchange), self)
         self.results: list[object] = []
         self._post = post
 
@@ -90,14 +90,14 @@ def test_what_is_shipped_to_a_node_that_loses_rows_is_not_taken_for_everything(k
 
     def run(loses_after: int | None) -> object:
         results: list[ExchangeReport | Exception] = []
-        getattr(asked.desk, kind)(None, None, results.append)
+        getattr(asked.coordinator, kind)(None, None, results.append)
         delivered = 0
         while post:
             sender, receiver, frame = post.popleft()
             if type(frame[0]) is str:
-                nodes[receiver].desk.verdict(frame[0], frame[1])
+                nodes[receiver].coordinator.verdict(frame[0], frame[1])
             else:
-                nodes[receiver].desk.received(sender, frame)
+                nodes[receiver].coordinator.received(sender, frame)
             delivered += 1
             if delivered == loses_after:
                 target.lose_all()

@@ -254,12 +254,12 @@ a_quarter_answers = _answers_of(1, 4)
 
 
 def answers_without_tag(replica: Replica) -> None:
-    """R6 (a) without the asker's incarnation in the answer: answers to an earlier life count (`noanstag`)."""
+    """R6 (a) without the asker's incarnation in the answer: answers to an earlier incarnation count (`noanstag`)."""
     replica.core.recovery.is_for_me = lambda answer: True  # type: ignore[method-assign]
 
 
 def votes_without_tag(replica: Replica) -> None:
-    """A vote for an earlier life of the candidate counts (`novotetag`)."""
+    """A vote for an earlier incarnation of the candidate counts (`novotetag`)."""
     elections = replica.core.elections
     on_vote = elections.on_vote
 
@@ -283,7 +283,7 @@ def recovered_by_any_committed_entry(replica: Replica) -> None:
 
 
 def keeps_old_acknowledgements(replica: Replica) -> None:
-    """R6 without (c): what an earlier life acknowledged counts also when the leader knows that it is over."""
+    """R6 without (c): what an earlier incarnation acknowledged counts also when the leader knows that it is over."""
     leading = replica.core.leading
 
     def patched(p: Progress, incarnation: int) -> None:
@@ -389,7 +389,7 @@ def counts_only_the_new_list(replica: Replica) -> None:
 
 def founds_without_the_others(replica: Replica) -> None:
     """R8: whoever starts first founds, whoever comes later too."""
-    founding = replica.core.founding
+    founding = replica.core.bootstrap
     founding._may_found = lambda: True  # type: ignore[method-assign]
     founding._all_had_time = lambda: True  # type: ignore[method-assign]
 
@@ -406,13 +406,13 @@ def founds_without_the_others(replica: Replica) -> None:
 
 def founds_anew_by_its_own_list(replica: Replica) -> None:
     """R8: who founds anew is the first of the list that a node has itself, however old it is."""
-    founding = replica.core.founding
+    founding = replica.core.bootstrap
     founding._common_list = lambda everyone: founding._remembered().members  # type: ignore[method-assign]
 
 
 def founds_anew_by_the_newest_list(replica: Replica) -> None:
     """R8: who founds anew is the first of the newest list, also where that is a change of which others have not heard."""
-    founding = replica.core.founding
+    founding = replica.core.bootstrap
 
     def patched(everyone: set[int]) -> tuple[Member, ...]:
         known = [one for i, one in founding._lists().items() if i in everyone]
@@ -423,14 +423,14 @@ def founds_anew_by_the_newest_list(replica: Replica) -> None:
 
 def forgets_the_list_before(replica: Replica) -> None:
     """R8: a marker does not say whom a change under way was taking off."""
-    founding = replica.core.founding
+    founding = replica.core.bootstrap
     remembered = founding._remembered
     founding._remembered = lambda: remembered()._replace(outgoing=None)  # type: ignore[method-assign]
 
 
 def takes_one_answer_for_now(replica: Replica) -> None:
     """R8: one round of questions is enough: what all have said they were, they are."""
-    founding = replica.core.founding
+    founding = replica.core.bootstrap
     founding._next_round = founding._found_anew_if_nothing_left  # type: ignore[method-assign]
 
 
@@ -456,7 +456,7 @@ def stays_in_the_barrier(replica: Replica) -> None:
 
 
 def keeps_dead_lives_in_the_barrier(replica: Replica) -> None:
-    """A node that has started again still counts as inside by what its earlier life entered."""
+    """A node that has started again still counts as inside by what its earlier incarnation entered."""
     replica._agreements.started_again = lambda node_id, incarnation: None  # type: ignore[method-assign]
 
 
@@ -476,7 +476,7 @@ def takes_any_snapshot(replica: Replica) -> None:
 
 def agrees_to_any_proposal(replica: Replica) -> None:
     """R8 and R6: a node that has been a member and forgotten it agrees to found that cluster once more."""
-    founding = replica.core.founding
+    founding = replica.core.bootstrap
     on_found = founding.on_found
 
     def patched(sender: int, m: Found) -> None:
@@ -506,7 +506,7 @@ def tells_no_leaders_apart(replica: Replica) -> None:
 
 def keeps_to_the_first_cluster(replica: Replica) -> None:
     """R8: a blank node asks for ever in the cluster that it heard of first."""
-    replica.core.founding._go_over = lambda: False  # type: ignore[method-assign]
+    replica.core.bootstrap._go_over = lambda: False  # type: ignore[method-assign]
 
 
 def asks_to_join_while_being_taken_off(replica: Replica) -> None:

@@ -11,7 +11,7 @@ from exdbsql.cluster.replica.replica import Replica
 def sends_before_it_saves(replica: Replica) -> None:
     """What a turn promises comes to the disk with the next tick."""
     core, late = replica.core, list[tuple[int, Save]]()
-    take = core.saving.take
+    take = core.persistence.take
 
     def patched(*, last: bool = False) -> Save | None:
         save = take(last=last)
@@ -22,7 +22,7 @@ def sends_before_it_saves(replica: Replica) -> None:
         replica._dirty = True
         return late.pop(0)[1]
 
-    core.saving.take = patched  # type: ignore[method-assign]
+    core.persistence.take = patched  # type: ignore[method-assign]
 
 
 def counts_itself_before_it_has_saved(replica: Replica) -> None:
@@ -39,7 +39,7 @@ def counts_itself_before_it_has_saved(replica: Replica) -> None:
 
 def takes_all_it_holds_for_committed(replica: Replica) -> None:
     """A start applies what was saved, whether a quorum had it or not."""
-    saving = replica.core.saving
+    saving = replica.core.persistence
     take = saving.take
 
     def patched(*, last: bool = False) -> Save | None:
@@ -78,7 +78,7 @@ def stops_whenever_it_reads_of_a_stop(replica: Replica) -> None:
 
 def saves_while_recovering(replica: Replica) -> None:
     """R6: a crash while it recovers ends the recovery of a node with a disk."""
-    core, take = replica.core, replica.core.saving.take
+    core, take = replica.core, replica.core.persistence.take
 
     def patched(*, last: bool = False) -> Save | None:
         before, core.holds_what_it_promised = core.holds_what_it_promised, core.cluster != 0
@@ -87,4 +87,4 @@ def saves_while_recovering(replica: Replica) -> None:
         finally:
             core.holds_what_it_promised = before
 
-    core.saving.take = patched  # type: ignore[method-assign]
+    core.persistence.take = patched  # type: ignore[method-assign]

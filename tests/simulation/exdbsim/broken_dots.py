@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager
 from typing import Any
 from unittest.mock import patch
 
-from exdbsql.cluster.exchange.replies import Answers
+from exdbsql.cluster.exchange.replies import Replies
 from exdbsql.engine.database import Database
 from exdbsql.engine.ddl import definitions
 from exdbsql.engine.mvcc.version_vectors import Dots, KeyDots, merged
@@ -19,7 +19,7 @@ from exdbsql.engine.replication.prepared_exchange import Incoming
 
 
 def dots_of_a_former_life() -> AbstractContextManager[object]:
-    """A node that begins anew without its rows numbers its changes as in its life before."""
+    """A node that begins anew without its rows numbers its changes as in its incarnation before."""
     enter = Database.enter_cluster
 
     def forgetful(database: Database, node_id: int, incarnation: int) -> None:
@@ -81,7 +81,7 @@ def vector_without_its_last_row() -> AbstractContextManager[object]:
 
 def rest_taken_for_all() -> AbstractContextManager[object]:
     """A node that lost sight of an origin forgets what had arrived of its shipments and tells nobody; the rest comes, and is taken for all of it."""
-    return patch.object(Answers, "doubt", lambda self, origin, begun: None)
+    return patch.object(Replies, "doubt", lambda self, origin, begun: None)
 
 
 # ---- a dot is lost ----

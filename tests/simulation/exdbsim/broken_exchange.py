@@ -1,13 +1,13 @@
 """Rules of the exchange broken on purpose, and mistakes that it once made: what the simulator must find."""
 
 from exdbsql.cluster.exchange import frames
-from exdbsql.cluster.exchange.coordinator import PATIENCE, ExchangeDesk
+from exdbsql.cluster.exchange.coordinator import TIMEOUT_CHECKS, ExchangeCoordinator
 from exdbsql.cluster.exchange.operations import Scatter
-from exdbsql.cluster.exchange.replies import Answers
+from exdbsql.cluster.exchange.replies import Replies
 from exdbsql.cluster.transport.wire import Frame
 
 
-class DecidesForItself(ExchangeDesk):
+class DecidesForItself(ExchangeCoordinator):
     """R11: a target that has lost its origin drops the rows, and asks nobody."""
 
     def settle_orphans(self) -> None:
@@ -18,18 +18,18 @@ class DecidesForItself(ExchangeDesk):
         super().settle_orphans()
 
 
-class CancelsWhileItIsDecided(ExchangeDesk):
+class CancelsWhileItIsDecided(ExchangeCoordinator):
     """R11: an origin that loses a target cancels the operation, although its verdict is under way."""
 
     def peer_lost(self, node_id: int) -> None:
         for operation in list(self._own.values()):
             if isinstance(operation, Scatter) and operation._deciding and node_id in operation.nodes:
                 for target in operation._targets:
-                    self._line.send_bulk(target, frames.frame(frames.CANCEL, operation.name))
+                    self._host.send_bulk(target, frames.frame(frames.CANCEL, operation.name))
         super().peer_lost(node_id)
 
 
-class TakesWhatComesLate(ExchangeDesk):
+class TakesWhatComesLate(ExchangeCoordinator):
     """What a source ships for a gather that has ended is taken for a scatter of that source, and stays prepared."""
 
     def received(self, sender: int, frame: Frame) -> None:
@@ -38,9 +38,9 @@ class TakesWhatComesLate(ExchangeDesk):
         super().received(sender, frame)
 
 
-class ForgetsWhatItAnswered(ExchangeDesk):
+class ForgetsWhatItAnswered(ExchangeCoordinator):
     """A node that lost sight of an origin keeps to itself that its answers may be lost."""
 
     def peer_lost(self, node_id: int) -> None:
-        self._answers = Answers(self._line, PATIENCE)
+        self._answers = Replies(self._host, TIMEOUT_CHECKS)
         super().peer_lost(node_id)

@@ -1,4 +1,4 @@
-"""Schedules played message by message: for counterexamples too rare for random search (shared model R6).
+"""Schedules played message by message: for counterexamples too rare for random search.
 
 Every message ever sent is kept; a script says which one arrives next, so it may arrive late, twice or never, also after
 its sender crashed. No time passes; elections begin when the script says so.

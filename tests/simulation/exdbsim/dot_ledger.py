@@ -80,7 +80,7 @@ class DotLedger:
         return "nothing" if dot is None else f"{self.origin(dot[0])}{dot[1]}"
 
     def vector(self, vector: Mapping[int, int]) -> str:
-        """A version vector as the dialogue has it: the highest dot of each life."""
+        """A version vector as the dialogue has it: the highest dot of each incarnation."""
         return f"[{' '.join(sorted(map(self.dot, vector.items())))}]"
 
     def _told(self, table: int, dot: Dot) -> str:

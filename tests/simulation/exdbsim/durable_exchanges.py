@@ -5,7 +5,7 @@ Nodes die between any two frames, as in every exchange world, and also just befo
 
 1. A commit that has changed replicated tables and own ones has both parts or none, whatever its node went through in between.
 2. Dots are used once over all lives of a node; what is done again when it starts is no other change (`ReplayLedger`).
-3. Nobody has a conflict over rows that only one life of one node has changed.
+3. Nobody has a conflict over rows that only one incarnation of one node has changed.
 """
 
 from __future__ import annotations
@@ -55,8 +55,8 @@ class Died(BaseException):
 class ReplayLedger(DotLedger):
     """Knows of nodes that do again what their disks hold.
 
-    A commit whose verdict comes with the log gets new dots then. Where the former life had written what it made of it, that follows, and has
-    the dots of that life: the new ones are used up, and name nothing.
+    A commit whose verdict comes with the log gets new dots then. Where the former incarnation had written what it made of it, that follows, and has
+    the dots of that incarnation: the new ones are used up, and name nothing.
     """
 
     def __init__(self, say: Callable[[str], None]) -> None:
@@ -69,7 +69,7 @@ class ReplayLedger(DotLedger):
         self.watch(node, engine)
 
     def has_started(self, node: int, engine: Database, others: Sequence[Database]) -> None:
-        """It is where its former life was. No change has got another dot that somebody else knows."""
+        """It is where its former incarnation was. No change has got another dot that somebody else knows."""
         for (table, key), dot in self._starting.pop(node).items():
             change = self._changes[table, dot]
             for former in self._of_row[table, key]:
@@ -175,8 +175,10 @@ class DurableExchanges(ExchangeWorld):
 
     has_disks = True
 
-    def __init__(self, seed: int, desk: Desk | None = None, trace: bool = False, gentle: bool | None = None) -> None:
-        super().__init__(seed, desk, trace, gentle)
+    def __init__(
+        self, seed: int, coordinator: Desk | None = None, trace: bool = False, gentle: bool | None = None
+    ) -> None:
+        super().__init__(seed, coordinator, trace, gentle)
         self.mischief = DurableFaults(self)
         self.ledger = self._replays = ReplayLedger(self.say)
         self._schema = Dictionary().with_all(parse_ddl(DurableMachine.schema))
@@ -236,7 +238,7 @@ class DurableExchanges(ExchangeWorld):
 
     def equip(self, node: SimNode) -> None:
         super().equip(node)
-        self.desks[node.id].take_up()
+        self.coordinators[node.id].take_up()
 
     def _may_die(self, node: SimNode) -> None:
         if self.faults and self.rng.random() < DIES_BEFORE_SYNC and (not self.gentle or self.mischief.may_fall(node)):
@@ -279,7 +281,7 @@ class DurableExchanges(ExchangeWorld):
 
     def _take_from(self, node: SimNode) -> None:
         """Somebody gathers what a node has just committed, or brought along, which dies soon."""
-        others = [self.nodes[one] for one in self.desks if node.id in self.lines[one].connected()]
+        others = [self.nodes[one] for one in self.coordinators if node.id in self.lines[one].connected()]
         if others:
             other = self.rng.choice(others)
             self.exchange(other, "gather", None, only=[node.id])
@@ -303,7 +305,7 @@ class DurableExchanges(ExchangeWorld):
 
     def client(self) -> None:
         """Some commits have parts in replicated tables and in own ones."""
-        able = [n for n in self.nodes if n.id in self.desks and n.machine.is_member]  # type: ignore[attr-defined]
+        able = [n for n in self.nodes if n.id in self.coordinators and n.machine.is_member]  # type: ignore[attr-defined]
         if self.faults and able and self.rng.random() < 0.5:
             node = self.rng.choice(able)
             command = node.machine.command(self.rng)
@@ -321,7 +323,7 @@ class DurableExchanges(ExchangeWorld):
         return super().at_rest() and all(n.machine.is_settled for n in self.alive())  # type: ignore[attr-defined]
 
     def _best_informed(self, alive: Sequence[SimNode]) -> dict[str, tuple[Any, ...]]:
-        """By the dots of the rows: a commit that one life has prepared may have taken effect in the next."""
+        """By the dots of the rows: a commit that one incarnation has prepared may have taken effect in the next."""
         tables = {n.id: n.machine.engine.tables["own"] for n in alive}  # type: ignore[attr-defined]
         expected: dict[str, tuple[Any, ...]] = {}
         for life in {life for table in tables.values() for life in table.distributed.vector}:

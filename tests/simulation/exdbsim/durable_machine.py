@@ -56,7 +56,7 @@ class DurableMachine(ExchangeMachine):
 
     Args:
         node_id: the node.
-        storage: what it has opened for this life.
+        storage: what it has opened for this incarnation.
         disk: how many disks it had before.
 
     Attributes:

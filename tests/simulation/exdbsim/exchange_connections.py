@@ -57,7 +57,7 @@ class Connections:
     def send(self, node: SimNode, to: int, frame: Frame) -> bool:
         """Send a frame; False if the two are not connected."""
         world = self._world
-        if node.id not in world.desks or to not in world.desks or (node.id, to) not in world.linked:
+        if node.id not in world.coordinators or to not in world.coordinators or (node.id, to) not in world.linked:
             return False
         way = node.id, to, crc32(str(frame[2]).encode()) % LANES
         link = self._links.setdefault(way, Link(way))
@@ -95,7 +95,7 @@ class Connections:
     def _arrive(self, link: Link, incarnation: int, data: bytes) -> None:
         world = self._world
         sender, to, _ = link.way
-        if link.over or to not in world.desks or world.linked.get((to, sender)) != incarnation:
+        if link.over or to not in world.coordinators or world.linked.get((to, sender)) != incarnation:
             return
         if link.way[:2] in world.cut:
             self._lose(link)
@@ -141,7 +141,7 @@ class Connections:
     def lost_sight(self, one: int, other: int) -> None:
         """One end learns that its connection to the other is broken."""
         world = self._world
-        if one in world.desks:
+        if one in world.coordinators:
             world.say(f"{one} notices that its connection with {other} is broken")
-            world.desks[one].peer_lost(other)
+            world.coordinators[one].peer_lost(other)
             world.turn(world.nodes[one])

@@ -26,7 +26,7 @@ class ExchangeFaults(Faults):
         """A connection is lost, and before one of its ends learns of that, the other ships what it has changed."""
         world = self._exchanges
         node = world.rng.choice(world.nodes)
-        if node.id not in world.desks or node.replica.core.phase != NORMAL:
+        if node.id not in world.coordinators or node.replica.core.phase != NORMAL:
             return
         others = world.lines[node.id].connected()
         if others:

@@ -41,7 +41,7 @@ class ExchangeMachine(EngineMachine):
 
     @property
     def life(self) -> str:
-        """What the keys begin with that this life of the node gives to its own rows."""
+        """What the keys begin with that this incarnation of the node gives to its own rows."""
         return f"{self.engine.origin}-"
 
     def _works(self) -> tuple[Work, ...]:
@@ -53,7 +53,7 @@ class ExchangeMachine(EngineMachine):
         return str(catalog.tables[table].definition.columns[1].name)
 
     def _mix(self, transaction: Transaction, rng: Random) -> None:
-        """A row of this life beside what goes through the log: it waits for the verdict."""
+        """A row of this incarnation beside what goes through the log: it waits for the verdict."""
         second = self._second(transaction, "own")
         self._run(transaction, f"INSERT INTO own (id, {second}) VALUES ('{self.life}m{rng.getrandbits(40)}', 1)")
 
@@ -86,7 +86,7 @@ class ExchangeMachine(EngineMachine):
                     assert not wrong, f"{name} has {wrong}, and {column.name} is {ADDED[column.name]} in every row"
 
     def change(self, rng: Random) -> None:
-        """A transaction that changes rows of this life, or rows that everybody changes."""
+        """A transaction that changes rows of this incarnation, or rows that everybody changes."""
         transaction = self.engine.begin()
         try:
             for _ in range(rng.randrange(1, 4)):

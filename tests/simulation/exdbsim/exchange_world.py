@@ -1,11 +1,11 @@
-"""Scatter and gather in a simulated world: real desks over real engines, a network of connections, and everybody may die.
+"""Scatter and gather in a simulated world: real exchange coordinators over real engines, a network of connections, and everybody may die.
 
 Frames of an exchange travel as over TCP (``exchange_connections.py``). A node may die between any two of them, begin anew without its rows, or
 be away until its rows cannot follow their table any more. What must hold:
 
 1. An operation ends the same way on every node where it was prepared (R11), and as its origin was told.
-2. At the end nothing is set aside any more, and no desk waits for anything.
-3. No change is lost or doubled: rows of the table `own` are each changed by one life of one node only, and at the end every
+2. At the end nothing is set aside any more, and no exchange coordinator waits for anything.
+3. No change is lost or doubled: rows of the table `own` are each changed by one incarnation of one node only, and at the end every
    node has what the best informed node had.
 4. Rows of the table `shared`, which everybody changes, converge once somebody says which to keep.
 5. Both tables are altered meanwhile: rows are of the form that their table has, with the values of added columns, and an operation that is
@@ -31,8 +31,8 @@ from exdbsim.node import SimNode
 from exdbsim.world import TIMING, World
 from exdbsql.cluster.core.phases import ENDED, LEFT, NORMAL
 from exdbsql.cluster.core.ready import Event, PhaseChanged, QuorumChanged, VerdictReached
-from exdbsql.cluster.exchange import coordinator, frames
-from exdbsql.cluster.exchange.coordinator import ExchangeDesk
+from exdbsql.cluster.exchange import frames
+from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
 from exdbsql.cluster.host.proposals import Proposals
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.transport.wire import Frame
@@ -48,12 +48,12 @@ from exdbsql.schema.errors import (
 
 DEADLY = 0.02
 """How likely a node dies at a frame of an exchange."""
-Desk = Callable[[int, int, Any, Any], ExchangeDesk]
-"""Makes a node's desk: id, incarnation, store, line."""
+Desk = Callable[[int, int, Any, Any], ExchangeCoordinator]
+"""Makes a node's exchange coordinator: id, incarnation, store, line."""
 
 
 class SimLine:
-    """A desk's way to the other nodes."""
+    """A exchange coordinator's way to the other nodes."""
 
     def __init__(self, world: ExchangeWorld, node: SimNode) -> None:
         self._world = world
@@ -67,7 +67,7 @@ class SimLine:
         pass
 
     def connected(self) -> list[int]:
-        return sorted(o for one, o in self._world.linked if one == self._node.id and o in self._world.desks)
+        return sorted(o for one, o in self._world.linked if one == self._node.id and o in self._world.coordinators)
 
     def members(self) -> frozenset[int]:
         return self._node.replica.core.configuration.ids()
@@ -92,12 +92,14 @@ class ExchangeWorld(World):
     timing: ClassVar = {**TIMING, "compact_entries": 5}
     has_disks = False
 
-    def __init__(self, seed: int, desk: Desk | None = None, trace: bool = False, gentle: bool | None = None) -> None:
+    def __init__(
+        self, seed: int, coordinator: Desk | None = None, trace: bool = False, gentle: bool | None = None
+    ) -> None:
         ranks = [1] * (2 + seed % 3)
         super().__init__(seed, trace=trace, gentle=gentle, machine=ExchangeMachine, ranks=ranks, disks=self.has_disks)
         self.mischief = ExchangeFaults(self)
-        self.make_desk = desk or ExchangeDesk
-        self.desks: dict[int, ExchangeDesk] = {}
+        self.make_desk = coordinator or ExchangeCoordinator
+        self.coordinators: dict[int, ExchangeCoordinator] = {}
         self.lines: dict[int, SimLine] = {}
         self.verdicts: dict[tuple[int, str], bool] = {}
         """(Cluster, operation) -> how it ended. A node that was forced to go on has a log, and verdicts, of its own."""
@@ -115,12 +117,12 @@ class ExchangeWorld(World):
         self._watch_restore(node, machine)
 
         def finished(operation: str, commit: bool) -> None:
-            if node.id in self.desks:
+            if node.id in self.coordinators:
                 self.finished(node.replica.core.cluster, operation, commit)
 
         line = self.lines[node.id] = SimLine(self, node)
         store = self.make_store(node, machine, finished)
-        self.desks[node.id] = self.make_desk(node.id, node.incarnation, store, line)
+        self.coordinators[node.id] = self.make_desk(node.id, node.incarnation, store, line)
 
     def begin_life(self, node: SimNode, machine: ExchangeMachine) -> None:
         """The replica is there, and nobody else has seen the engine."""
@@ -128,7 +130,7 @@ class ExchangeWorld(World):
         self.ledger.watch(node.id, machine.engine)
 
     def make_store(self, node: SimNode, machine: ExchangeMachine, finished: Finished) -> CheckedStore:
-        """What the node's desk works on."""
+        """What the node's exchange coordinator works on."""
         return CheckedStore(node.id, machine.engine, self.ledger, finished)
 
     def _watch_restore(self, node: SimNode, machine: ExchangeMachine) -> None:
@@ -148,28 +150,28 @@ class ExchangeWorld(World):
         machine.restore = watched  # type: ignore[method-assign]
 
     def crash(self, node: SimNode) -> None:
-        self.desks.pop(node.id, None)
+        self.coordinators.pop(node.id, None)
         super().crash(node)
 
     def retire(self, node: SimNode) -> None:
         """It has left, or stopped: it drops what is prepared, like one that dies, and closes its connections."""
-        desk = self.desks.pop(node.id, None)
-        if desk is not None:
+        coordinator = self.coordinators.pop(node.id, None)
+        if coordinator is not None:
             self.lines[node.id].proposals.give_up_all("the node stopped", ClusterStoppedError)
-            desk.close(leaves=node.replica.core.phase == LEFT)
+            coordinator.close(leaves=node.replica.core.phase == LEFT)
         for other in self.nodes:
             self.connections.part(node.id, other.id)
             self.connections.lost_sight(other.id, node.id)
 
     def tick(self, node: SimNode, incarnation: int) -> None:
         super().tick(node, incarnation)
-        if node.id in self.desks and node.incarnation == incarnation and self.rng.random() < 0.5:
-            self.desks[node.id].settle_orphans()
+        if node.id in self.coordinators and node.incarnation == incarnation and self.rng.random() < 0.5:
+            self.coordinators[node.id].settle_orphans()
             self.turn(node)
 
     def heard(self, node: SimNode, event: Event) -> None:
-        if isinstance(event, VerdictReached) and node.id in self.desks:
-            self.desks[node.id].verdict(event.operation, event.commit)
+        if isinstance(event, VerdictReached) and node.id in self.coordinators:
+            self.coordinators[node.id].verdict(event.operation, event.commit)
         elif isinstance(event, PhaseChanged) and event.phase in ENDED:
             self.retire(node)
         elif isinstance(event, QuorumChanged) and not event.has_quorum:
@@ -193,10 +195,10 @@ class ExchangeWorld(World):
         before = self.rng.random() < 0.5
         if dies is not None and before:
             self._die(dies)
-        if node.id in self.desks:
+        if node.id in self.coordinators:
             try:
-                self.desks[node.id].received(peer.id, frame)
-            except ProtocolError as error:  # what a desk makes of any exception
+                self.coordinators[node.id].received(peer.id, frame)
+            except ProtocolError as error:  # what a exchange coordinator makes of any exception
                 raise error.__cause__ if isinstance(error.__cause__, Violation) else error from None
             self.turn(node)
         if dies is not None and not before:
@@ -222,7 +224,7 @@ class ExchangeWorld(World):
         if not self.faults:
             return
         node = self.rng.choice(self.nodes)
-        if node.id in self.desks and node.replica.core.phase == NORMAL:
+        if node.id in self.coordinators and node.replica.core.phase == NORMAL:
             kind = self.rng.random()
             if kind < 0.5:
                 node.machine.change(self.rng)  # type: ignore[attr-defined]
@@ -243,7 +245,7 @@ class ExchangeWorld(World):
         only: list[int] | None = None,
     ) -> None:
         """Begin a scatter or a gather with these nodes, or with all connected ones or some."""
-        desk = self.desks[node.id]
+        coordinator = self.coordinators[node.id]
         others = self.lines[node.id].connected()
         if not others:
             done()
@@ -251,7 +253,7 @@ class ExchangeWorld(World):
         some = only
         if self.faults and only is None:
             some = self.rng.sample(others, self.rng.randrange(1, len(others) + 1))
-        name, cluster = f"{desk._name}-{desk._count + 1}", node.replica.core.cluster
+        name, cluster = f"{coordinator._name}-{coordinator._count + 1}", node.replica.core.cluster
 
         def ended(result: ExchangeReport | Exception) -> None:
             self.say(f"{node.id} · {name} {kind} ended: {result!r}")
@@ -261,7 +263,7 @@ class ExchangeWorld(World):
                 self._is_told(cluster, name, isinstance(result, ExchangeReport))
             done()
 
-        (desk.scatter if kind == "scatter" else desk.gather)(None, some, ended, keep)
+        (coordinator.scatter if kind == "scatter" else coordinator.gather)(None, some, ended, keep)
 
     # ---- what must hold ----
 
@@ -284,13 +286,13 @@ class ExchangeWorld(World):
         with (
             patch.object(frames, "ROWS_PER_FRAME", 2),
             patch.object(version_vectors, "COMPACT_ABOVE", 3),
-            patch.object(coordinator, "SWEEP_EVERY", 6),
+            patch("exdbsql.cluster.exchange.coordinator.SWEEP_EVERY", 6),
         ):
             super().run()
 
     def compare(self, forced: bool) -> None:
         super().compare(forced)
-        alive = [n for n in self.alive() if n.id in self.desks]
+        alive = [n for n in self.alive() if n.id in self.coordinators]
         if forced or len(alive) < 2:
             return
         if not self.run_until(self.now + 10_000, lambda: not any(self._busy(n) for n in alive)):
@@ -309,8 +311,8 @@ class ExchangeWorld(World):
                 raise Violation(f"node {node.id}: lost or doubled {sorted(set(there.items()) ^ set(expected.items()))}")
 
     def _busy(self, node: SimNode) -> list[object]:
-        desk, store = self.desks[node.id], node.machine.engine.exchange  # type: ignore[attr-defined]
-        return [*desk._own, *desk._prepared, *store._pending]
+        coordinator, store = self.coordinators[node.id], node.machine.engine.exchange  # type: ignore[attr-defined]
+        return [*coordinator._own, *coordinator._prepared, *store._pending]
 
     def _wait_for(self, node: SimNode, kind: str, keep: str) -> None:
         over: list[bool] = []
@@ -320,7 +322,7 @@ class ExchangeWorld(World):
             raise Violation(f"a {kind} at rest did not end")
 
     def _best_informed(self, alive: Sequence[SimNode]) -> dict[str, tuple[Any, ...]]:
-        """For each life, the rows as the node has them that has heard most of it."""
+        """For each incarnation, the rows as the node has them that has heard most of it."""
         expected: dict[str, tuple[Any, ...]] = {}
         lives = {o for n in alive for o in n.machine.engine.tables["own"].distributed.vector}  # type: ignore[attr-defined]
         heard = {

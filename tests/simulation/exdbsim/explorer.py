@@ -1,7 +1,7 @@
 """All schedules up to a length, of a small cluster of real cores: changes of members under way while nodes forget everything.
 
 Breadth first over the states of the whole cluster, each state once. A cluster begins with a leader (A, term 1) whose first
-entry everybody holds; an operator's wish has been told to it. A step is one of these (the shared model's steps, and R7's):
+entry everybody holds; an operator's wish has been told to it. A step is one of these:
 
 A takes 3 of term 1     the log that the leader of term 1 had at some time, up to an entry, reaches A, and A's answer the leader, if
                         that still is the same life of it

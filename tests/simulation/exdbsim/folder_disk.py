@@ -1,6 +1,6 @@
-"""The disk of a simulated node as the product has it: a folder with a real write-ahead log, opened anew in each life of the node.
+"""The disk of a simulated node as the product has it: a folder with a real write-ahead log, opened anew in each incarnation of the node.
 
-A crash leaves the files as they are; if the power failed, too, what had not been synced is cut off at any byte. What must hold of the next life:
+A crash leaves the files as they are; if the power failed, too, what had not been synced is cut off at any byte. What must hold of the next incarnation:
 
 1. It has all own rows that were on the disk: of DISTRIBUTED tables what the version vector covered, of LOCAL ones the keys.
 2. What the node had told an origin to be prepared is prepared again, unless it had its verdict.
@@ -39,7 +39,7 @@ class FolderDisk:
     """Keeps what one node has, over all its lives; the simulator takes it for an ``exdbsim.disk.Disk``.
 
     Attributes:
-        storage: that of the life under way, or of the last one.
+        storage: that of the incarnation under way, or of the last one.
         last_index: of the log that is saved.
         promised: operations that an origin was told to be prepared, and that have no verdict here.
         checkpoints: how many were begun.
@@ -67,7 +67,7 @@ class FolderDisk:
     # ---- lives ----
 
     def open(self) -> NodeStorage:
-        """A new life begins with what is there."""
+        """A new incarnation begins with what is there."""
         self.storage = NodeStorage(self._folder, self._node_id, self._schema)
         self._is_open = True
         return self.storage

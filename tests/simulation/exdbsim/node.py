@@ -8,7 +8,7 @@ from exdbsim.disk import Disk
 from exdbsim.machine import Machine, Model
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.ready import Marker, Ready
-from exdbsql.cluster.replica.disk import DiskKeeper
+from exdbsql.cluster.replica.disk import DiskWriter
 from exdbsql.cluster.replica.replica import Replica, ReplicaConfig
 
 
@@ -65,7 +65,7 @@ class SimNode:
             **timing,
         )
         self.replica = Replica(config, self.machine)
-        self.keeper = DiskKeeper(self.disk, self.replica) if self.durable else None
+        self.keeper = DiskWriter(self.disk, self.replica) if self.durable else None
         self.up = True
 
     def keep(self, ready: Ready, steps: int = 3) -> None:

@@ -85,8 +85,8 @@ BROKEN: dict[str, Callable[[], AbstractContextManager[object]]] = {
         )
     },
     **{
-        name: partial(patch, "exdbsim.exchange_world.ExchangeDesk", desk)
-        for name, desk in (
+        name: partial(patch, "exdbsim.exchange_world.ExchangeCoordinator", coordinator)
+        for name, coordinator in (
             ("decides-for-itself", broken_exchange.DecidesForItself),
             ("cancels-while-it-is-decided", broken_exchange.CancelsWhileItIsDecided),
             ("takes-what-comes-late", broken_exchange.TakesWhatComesLate),
@@ -98,7 +98,7 @@ BROKEN: dict[str, Callable[[], AbstractContextManager[object]]] = {
 
 
 def run_kind(seed: int, kind: str, trace: bool = False, broken: str = "") -> Life:
-    """One life of a world of this kind, with a rule of `BROKEN` broken or as it is.
+    """One incarnation of a world of this kind, with a rule of `BROKEN` broken or as it is.
 
     Raises:
         SeedFailure: with the seed, the time, what broke, and the dialogue before it: its end, or (with `trace`) all of it.

@@ -1,4 +1,4 @@
-"""Schedules in words: the model check's minimal counterexamples (shared model R6), played on the real core.
+"""Schedules in words: the model check's minimal counterexamples, played on the real core.
 
 A schedule is a text file, a step a line, in the model's own steps, so that each can be held against the trace it was
 made from. `Player` turns a step into the real messages: a vote is a VoteRequest and the Vote that answers it, and so on.
@@ -11,7 +11,7 @@ ranks 1 1 1             ranks of A, B, C, ...
 weaker NAME ...         functions of broken.py that together make the weaker wording
 A stands 2              A's time-out: a candidate in term 2
 B votes A               A's request reaches B, its vote reaches A
-B votes A in 2          a request of an earlier life of A reaches B; the vote arrives when A stands in that term again
+B votes A in 2          a request of an earlier incarnation of A reaches B; the vote arrives when A stands in that term again
 B confirms A            A's question reaches B, the confirmation reaches A
 A appends               an entry of the leader's own; it ends the recovery of whoever recovers
 B takes 1 of term 1     the log of term 1's leader, up to its first entry, reaches B; the acknowledgement reaches the leader
@@ -152,7 +152,7 @@ class Player(Stage):
     def _crashes(self, k: int) -> None:
         self.crash(k)
         self._asked[k] = self.crashes
-        for sender, target, message in list(self.sent):  # answers to an earlier life may come again
+        for sender, target, message in list(self.sent):  # answers to an earlier incarnation may come again
             if target == k and type(message) is Answer:
                 self._deliver(sender, k, message)
 

@@ -214,7 +214,7 @@ class World:
             raise Violation("a marker outlived the common stop")
 
     def begin_again(self) -> None:
-        """The next life of a cluster that has stopped, from its disks, whichever node is there first."""
+        """The next incarnation of a cluster that has stopped, from its disks, whichever node is there first."""
         self.is_stopping = False
         for node in self.nodes:
             if not (node.up and node.replica.core.phase == LEFT):
