@@ -5,18 +5,15 @@ Each asks first whether there is a cluster at all, and those that end or change 
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from exdbsql.cluster.information import ClusterInfo, ClusterState, ExchangeReport, NodeInfo, QuorumReport
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow, wrong
 from exdbsql.cluster.threads.waits import Wait
+from exdbsql.commands.context import DatabaseContext, SessionContext
 from exdbsql.replication.replicator import Replication
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import BusyError, NotClusterError, OperationalError
-
-if TYPE_CHECKING:
-    from exdbsql.database.database import Database
-    from exdbsql.session.session import Session
 
 
 class NodeCalls:
@@ -24,7 +21,7 @@ class NodeCalls:
 
     __slots__ = ("_database", "_session", "_waiting")
 
-    def __init__(self, database: "Database", session: "Session") -> None:
+    def __init__(self, database: DatabaseContext, session: SessionContext) -> None:
         self._database = database
         self._session = session
         self._waiting: set[Wait] = set()  # tasks of one loop may have several calls of a connection under way

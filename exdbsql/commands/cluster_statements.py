@@ -12,13 +12,10 @@
 """
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
+from exdbsql.commands.context import SessionContext
 from exdbsql.common.result import Answer, Shape
 from exdbsql.schema.types.token_reader import TokenReader
-
-if TYPE_CHECKING:
-    from exdbsql.session.session import Session
 
 DETACH = "DETACH"
 ATTACH = "ATTACH"
@@ -66,7 +63,7 @@ def read_alter_cluster(reader: TokenReader) -> AlterCluster:
 _SHAPE = Shape("ALTER CLUSTER")
 
 
-def alter_cluster(session: "Session", statement: AlterCluster) -> Answer:
+def alter_cluster(session: SessionContext, statement: AlterCluster) -> Answer:
     """Carry it out; what is to be said goes into the session's notices.
 
     Raises:

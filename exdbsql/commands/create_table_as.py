@@ -4,6 +4,7 @@ The table has no constraints, as in PostgreSQL. What reaches other nodes is the 
 the rows; the query runs on this node alone.
 """
 
+from exdbsql.commands.context import SessionContext
 from exdbsql.commands.control import CreateTableAs
 from exdbsql.commands.statement_cache import PlannedStatement
 from exdbsql.common.result import ColumnInfo
@@ -12,10 +13,11 @@ from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.sqlstate import SYNTAX_ERROR
-from exdbsql.session.concurrency_guard import Turns
 
 
-def create_table_as(session: Turns, transaction: Transaction, query: PlannedStatement, statement: CreateTableAs) -> int:
+def create_table_as(
+    session: SessionContext, transaction: Transaction, query: PlannedStatement, statement: CreateTableAs
+) -> int:
     """Make the table and fill it; how many rows it has.
 
     Raises:

@@ -8,16 +8,14 @@ on after COMMIT, until it is closed or the session ends. Left out: WHERE CURRENT
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from exdbsql.commands.context import SessionContext
 from exdbsql.common.result import Answer, Row, Shape
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.types.token_reader import TokenReader
-
-if TYPE_CHECKING:
-    from exdbsql.session.session import Session
 
 ALL: Final = 2**62
 
@@ -145,7 +143,7 @@ def _turned(how: str, count: int) -> tuple[str, int]:
     return ("backward" if how == "forward" else "forward"), -count
 
 
-def run_cursor(session: Session, statement: Declare | Fetch | Close) -> Answer:
+def run_cursor(session: SessionContext, statement: Declare | Fetch | Close) -> Answer:
     """Carry out one of them.
 
     Raises:
@@ -167,7 +165,7 @@ def run_cursor(session: Session, statement: Declare | Fetch | Close) -> Answer:
     return Shape("CLOSE CURSOR"), None, 0, None
 
 
-def _declare(session: Session, statement: Declare) -> Answer:
+def _declare(session: SessionContext, statement: Declare) -> Answer:
     block = session.block
     if block.alone and not statement.hold:
         raise OperationalError(

@@ -8,8 +8,8 @@ declared types. A name lives as long as its session.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
+from exdbsql.commands.context import SessionContext
 from exdbsql.common.result import Answer, Shape
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
@@ -17,9 +17,6 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.types.sql_types import REAL, array_of
 from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.types.type_names import read_type
-
-if TYPE_CHECKING:
-    from exdbsql.session.session import Session
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +97,7 @@ def read_deallocate(reader: TokenReader) -> Deallocate:
     return Deallocate(None) if reader.accept("all") else Deallocate(reader.name("a name or ALL"))
 
 
-def run_prepared(session: Session, statement: Prepare | Execute | Deallocate) -> Answer:
+def run_prepared(session: SessionContext, statement: Prepare | Execute | Deallocate) -> Answer:
     """Carry out one of them.
 
     Raises:
@@ -128,7 +125,7 @@ def run_prepared(session: Session, statement: Prepare | Execute | Deallocate) ->
     return Shape("DEALLOCATE"), None, 0, None
 
 
-def _known(session: Session, name: str) -> Prepare:
+def _known(session: SessionContext, name: str) -> Prepare:
     found = session.prepared.get(name)
     if found is None:
         raise ProgrammingError(
@@ -139,7 +136,7 @@ def _known(session: Session, name: str) -> Prepare:
     return found
 
 
-def _values(session: Session, found: Prepare, arguments: tuple[str, ...]) -> tuple[object, ...]:
+def _values(session: SessionContext, found: Prepare, arguments: tuple[str, ...]) -> tuple[object, ...]:
     if found.types and len(found.types) != len(arguments):
         raise ProgrammingError(
             f'wrong number of parameters for prepared statement "{found.name}"',

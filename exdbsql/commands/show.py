@@ -16,20 +16,17 @@ These are statements rather than calls so that a shell, or any client, sees the 
 import difflib
 from collections.abc import Sequence
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from exdbsql.cluster.information import ExchangeReport, MemberInfo, QuorumReport
 from exdbsql.commands.cluster_calls import NodeCalls
+from exdbsql.commands.context import DatabaseContext, SessionContext
 from exdbsql.commands.control import Show
 from exdbsql.common.result import Answer, ColumnInfo, Row, Shape
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary, Table
 from exdbsql.schema.model.printer import comment_sql, create_sequence_sql, create_table_sql, sequence_owner_sql
-
-if TYPE_CHECKING:
-    from exdbsql.database.database import Database
-    from exdbsql.session.session import Session
 
 
 def _shape(kind: str, *columns: str) -> Shape:
@@ -42,7 +39,7 @@ def _answer(shape: Shape, rows: Sequence[Row]) -> Answer:
     return shape, list(rows), len(rows), None
 
 
-def show(database: "Database", session: "Session", statement: Show) -> Answer:
+def show(database: DatabaseContext, session: SessionContext, statement: Show) -> Answer:
     """The rows of a SHOW statement.
 
     Raises:
@@ -57,7 +54,7 @@ def show(database: "Database", session: "Session", statement: Show) -> Answer:
         raise
 
 
-def _show(database: "Database", session: "Session", statement: Show) -> Answer:
+def _show(database: DatabaseContext, session: SessionContext, statement: Show) -> Answer:
     match statement.words:
         case ("tables",):
             return _tables(database, session)
@@ -97,7 +94,7 @@ _FORMS: Final = (
 )
 
 
-def _value_of(session: "Session", name: str) -> str:
+def _value_of(session: SessionContext, name: str) -> str:
     """A setting's value; where there is none, whoever asked may have meant another form of SHOW.
 
     Raises:
@@ -127,7 +124,7 @@ _CREATE_TABLE: Final = _shape("SHOW", "table", "create table")
 _ALL: Final = _shape("SHOW", "name", "setting")
 
 
-def _tables(database: "Database", session: "Session") -> Answer:
+def _tables(database: DatabaseContext, session: SessionContext) -> Answer:
     counts = database.engine.stats()["rows"]
     tables = [table for _, table in sorted(session.dictionary.tables.items())]
     return _answer(
@@ -197,7 +194,7 @@ _NODES: Final = _shape("SHOW", "node:integer", "address", "rank:integer", "state
 _QUORUM: Final = _shape("SHOW", "node", "address", "rank:integer", "counts:integer", "state")
 
 
-def _nodes(session: "Session") -> Answer:
+def _nodes(session: SessionContext) -> Answer:
     report: QuorumReport = session.cluster.quorum_report()
     return _answer(
         _NODES,
@@ -214,7 +211,7 @@ def _nodes(session: "Session") -> Answer:
     )
 
 
-def _quorum(session: "Session") -> Answer:
+def _quorum(session: SessionContext) -> Answer:
     """One row for each node, then the sum and what follows from it."""
     report: QuorumReport = session.cluster.quorum_report()
     rows: list[Row] = [
@@ -233,7 +230,7 @@ def _with_silence(member: MemberInfo) -> str:
     return f"{member.state}, silent for {member.silent_s:.0f} s" if member.silent_s else member.state
 
 
-def _cluster(session: "Session") -> Answer:
+def _cluster(session: SessionContext) -> Answer:
     calls = session.cluster
     report: QuorumReport = calls.quorum_report()
     state, info = calls.cluster_state(), calls.info()

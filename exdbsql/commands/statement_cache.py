@@ -14,6 +14,7 @@ from exdbsql.commands.binding import fast_binder
 from exdbsql.commands.control import Control, parse_control
 from exdbsql.commands.executemany import run_inserts
 from exdbsql.common.result import ColumnInfo, Parameters, Row, Shape
+from exdbsql.common.statement_arguments import check_text
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.query.codegen.read_fast_path import ReadShortcut
@@ -28,7 +29,6 @@ from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan, Param
 from exdbsql.engine.query.semantics.parameters import in_order
 from exdbsql.engine.txn.single_change import SingleChange
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.protocol.parameter_encoding import check_text
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl

@@ -5,9 +5,10 @@ nodes. A transaction that only read lets go of its snapshot before it; within on
 because a later ROLLBACK would seem to undo it.
 """
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from exdbsql.commands.cluster_statements import AlterCluster, alter_cluster
+from exdbsql.commands.context import DatabaseContext, SessionContext
 from exdbsql.commands.control import (
     Begin,
     Commit,
@@ -40,12 +41,8 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import InternalError, OperationalError, ProgrammingError
 
-if TYPE_CHECKING:
-    from exdbsql.database.database import Database
-    from exdbsql.session.session import Session
 
-
-def run_own(session: "Session", database: "Database", statement: Control | DdlText) -> Answer:
+def run_own(session: SessionContext, database: DatabaseContext, statement: Control | DdlText) -> Answer:
     """Carry out one of them; the session has checked that its transaction has not failed.
 
     Raises:
@@ -107,7 +104,7 @@ def run_own(session: "Session", database: "Database", statement: Control | DdlTe
     raise InternalError(f"no rule for {statement}")
 
 
-def _no_effect(session: "Session", statement: NoEffect) -> Answer:
+def _no_effect(session: SessionContext, statement: NoEffect) -> Answer:
     statement.check(session.dictionary)
     if statement.needs_roles:
         # Every dump sets client_min_messages to warning, and its user must still learn that nothing is protected.
@@ -115,7 +112,7 @@ def _no_effect(session: "Session", statement: NoEffect) -> Answer:
     return _done(statement.tag)
 
 
-def _begin(session: "Session", modes: Modes, tag: str) -> Answer:
+def _begin(session: SessionContext, modes: Modes, tag: str) -> Answer:
     if session.block.is_open:
         session.notice("WARNING: there is already a transaction in progress")
         session.block.set_modes(modes)
@@ -124,7 +121,7 @@ def _begin(session: "Session", modes: Modes, tag: str) -> Answer:
     return _done(tag)
 
 
-def _commit(session: "Session", chain: bool) -> Answer:
+def _commit(session: SessionContext, chain: bool) -> Answer:
     block = session.block
     modes = _modes_to_chain(session, "COMMIT") if chain else None
     if block.alone:
@@ -140,7 +137,7 @@ def _commit(session: "Session", chain: bool) -> Answer:
     return _done("ROLLBACK" if has_failed else "COMMIT")
 
 
-def _rollback(session: "Session", chain: bool) -> Answer:
+def _rollback(session: SessionContext, chain: bool) -> Answer:
     modes = _modes_to_chain(session, "ROLLBACK") if chain else None
     session.block.rollback()
     if modes is not None:
@@ -148,7 +145,7 @@ def _rollback(session: "Session", chain: bool) -> Answer:
     return _done("ROLLBACK")
 
 
-def _modes_to_chain(session: "Session", what: str) -> Modes:
+def _modes_to_chain(session: SessionContext, what: str) -> Modes:
     """What was said for this transaction, for the next one too.
 
     Raises:
@@ -165,7 +162,7 @@ def _modes_to_chain(session: "Session", what: str) -> Modes:
 _DEFAULTS: Final = "default_transaction_"
 
 
-def _set_modes(session: "Session", modes: Modes, for_session: bool) -> Answer:
+def _set_modes(session: SessionContext, modes: Modes, for_session: bool) -> Answer:
     if for_session:
         session.block.modes.choose_for_session(modes, in_transaction=_is_undone(session, _DEFAULTS))
     elif session.block.alone:
@@ -175,7 +172,7 @@ def _set_modes(session: "Session", modes: Modes, for_session: bool) -> Answer:
     return _done("SET")
 
 
-def _create_table_as(session: "Session", database: "Database", statement: CreateTableAs) -> Answer:
+def _create_table_as(session: SessionContext, database: DatabaseContext, statement: CreateTableAs) -> Answer:
     known = session.tables.get(statement.name)
     is_temporary = statement.on_commit is not None
     if statement.if_not_exists and known is not None and known.definition.is_temporary >= is_temporary:
@@ -194,7 +191,7 @@ def _create_table_as(session: "Session", database: "Database", statement: Create
     return Shape("SELECT"), None, count, None
 
 
-def _set_constraints(session: "Session", names: tuple[str, ...] | None, deferred: bool) -> Answer:
+def _set_constraints(session: SessionContext, names: tuple[str, ...] | None, deferred: bool) -> Answer:
     if session.block.alone:
         session.notice("WARNING: SET CONSTRAINTS can only be used in transaction blocks")
     else:
@@ -202,7 +199,7 @@ def _set_constraints(session: "Session", names: tuple[str, ...] | None, deferred
     return _done("SET CONSTRAINTS")
 
 
-def _set(session: "Session", statement: SetVariable) -> Answer:
+def _set(session: SessionContext, statement: SetVariable) -> Answer:
     name, in_transaction = statement.name, not session.block.alone
     if name in ("transaction_isolation", "transaction_read_only"):
         raise ProgrammingError(
@@ -220,13 +217,13 @@ def _set(session: "Session", statement: SetVariable) -> Answer:
     return _done(statement.tag)
 
 
-def _is_undone(session: "Session", name: str) -> bool:
+def _is_undone(session: SessionContext, name: str) -> bool:
     """Whether what is set now ends with a transaction that is rolled back. How transactions are to be is said before the first of them: were it
     undone with that, the next ones would have another level, without a word."""
     return session.block.is_open if name.startswith(_DEFAULTS) else not session.block.alone
 
 
-def _discard(session: "Session", what: str) -> Answer:
+def _discard(session: SessionContext, what: str) -> Answer:
     block = session.block
     if what == "all":
         if block.is_open:
@@ -245,7 +242,7 @@ def _discard(session: "Session", what: str) -> Answer:
     return _done(f"DISCARD {what.upper()}")
 
 
-def _exchange(session: "Session", exchange: Exchange) -> Answer:
+def _exchange(session: SessionContext, exchange: Exchange) -> Answer:
     kind = "SCATTER" if exchange.push else "GATHER"
     call = session.cluster.scatter if exchange.push else session.cluster.gather
     return exchange_answer(kind, call(exchange.tables, exchange.nodes, exchange.keep or "error"))

@@ -9,8 +9,7 @@ from typing import Any, Protocol
 
 from exdbsql.cluster.information import ClusterInfo, ExchangeReport, NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
-from exdbsql.commands.copy.stream import CopyInput, CopyOutput
-from exdbsql.common.result import Answer, Parameters, Result
+from exdbsql.common.result import Answer, ColumnInfo, Parameters, Result
 
 KEPT_NOTICES = 1000
 """A session keeps only the newest notices, because a program may never fetch them."""
@@ -19,6 +18,43 @@ IDLE = "idle"
 OPEN = "open"
 FAILED = "failed"
 DISCONNECTED = "disconnected"
+
+
+class CopyInput(Protocol):
+    """A COPY FROM STDIN of a session, in this process or not."""
+
+    def write(self, data: bytes | str) -> None:
+        """More of the text."""
+        ...
+
+    def write_rows(self, rows: Sequence[Sequence[Any]]) -> None:
+        """Rows of Python values."""
+        ...
+
+    def finish(self) -> Answer:
+        """Insert them."""
+        ...
+
+    def abort(self, reason: str) -> None:
+        """Give it up."""
+        ...
+
+
+class CopyOutput(Protocol):
+    """A COPY TO STDOUT of a session, in this process or not."""
+
+    @property
+    def columns(self) -> tuple[ColumnInfo, ...]:
+        """Of what is copied."""
+        ...
+
+    def read(self) -> bytes:
+        """The next part of the text; empty at the end."""
+        ...
+
+    def finish(self) -> Answer:
+        """How many rows there were."""
+        ...
 
 
 class ClusterCalls(Protocol):

@@ -119,7 +119,7 @@ class Database:
             for session in list(self._sessions):
                 session.block.early = early
 
-    def sessions_with_writes(self, *, other_than: Session) -> int:
+    def sessions_with_writes(self, *, other_than: object) -> int:
         """How many other sessions have an open transaction that changed something."""
         with self._lock:
             return sum(session.block.has_writes for session in list(self._sessions) if session is not other_than)

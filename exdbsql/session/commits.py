@@ -1,7 +1,5 @@
 """How a session's transactions end."""
 
-from typing import TYPE_CHECKING
-
 from exdbsql.cluster.threads import callbacks
 from exdbsql.commands.settings import Settings
 from exdbsql.common.cancellation import BUSY
@@ -11,10 +9,8 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError
 from exdbsql.session.concurrency_guard import Turns
 from exdbsql.session.consistency import Guarantees
+from exdbsql.session.owner import SessionOwner
 from exdbsql.session.transaction_block import TransactionBlock
-
-if TYPE_CHECKING:
-    from exdbsql.database.database import Database
 
 
 class SessionCommits(Turns):
@@ -25,7 +21,7 @@ class SessionCommits(Turns):
         guarantees: what the session asks of the cluster.
     """
 
-    def __init__(self, database: "Database") -> None:
+    def __init__(self, database: SessionOwner) -> None:
         super().__init__(in_cluster=database.replication is not None)
         self._database = database
         self._replication = database.replication

@@ -23,7 +23,7 @@ from exdbsql.engine.txn.transaction import READ_COMMITTED, Transaction
 from exdbsql.schema.model.table import TableKind
 
 if TYPE_CHECKING:
-    from exdbsql.database.database import Database
+    from exdbsql.session.owner import SessionOwner
     from exdbsql.session.transaction_block import TransactionBlock
 
 NAMES: Final = ("read_consistency", "synchronous_commit")
@@ -38,7 +38,7 @@ class Guarantees:
 
     __slots__ = ("_database", "_everywhere", "_sync", "linearizable")
 
-    def __init__(self, database: "Database") -> None:
+    def __init__(self, database: "SessionOwner") -> None:
         self._database = database
         self.linearizable = self._everywhere = False
         self._sync = True

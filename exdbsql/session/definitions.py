@@ -8,7 +8,7 @@ are planned for it alone.
 import re
 from collections.abc import Callable, Mapping, Sequence
 from threading import get_ident
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from exdbsql.commands.control import Control, Truncate
 from exdbsql.commands.copy.statement import Copy
@@ -27,9 +27,7 @@ from exdbsql.schema.errors import DataError, NoQuorumError, NotSupportedError, P
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.values.date_style import DEFAULT
 from exdbsql.session.commits import SessionCommits
-
-if TYPE_CHECKING:
-    from exdbsql.database.database import Database
+from exdbsql.session.owner import SessionOwner
 
 _NAMES_PUBLIC: Final = re.compile(r"\bpublic\"?\s*\.", re.IGNORECASE)
 
@@ -41,7 +39,7 @@ class SessionDefinitions(SessionCommits):
         engine: the database below.
     """
 
-    def __init__(self, database: "Database") -> None:
+    def __init__(self, database: SessionOwner) -> None:
         self.engine = database.engine
         self._catalog: Catalog = database.engine
         self._statements = database.statements

@@ -26,10 +26,10 @@ from typing import TYPE_CHECKING, Any, Final
 from uuid import UUID
 
 from exdbsql.cluster.threads import fibers
+from exdbsql.common.statement_arguments import sendable
 from exdbsql.engine.txn.deferral import Deferral
 from exdbsql.engine.txn.session_sequences import GivenValues
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.protocol.parameter_encoding import sendable
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.dictionary import Dictionary
 

@@ -19,7 +19,7 @@ from functools import partial
 from itertools import chain
 from threading import get_ident
 from time import monotonic, sleep
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import Any, Final, TypeVar
 
 from exdbsql.cluster.threads.callbacks import inside as in_callbacks
 from exdbsql.commands.cluster_calls import NodeCalls
@@ -50,13 +50,10 @@ from exdbsql.schema.types.value_size import room_behind
 from exdbsql.schema.values.date_style import DEFAULT, parse_date_style
 from exdbsql.session.concurrency_guard import as_error
 from exdbsql.session.definitions import SessionDefinitions
+from exdbsql.session.owner import SessionOwner
 from exdbsql.session.read_committed import ATTEMPTS, STALE, kept_rows, pause
 from exdbsql.session.setting_functions import SettingFunctions
 from exdbsql.session.watchdog import Limits, default_work_memory
-
-if TYPE_CHECKING:
-    from exdbsql.database.database import Database
-
 
 T = TypeVar("T")
 
@@ -76,7 +73,7 @@ class Session(SessionDefinitions):
         may_use_files: whether COPY may read and write files of this process's machine.
     """
 
-    def __init__(self, database: "Database") -> None:
+    def __init__(self, database: SessionOwner) -> None:
         self.may_use_files = True
         self.copying: CopyIn | None = None
         self._notices: list[str] = []

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import Any, Final, TypeVar
 
+from exdbsql.commands.context import SessionContext
 from exdbsql.commands.copy.advice import BLANK_LINE
 from exdbsql.commands.copy.reading import RowReader, place, type_mismatch
 from exdbsql.commands.copy.statement import Copy
@@ -24,9 +25,6 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean, quote_name, quote_names
 from exdbsql.schema.errors import DataError, IntegrityError, NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.model.table import Column, Identity, Table
-
-if TYPE_CHECKING:
-    from exdbsql.session.session import Session
 
 T = TypeVar("T")
 
@@ -47,7 +45,7 @@ class CopyIn:
         NotSupportedError: a condition on a column that is not among those named.
     """
 
-    def __init__(self, session: Session, copy: Copy) -> None:
+    def __init__(self, session: SessionContext, copy: Copy) -> None:
         self._session = session
         self._copy = copy
         table = _table_of(session, copy)
@@ -177,7 +175,7 @@ def _first_wrong(planned: PlannedStatement, transaction: Transaction, rows: Sequ
 # --- the statement's parts ---------------------------------------------------------------------------------------------
 
 
-def _table_of(session: Session, copy: Copy) -> Table:
+def _table_of(session: SessionContext, copy: Copy) -> Table:
     dictionary = session.dictionary
     store = named_table(session.tables, copy.table)
     if store is not None:
@@ -259,7 +257,7 @@ def _insert_text(table: Table, columns: Sequence[Column]) -> str:
 
 
 def _condition(
-    session: Session, copy: Copy, table: Table, columns: tuple[Column, ...]
+    session: SessionContext, copy: Copy, table: Table, columns: tuple[Column, ...]
 ) -> Callable[[tuple[Any, ...]], bool] | None:
     """WHERE as a function of a row as it was read."""
     if not copy.where:

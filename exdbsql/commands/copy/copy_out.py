@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from exdbsql.commands.context import SessionContext
 from exdbsql.commands.copy.copy_in import check_forced, column_names, no_relation
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.copy.writing import RowWriter
@@ -12,9 +11,6 @@ from exdbsql.common.result import Answer, ColumnInfo, Shape
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import quote_name, quote_names
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
-
-if TYPE_CHECKING:
-    from exdbsql.session.session import Session
 
 
 class CopyOut:
@@ -28,7 +24,7 @@ class CopyOut:
         NotSupportedError: a statement that gives no rows.
     """
 
-    def __init__(self, session: Session, copy: Copy) -> None:
+    def __init__(self, session: SessionContext, copy: Copy) -> None:
         text = copy.query or _query_of(session, copy)
         planned = session.plan(text)
         if not planned.gives_rows:
@@ -56,7 +52,7 @@ class CopyOut:
         return Shape("COPY"), None, self._count, None
 
 
-def _query_of(session: Session, copy: Copy) -> str:
+def _query_of(session: SessionContext, copy: Copy) -> str:
     dictionary = session.dictionary
     store = named_table(session.tables, copy.table)
     if store is None:

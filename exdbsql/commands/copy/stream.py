@@ -15,11 +15,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from types import TracebackType
-from typing import TYPE_CHECKING, Any, Final, Protocol, Self
+from typing import TYPE_CHECKING, Any, Final, Self
 
 from exdbsql.commands.copy.reading import RowReader
 from exdbsql.commands.copy.statement import Copy as Statement
-from exdbsql.common.result import Answer, ColumnInfo
+from exdbsql.common.interface import CopyInput, CopyOutput
 from exdbsql.schema.errors import InterfaceError
 from exdbsql.schema.types.sql_types import TEXT
 from exdbsql.schema.types.type_names import parse_type
@@ -28,43 +28,6 @@ if TYPE_CHECKING:
     from exdbsql.dbapi.cursor import Cursor
 
 _ROWS_AT_ONCE: Final = 1000
-
-
-class CopyInput(Protocol):
-    """A COPY FROM STDIN of a session, in this process or not."""
-
-    def write(self, data: bytes | str) -> None:
-        """More of the text."""
-        ...
-
-    def write_rows(self, rows: Sequence[Sequence[Any]]) -> None:
-        """Rows of Python values."""
-        ...
-
-    def finish(self) -> Answer:
-        """Insert them."""
-        ...
-
-    def abort(self, reason: str) -> None:
-        """Give it up."""
-        ...
-
-
-class CopyOutput(Protocol):
-    """A COPY TO STDOUT of a session, in this process or not."""
-
-    @property
-    def columns(self) -> tuple[ColumnInfo, ...]:
-        """Of what is copied."""
-        ...
-
-    def read(self) -> bytes:
-        """The next part of the text; empty at the end."""
-        ...
-
-    def finish(self) -> Answer:
-        """How many rows there were."""
-        ...
 
 
 class Copy:

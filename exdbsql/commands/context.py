@@ -1,0 +1,178 @@
+"""The interfaces through which utility statements use their session and database."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Protocol
+
+if TYPE_CHECKING:
+    from exdbsql.commands.cluster_calls import NodeCalls
+    from exdbsql.commands.control import Modes
+    from exdbsql.commands.copy.copy_in import CopyIn
+    from exdbsql.commands.declared_cursors import DeclaredCursor
+    from exdbsql.commands.prepared import Prepare
+    from exdbsql.commands.settings import Settings
+    from exdbsql.commands.statement_cache import DdlText, PlannedStatement, StatementCache
+    from exdbsql.common.result import Answer, Parameters
+    from exdbsql.engine.database import Database as Engine
+    from exdbsql.engine.mvcc.catalog import Catalog
+    from exdbsql.engine.mvcc.table import TableStore
+    from exdbsql.engine.txn.session_sequences import GivenValues
+    from exdbsql.engine.txn.transaction import Transaction
+    from exdbsql.replication.replicator import Replication
+    from exdbsql.schema.model.dictionary import Dictionary
+
+
+class ModesContext(Protocol):
+    """The isolation level and access mode of a session."""
+
+    isolation: str
+    read_only: bool
+
+    def choose_for_session(self, modes: Modes, *, in_transaction: bool) -> None:
+        """Set the default modes of later transactions."""
+
+
+class BlockContext(Protocol):
+    """The transaction block of a session."""
+
+    alone: bool
+    failed: bool
+    cursors: dict[str, DeclaredCursor]
+    given_values: GivenValues
+
+    @property
+    def modes(self) -> ModesContext:
+        """The modes of the current or next transaction."""
+
+    @property
+    def is_open(self) -> bool:
+        """Whether a transaction is open."""
+
+    @property
+    def has_writes(self) -> bool:
+        """Whether the transaction has written."""
+
+    @property
+    def has_savepoints(self) -> bool:
+        """Whether the transaction has savepoints."""
+
+    def begin(self, modes: Modes) -> None:
+        """Open an explicit transaction block."""
+
+    def rollback(self) -> None:
+        """Roll back the transaction."""
+
+    def fail(self) -> None:
+        """Mark the transaction as failed."""
+
+    def check_writable(self, what: str) -> None:
+        """Raise an error if the transaction is read-only."""
+
+    def set_modes(self, modes: Modes) -> None:
+        """Execute SET TRANSACTION."""
+
+    def set_savepoint(self, name: str) -> None:
+        """Execute SAVEPOINT."""
+
+    def release(self, name: str) -> None:
+        """Execute RELEASE SAVEPOINT."""
+
+    def rollback_to(self, name: str) -> None:
+        """Execute ROLLBACK TO SAVEPOINT."""
+
+
+class SessionContext(Protocol):
+    """The session that executes a utility statement."""
+
+    engine: Engine
+    settings: Settings
+    prepared: dict[str, Prepare]
+    copying: CopyIn | None
+    may_use_files: bool
+
+    @property
+    def block(self) -> BlockContext:
+        """The transaction block."""
+
+    @property
+    def cluster(self) -> NodeCalls:
+        """The cluster operations."""
+
+    @property
+    def dictionary(self) -> Dictionary:
+        """The definitions that the session sees."""
+
+    @property
+    def catalog(self) -> Catalog:
+        """The catalog that the session plans against."""
+
+    @property
+    def tables(self) -> Mapping[str, TableStore]:
+        """The tables that the session sees."""
+
+    def run(self, sql: str, parameters: Parameters = None) -> Answer:
+        """Execute one statement."""
+
+    def notice(self, text: str, level: str = "") -> None:
+        """Queue a notice for the client."""
+
+    def plan(self, sql: str) -> PlannedStatement:
+        """Plan a query or a data-modifying statement."""
+
+    def plan_query(self, sql: str) -> PlannedStatement:
+        """Plan a query."""
+
+    def check_preparable(self, sql: str) -> None:
+        """Raise an error if PREPARE does not accept the statement."""
+
+    def check_may_run(self, planned: PlannedStatement) -> None:
+        """Raise an error if the statement cannot run in the current state."""
+
+    def is_logged(self, sql: str, parameters: Parameters = None) -> bool:
+        """Whether the statement commits through the replicated log."""
+
+    def insert_rows(self, planned: PlannedStatement, rows: Sequence[Any], insert: Callable[..., int]) -> int:
+        """Insert rows as one statement and return their count."""
+
+    def execute_ddl(self, ddl: DdlText) -> None:
+        """Execute a DDL statement."""
+
+    def carry_out_cancellable(self, work: Callable[..., Any], *arguments: Any) -> Any:
+        """Run a cancellable function under the concurrency guard."""
+
+    def change_as_one(self, change: Callable[[Transaction], None], *, replicated: bool = True) -> None:
+        """Apply a change as one atomic statement."""
+
+    def enter_anew(self, *, replicated: bool) -> Transaction:
+        """Return the transaction for a new statement."""
+
+    def commit(self) -> None:
+        """Commit the open transaction."""
+
+    def renew(self) -> None:
+        """Release the snapshot of a transaction that has not written."""
+
+    def forget_plans(self) -> None:
+        """Discard cached plans."""
+
+    def drop_temporary_tables(self) -> None:
+        """Drop all temporary tables of the session."""
+
+
+class DatabaseContext(Protocol):
+    """The database in which a utility statement runs."""
+
+    name: str
+    engine: Engine
+    statements: StatementCache
+    replication: Replication | None
+
+    def require_quorum(self) -> None:
+        """Raise an error if the node cannot write to replicated tables."""
+
+    def follow_early_data(self) -> None:
+        """Pass the node's early data setting to all sessions."""
+
+    def sessions_with_writes(self, *, other_than: object) -> int:
+        """Count the other sessions that have uncommitted writes."""

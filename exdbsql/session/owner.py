@@ -1,0 +1,51 @@
+"""The interface through which a session uses the database that opened it."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Protocol
+
+from exdbsql.commands.context import DatabaseContext
+
+if TYPE_CHECKING:
+    from exdbsql.commands.statement_cache import DdlText
+    from exdbsql.engine.durability.storage import Storage
+    from exdbsql.engine.txn.transaction import Transaction
+    from exdbsql.replication.node_storage import NodeStorage
+    from exdbsql.schema.model.dictionary import Dictionary
+    from exdbsql.session.session import Session
+    from exdbsql.session.watchdog import StatementWatch
+
+
+class SessionOwner(DatabaseContext, Protocol):
+    """The database of a session."""
+
+    watch: StatementWatch
+    storage: Storage | NodeStorage | None
+    waits_at_commit: bool
+
+    @property
+    def node_id(self) -> int | None:
+        """The node's ID, or None outside a cluster."""
+
+    @property
+    def is_joining(self) -> bool:
+        """Whether the node has yet to join its cluster."""
+
+    @property
+    def is_at_hand(self) -> bool:
+        """Whether a statement can start without waiting."""
+
+    def wait_ready(self) -> None:
+        """Wait until the node has the cluster's rows."""
+
+    def commit(self, transaction: Transaction, *, sync: bool = True) -> None:
+        """Commit locally or through the replicated log."""
+
+    def require_ddl_level(self, ddl: DdlText, dictionary: Dictionary) -> bool:
+        """Require the feature level that the DDL needs, and return whether it needs one."""
+
+    def execute_ddl(self, ddl: DdlText) -> None:
+        """Execute DDL in a separate transaction."""
+
+    def forget(self, session: Session) -> None:
+        """Unregister a closed session."""
