@@ -1,7 +1,7 @@
-"""exdbsql: a SQL database for Python programs whose nodes form a cluster of equals.
+"""exdbsql: a SQL database for Python, embedded or as a replicated cluster.
 
-This is the public face: everything a program needs is in `__all__`, and what is not there may change. The errors are
-the tree of :mod:`exdbsql.schema.errors`; the cluster's parameters are in :mod:`exdbsql.cluster.parameters`.
+`__all__` lists the public API. Other names may change. :mod:`exdbsql.schema.errors` defines the exceptions, and
+:mod:`exdbsql.cluster.parameters` defines the cluster parameters.
 """
 
 from exdbsql.api import connect, connect_async, discover, init_runtime, load_dictionary, open_database

@@ -1,11 +1,10 @@
-"""How a program starts: the runtime, the dictionary, the database (REFERENCE section 1), and `connect` for those in a
-hurry (section 6).
+"""Entry points: `init_runtime`, `load_dictionary`, `open_database`, `connect` and `discover`.
 
-`init_runtime` says once, for the whole process, which kinds of database there will be; the other calls are checked
-against it, because a program that asks for a durable database and gets one in memory finds out too late. `connect`
-needs none of that: without a target it makes a private in-memory database that goes with the connection.
+`init_runtime` declares the kinds of database that the process uses. Later calls are checked against it, so that an
+application never gets an in-memory database instead of a durable one. `connect` does not need it. Without a target,
+`connect` creates a private in-memory database that closes with the connection.
 
-What is not there yet raises NotSupportedError, naming it: transaction managers other than MVCC.
+Transaction managers other than MVCC raise NotSupportedError.
 """
 
 import asyncio
@@ -51,7 +50,7 @@ TRANSACTION_MANAGERS: Final = ("mvcc", "mursiw", "exclusive")
 
 @dataclass(frozen=True, slots=True)
 class Runtime:
-    """What `init_runtime` was told."""
+    """The arguments of `init_runtime`."""
 
     is_disk: bool
     tmgr: str
@@ -66,7 +65,7 @@ _runtime: Runtime | None = None
 def init_runtime(
     is_disk: bool = False, tmgr: str = "mvcc", is_shm: bool = False, is_debug: bool = False, cluster: bool = False
 ) -> None:
-    """Set up the process; comes first, and once (again with other values only while no database depends on them).
+    """Configure the process. Call this first, and change the values only while no database depends on them.
 
     Args:
         is_disk: databases may be durable.
@@ -76,8 +75,8 @@ def init_runtime(
         cluster: databases may be opened with `clusterParams`.
 
     Raises:
-        InvalidParameterError: a transaction manager that does not exist, or does not go with a cluster; a wrong type.
-        NotSupportedError: something that is not there yet.
+        InvalidParameterError: an argument has the wrong type, or `tmgr` is unknown or incompatible with a cluster.
+        NotSupportedError: a requested feature is not supported.
     """
     global _runtime
     for name, value in (("is_disk", is_disk), ("is_shm", is_shm), ("is_debug", is_debug), ("cluster", cluster)):
@@ -110,8 +109,8 @@ def load_dictionary(schema: str | Path, persistent: bool = False, debug: bool = 
         The dictionary, with `.tables` and `.indexes`. `open_database` inserts the seed rows into a new database.
 
     Raises:
-        DatabaseError: what is wrong, with file, line and column.
-        InvalidParameterError: `schema` is neither; or `persistent`, and the process has no durable databases.
+        DatabaseError: the schema is invalid. The error gives the file, line and column.
+        InvalidParameterError: `schema` is not text or a path, or `persistent` is set without ``is_disk=True``.
         OperationalError: the file cannot be read.
     """
     if not isinstance(schema, str | Path):
@@ -170,28 +169,28 @@ def open_database(
     db_segment_size: int | None = None,
     state_dir: str | Path | None = None,
 ) -> Database | SharedDatabase:
-    """Open a database of this process, or with `is_shm` of this machine.
+    """Open a database.
 
     Args:
-        dbname: its name.
-        dictionary: what `load_dictionary` gave.
-        clusterParams: how this process is a node of a cluster; None: it is in none.
-        is_disk: it outlives the process: each commit is on the disk when it returns, and the next start has it.
-        is_shm: other processes of this user may open the same database by its `dbname`. The first one has it in its memory, and serves the
-            others from threads that this starts; for those only `dictionary`, `is_disk` and the node id of `clusterParams` count, and
-            must be the same. :mod:`exdbsql.server.shared_database` tells the rest.
-        db_segment_size: bytes that the rows may take, and what scans keep of them; a statement may take twice as many beside
-            (`work_mem` says otherwise). None or 0: no bound.
-        state_dir: folder for the marker of membership, and for what a durable database keeps; by default under the user's state folder, by
-            `dbname`.
+        dbname: the database name.
+        dictionary: the result of `load_dictionary`.
+        clusterParams: the parameters of this cluster node, or None for a standalone database.
+        is_disk: make the database durable. Each commit is on disk when it returns.
+        is_shm: let other processes of this user open the database by `dbname`. The first process holds the data and
+            serves the others from background threads. Later processes use only `dictionary`, `is_disk` and the node ID,
+            which must match. See :mod:`exdbsql.server.shared_database`.
+        db_segment_size: the limit in bytes for rows and scan caches. A statement may use twice as much in addition,
+            unless `work_mem` is set. None or 0 means no limit.
+        state_dir: the directory for the membership file and durable data. The default is named after `dbname`, under
+            the user's state directory.
 
     Raises:
         InterfaceError: `init_runtime` was not called.
-        InvalidParameterError: a parameter is wrong, or does not go with what `init_runtime` was told; names it.
-        ProgrammingError: 42P15, the durable database has other definitions than `dictionary`; names what differs.
-        OperationalError: 55006, another process has the durable database open; 55000, its folder is another node's; XX001, its files are damaged; 53100, 58030.
-        NotSupportedError: something that is not there yet.
-        OperationalError: with `is_shm`: the process that has the database does not answer (08001).
+        InvalidParameterError: a parameter is invalid or conflicts with `init_runtime`.
+        ProgrammingError: the stored definitions differ from `dictionary` (42P15).
+        OperationalError: the directory is in use (55006), belongs to another node (55000) or is damaged (XX001); a disk
+            operation failed (53100, 58030); or the sharing process does not respond (08001).
+        NotSupportedError: a requested feature is not supported.
     """
     runtime = _runtime
     if runtime is None:
@@ -230,7 +229,7 @@ def open_in_memory(
     debug: bool,
     **options: Any,
 ) -> Database:
-    """A database that ends with the process; `options` are for :class:`Replication`."""
+    """Open an in-memory database. `options` are passed to the replicator."""
     dictionary, seed = split_seed(dictionary)
     engine = Engine(dictionary if params is None else canonical(dictionary), memory_limit=limit, debug=debug)
     if params is None:
@@ -254,7 +253,7 @@ def open_durable(
     debug: bool,
     **options: Any,
 ) -> Database:
-    """A database that outlives the process. Each node of a cluster has a folder of its own in the state folder."""
+    """Open a durable database. Each cluster node has a subdirectory of the state directory."""
     folder = _state_folder(dbname, state_dir)
     dictionary, seed = split_seed(dictionary)
     if params is None:
@@ -296,15 +295,15 @@ def join_cluster(
     seed: ClusterSeed | None = None,
     **options: Any,
 ) -> Replication:
-    """Tie an engine to a cluster node; nothing is sent before somebody calls `listen()`.
+    """Attach an engine to a cluster node. The node sends nothing before `listen()` is called.
 
     Args:
-        engine: the database.
-        params: how the node takes part.
-        folder: for the marker.
-        storage: the disk of a durable node.
-        seed: the data that a new cluster starts with.
-        options: for :class:`Replication`.
+        engine: the storage engine.
+        params: the node's parameters.
+        folder: the directory of the membership file.
+        storage: the storage of a durable node.
+        seed: the initial data of a new cluster.
+        options: passed to the replicator.
     """
     replication = Replication(
         engine,
@@ -339,17 +338,18 @@ def join_cluster(
 
 
 def connect(target: str | Path | None = None) -> Connection:
-    """A connection, ready for SQL.
+    """Open a connection.
 
     Args:
-        target: None or "": a new in-memory database that lives as long as the connection. ``exdb://host:port/``, with
-            several hosts ``exdb://h1:p1,h2:p2/`` where the first that answers is taken: a node over the network; the
-            options behind "?" are in :mod:`exdbsql.client.options`. ``exdb:///NAME``: the database that a process of this
-            machine has opened by that name with ``is_shm=True``. A folder: the durable database in it (:mod:`exdbsql.database.folders`).
+        target: None or "" creates an in-memory database that closes with the connection. ``exdb://host:port/`` connects
+            to a server, and ``exdb://h1:p1,h2:p2/`` to the first that responds; :mod:`exdbsql.client.options` lists the
+            URL options. ``exdb:///NAME`` connects to a database opened with ``is_shm=True``. A directory path opens a
+            durable database (:mod:`exdbsql.database.folders`).
 
     Raises:
-        InterfaceError: a target that cannot be read.
-        OperationalError: no node answers (08001); the folder is in use (55006), damaged (XX001), or refused by the system (58030).
+        InterfaceError: the target is invalid.
+        OperationalError: no node responds (08001), or the directory is in use (55006), damaged (XX001) or inaccessible
+            (58030).
     """
     if target is None or target == "":
         return _PrivateDatabase("memory", Engine(Dictionary())).connect()
@@ -374,7 +374,7 @@ class _PrivateDatabase(Database):
 
 
 def discover(addr: str, timeout: int = 2000, ssl_params: dict[str, Any] | None = None) -> list[NodeInfo]:
-    """The members of the cluster that answers at `addr`, from any program, member or not.
+    """Return the members of the cluster at `addr`. The caller need not be a member.
 
     Args:
         addr: the cluster address, ``"host:port"``, of one node.
@@ -382,9 +382,9 @@ def discover(addr: str, timeout: int = 2000, ssl_params: dict[str, Any] | None =
         ssl_params: TLS, as in ``nwparams``.
 
     Raises:
-        InvalidParameterError: an address, a timeout or TLS parameters that cannot be used.
-        ClusterError: nobody answers; or the caller is a callback.
-        ProtocolError: what answers is no node.
+        InvalidParameterError: the address, timeout or TLS parameters are invalid.
+        ClusterError: no node responds, or the caller is a callback.
+        ProtocolError: the peer is not a cluster node.
     """
     callbacks.refuse("discover()")
     return discover_members(addr, timeout, None if ssl_params is None else SslParameters.from_mapping(ssl_params))

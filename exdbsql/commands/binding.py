@@ -1,7 +1,7 @@
-"""From the user's parameters to a statement's values, for the common case: a tuple or list of the right length.
+"""Fast path for binding a tuple or list of parameters.
 
-The planner's own `Bound.bind` handles every form, and makes the messages; this is its short cut, because binding is a
-third of what a point query costs. Whatever is not the common case, an error included, goes back there.
+Binding is a third of the cost of a point query. Other forms of parameters, and all errors, go to the planner's
+`Bound.bind`.
 """
 
 from collections.abc import Callable, Sequence

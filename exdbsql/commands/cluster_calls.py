@@ -1,6 +1,7 @@
-"""The cluster's calls of a connection (REFERENCE section 2) on a database of this process.
+"""Cluster operations of a connection to an embedded database.
 
-Each asks first whether there is a cluster at all, and those that end or change something whether this node is busy.
+Each operation checks that the database is in a cluster. Operations that stop or change the node also check for open
+write transactions.
 """
 
 from collections.abc import Iterator, Sequence
@@ -28,10 +29,10 @@ class NodeCalls:
 
     @property
     def replication(self) -> Replication:
-        """The node's part in its cluster.
+        """The node's replicator.
 
         Raises:
-            NotClusterError: there is none.
+            NotClusterError: the database is not in a cluster.
         """
         replication = self._database.replication
         if replication is None:
@@ -64,14 +65,14 @@ class NodeCalls:
             node.stop(wait=wait)
 
     def barrier(self) -> None:
-        """Wait until all nodes have entered; first, as the first write does, until this one is a member."""
+        """Wait until this node is a member and all nodes have entered the barrier."""
         self._node.refuse_in_callback("barrier()")
         with self._cancellable() as wait:
             self.replication.wait_member()
             self._node.barrier(wait=wait)
 
     def attach(self, params: ClusterParams | None, on_local_changes: str) -> list[str]:
-        """Join again; the files with what was given up."""
+        """Rejoin the cluster and return the names of the files that hold discarded changes."""
         if on_local_changes not in ("error", "discard"):
             raise wrong("on_local_changes", f"{on_local_changes!r} is unknown", '"error" or "discard"')
         if params is not None and not isinstance(params, ClusterParams):
@@ -100,11 +101,11 @@ class NodeCalls:
         self._session.renew()
 
     def force_recovery(self) -> str:
-        """Go on from what this node has; says what may be lost."""
+        """Start a new cluster from this node's data and describe the possible data loss."""
         return str(self._node.operator.force_go_on())
 
     def remove_node(self, node_id: int) -> None:
-        """Take a member off the list that will not come back."""
+        """Remove a permanently unavailable member."""
         self._node.operator.remove_node(node_id)
 
     def set_rank(self, node_id: int, rank: int) -> None:
@@ -112,7 +113,7 @@ class NodeCalls:
         self._node.operator.set_rank(node_id, rank)
 
     def cluster_state(self) -> ClusterState:
-        """What the node is doing in its cluster."""
+        """Return the node's state in its cluster."""
         state: ClusterState = self._node.cluster_state()
         return state
 
@@ -122,7 +123,7 @@ class NodeCalls:
         return info
 
     def active_nodes(self) -> list[NodeInfo]:
-        """The nodes that are there, this one included."""
+        """Return the active nodes, including this one."""
         return list(self._node.active_nodes())
 
     def quorum_report(self) -> QuorumReport:
@@ -142,13 +143,13 @@ class NodeCalls:
     def scatter(
         self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error"
     ) -> ExchangeReport:
-        """Push to `nodes` what they lack of `tables`."""
+        """Send changes of `tables` to `nodes`."""
         return self._exchange(self._node.exchange.scatter, tables, nodes, on_conflict)
 
     def gather(
         self, tables: Sequence[str] | None, nodes: Sequence[int] | None, on_conflict: str = "error"
     ) -> ExchangeReport:
-        """Pull from `nodes` what this node lacks of `tables`."""
+        """Fetch changes of `tables` from `nodes`."""
         return self._exchange(self._node.exchange.gather, tables, nodes, on_conflict)
 
     def _exchange(
@@ -187,7 +188,7 @@ class NodeCalls:
             self._waiting.discard(wait)
 
     def cancel(self) -> None:
-        """From another thread: end the barrier, scatter or gather that runs, if one does and it is not too late; or the wait of `stop`."""
+        """From another thread, cancel a barrier, an undecided exchange or the wait in `stop`."""
         for wait in list(self._waiting):
             self._node.cancel(wait)
 
@@ -196,7 +197,7 @@ class NodeCalls:
         return self.replication.transaction_status(transaction_id)
 
     def catch_up(self) -> None:
-        """Wait until this node has everything that was committed anywhere by now."""
+        """Wait until this node has applied all transactions committed so far."""
         self.replication.read_mark()
 
 

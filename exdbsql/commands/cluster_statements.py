@@ -1,14 +1,14 @@
-"""ALTER CLUSTER: the cluster's calls as statements, so that a shell or any client can make them over the network.
+"""ALTER CLUSTER: cluster operations as SQL statements, available to any client.
 
 ::
 
-    ALTER CLUSTER DETACH                            leave; the node is free for local work
-    ALTER CLUSTER ATTACH                            join again; refused if that would lose local changes
-    ALTER CLUSTER ATTACH DISCARD LOCAL CHANGES      save them to a file of the node, then join
-    ALTER CLUSTER STOP                              end the cluster, together with all active nodes
-    ALTER CLUSTER REMOVE NODE 2                     take a member off the list that will not come back
-    ALTER CLUSTER NODE 2 RANK 0                     give a member another rank
-    ALTER CLUSTER FORCE RECOVERY                    go on from what this node has, the others being gone for good
+    ALTER CLUSTER DETACH                          leave the cluster and allow local writes
+    ALTER CLUSTER ATTACH                          rejoin; fails if local changes would be lost
+    ALTER CLUSTER ATTACH DISCARD LOCAL CHANGES    save local changes to a file on the node, then rejoin
+    ALTER CLUSTER STOP                            stop the cluster together with all active nodes
+    ALTER CLUSTER REMOVE NODE 2                   remove a permanently unavailable member
+    ALTER CLUSTER NODE 2 RANK 0                   change a member's rank
+    ALTER CLUSTER FORCE RECOVERY                  continue from this node's data after losing the others
 """
 
 from dataclasses import dataclass

@@ -1,7 +1,6 @@
-"""Statements that the session carries out itself, read from their tokens.
+"""Parses the utility statements that a session executes without the planner.
 
-Transaction control (PostgreSQL's forms, https://www.postgresql.org/docs/current/sql-begin.html and its siblings), SET
-and SHOW, and the exchange of DISTRIBUTED tables (REFERENCE section 3)::
+Transaction control follows https://www.postgresql.org/docs/current/sql-begin.html and the related pages::
 
     BEGIN [WORK | TRANSACTION] [mode, …]     START TRANSACTION [mode, …]
     COMMIT | END [WORK | TRANSACTION] [AND [NO] CHAIN]         ROLLBACK | ABORT, the same
@@ -20,9 +19,9 @@ and SHOW, and the exchange of DISTRIBUTED tables (REFERENCE section 3)::
     GRANT, REVOKE, OWNER TO, VACUUM, …       :mod:`exdbsql.commands.no_effect`
     ALTER CLUSTER …                          :mod:`exdbsql.commands.cluster_statements`
 
-A mode is ``ISOLATION LEVEL …``, ``READ ONLY``, ``READ WRITE`` or ``[NOT] DEFERRABLE``. The last asks PostgreSQL to wait for a snapshot on
-which a serializable READ ONLY transaction cannot fail; here it cannot fail on any, so there is nothing to do. They are few and flat, so a reader
-with one token of look-ahead does; everything else goes to the SQL parser. Two-phase commit and LOCK TABLE are left out, and say so.
+A mode is ``ISOLATION LEVEL …``, ``READ ONLY``, ``READ WRITE`` or ``[NOT] DEFERRABLE``. DEFERRABLE has no effect,
+because a serializable READ ONLY transaction cannot fail on any snapshot. The grammar needs one token of lookahead. All
+other statements go to the SQL parser. Two-phase commit and LOCK TABLE are rejected as unsupported.
 """
 
 from collections.abc import Callable
@@ -54,7 +53,7 @@ SERIALIZABLE = "serializable"
 
 @dataclass(frozen=True, slots=True)
 class Modes:
-    """What a statement says of a transaction; None where it says nothing."""
+    """The transaction modes that a statement specifies. None means unspecified."""
 
     isolation: str | None = None
     read_only: bool | None = None
@@ -138,7 +137,7 @@ class SetConstraints:
 
 @dataclass(frozen=True, slots=True)
 class Truncate:
-    """TRUNCATE: the tables, whether their sequences begin anew, and whether tables that refer to them go along."""
+    """TRUNCATE, with its RESTART IDENTITY and CASCADE options."""
 
     tables: tuple[str, ...]
     restart: bool
@@ -147,7 +146,7 @@ class Truncate:
 
 @dataclass(frozen=True, slots=True)
 class CreateTableAs:
-    """CREATE TABLE AS: what stands before and after AS.
+    """CREATE TABLE AS.
 
     Attributes:
         kind: LOCAL, DISTRIBUTED or REPLICATED, or "".

@@ -1,7 +1,7 @@
-"""CREATE TABLE AS: a table of a query's columns, and its rows, in one transaction.
+"""CREATE TABLE AS: creates a table and inserts the result of a query in one transaction.
 
-The table has no constraints, as in PostgreSQL. What reaches other nodes is the definition that the columns make, as a CREATE TABLE, and
-the rows; the query runs on this node alone.
+As in PostgreSQL, the table has no constraints. The query runs only on this node. Other nodes receive a CREATE TABLE
+statement and the rows.
 """
 
 from exdbsql.commands.context import SessionContext

@@ -1,8 +1,8 @@
-"""DECLARE, FETCH, MOVE and CLOSE: cursors of SQL's own, by name.
+"""SQL cursors: DECLARE, FETCH, MOVE and CLOSE.
 
-The query is run when the cursor is declared, and its rows are kept: they are those of the transaction's snapshot whenever they are fetched, so
-every cursor is insensitive, and can go backward unless it was told not to. A cursor ends with its transaction; one WITH HOLD lives
-on after COMMIT, until it is closed or the session ends. Left out: WHERE CURRENT OF, binary cursors.
+DECLARE runs the query and stores its rows. Every cursor is therefore insensitive, and scrollable unless declared NO
+SCROLL. A cursor closes with its transaction. A cursor WITH HOLD survives COMMIT until CLOSE or the end of the session.
+WHERE CURRENT OF and binary cursors are not supported.
 """
 
 from __future__ import annotations
@@ -53,12 +53,12 @@ class Close:
 
 @dataclass(slots=True)
 class DeclaredCursor:
-    """A cursor that is open.
+    """An open SQL cursor.
 
     Attributes:
-        position: 0 before the first row, one more than there are rows behind the last.
-        hold: whether it outlives its transaction.
-        held: whether it has.
+        position: 0 before the first row; the row count plus 1 after the last.
+        hold: whether the cursor was declared WITH HOLD.
+        held: whether the cursor has outlived its transaction.
     """
 
     shape: Shape

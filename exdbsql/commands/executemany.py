@@ -1,9 +1,8 @@
-"""One statement for many rows of parameters: what `executemany` runs.
+"""Executes one statement for many parameter rows.
 
-A plain INSERT hands its row to the transaction and asks for nothing, so the rows of all runs can be collected first and
-handed over at once, which is what the engine is fast at. The collector stands in the transaction's place; a statement
-that asks it for more (a SELECT in it, ON CONFLICT, UPDATE, DELETE) is run row by row instead. Nothing was written until
-then, so starting over is safe.
+A plain INSERT reads nothing, so a collector replaces the transaction and passes all rows to the engine in one batch. A
+statement that needs more from the transaction (a SELECT, ON CONFLICT, UPDATE, DELETE) restarts and runs row by row. The
+restart is safe because nothing has been written yet.
 """
 
 from collections.abc import Callable, Iterable, Sequence

@@ -1,8 +1,8 @@
-"""PREPARE, EXECUTE and DEALLOCATE: statements that a session keeps by name.
+"""Prepared statements: PREPARE, EXECUTE and DEALLOCATE.
 
-What is kept is the text: planning is cached by text anyway, so EXECUTE finds its plan there, and a plan that DDL has made stale is made anew.
-The values of EXECUTE are expressions; they are evaluated by a SELECT of their own, which casts them where PREPARE
-declared types. A name lives as long as its session.
+The session stores the SQL text under its name. EXECUTE finds the plan in the statement cache, which replans after DDL.
+A separate SELECT evaluates the arguments and casts them to the declared types. Prepared statements end with the
+session.
 """
 
 from __future__ import annotations

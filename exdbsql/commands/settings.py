@@ -15,7 +15,7 @@ from exdbsql.schema.values.date_style import parse_date_style
 
 @dataclass(frozen=True, slots=True)
 class Values:
-    """What was set, for the session and for its transaction (SET LOCAL); as they were at a moment, too."""
+    """The session-level and SET LOCAL values, or a saved copy of them."""
 
     session: Mapping[str, str]
     local: Mapping[str, str]
@@ -25,11 +25,11 @@ _NOTHING_SET: Final = Values({}, {})
 
 
 class Settings:
-    """The values of one session; what a transaction has set is undone with it.
+    """The settings of one session. A rollback undoes the transaction's changes.
 
     Attributes:
-        values: what is set now.
-        before: what was set before the transaction set something; None where it did not.
+        values: the current values.
+        before: the values before the transaction's first change, or None.
         changed: called after every change.
     """
 

@@ -1,6 +1,6 @@
-"""SHOW: the dictionary, the cluster and the settings as rows.
+"""SHOW: returns definitions, cluster state and settings as rows.
 
-These are statements rather than calls so that a shell, or any client, sees the same over the network as in the process::
+These are statements so that embedded and remote clients get the same results::
 
     SHOW TABLES                       name, kind, columns, rows
     SHOW COLUMNS FROM t               column, type, nullable, default, key

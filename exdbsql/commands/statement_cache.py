@@ -1,9 +1,8 @@
-"""Statements by their text: what the session needs to run one again without looking at it.
+"""Caches parsed and planned statements by SQL text.
 
-One cache for all sessions of a database. The exact text is the first key, because a program runs the same few texts
-over and over and a dictionary look-up is the cheapest thing there is; below it the planner has a cache by shape, where
-texts that differ only in literals meet. An entry belongs to the dictionary it was made for, and is made anew when DDL
-has replaced that.
+All sessions of a database share one cache. The key is the exact text, because applications repeat a few statements. The
+planner has a second cache for statements that differ only in literals. An entry is rebuilt when DDL replaces the
+dictionary for which it was planned.
 """
 
 from collections.abc import Callable, Sequence
@@ -47,7 +46,7 @@ _TYPED_PLANS: Final = 64
 
 
 class PlannedStatement:
-    """A statement of the planner's, flat.
+    """A planned statement with the attributes that execution needs.
 
     Attributes:
         statement: the planner's.
@@ -239,7 +238,7 @@ class DdlText:
 
 
 class StatementCache:
-    """Texts to statements of one catalog. Threads share it: every step is one atomic operation on a dictionary."""
+    """The statement cache of one catalog. It is thread-safe because each step is one atomic dict operation."""
 
     def __init__(self, catalog: Catalog, own: OwnFunctions | None = None) -> None:
         self._catalog = catalog

@@ -1,7 +1,7 @@
-"""TRUNCATE: all rows of tables go, as part of the transaction.
+"""Executes TRUNCATE within a transaction.
 
-It deletes row by row, so it is seen, undone and replicated as a DELETE is: by other transactions only after the commit. Tables that
-refer to the ones named must be named too, or go along with CASCADE.
+Rows are deleted individually, so visibility, rollback and replication are those of DELETE. Referencing tables must be
+listed too, or included by CASCADE.
 """
 
 from collections.abc import Mapping

@@ -1,8 +1,8 @@
-"""The statements that a session carries out itself: transaction control, SET, SHOW, DDL, SCATTER and GATHER.
+"""Dispatches utility statements: transaction control, SET, SHOW, DDL, SCATTER and GATHER.
 
-DDL is part of its transaction, as in PostgreSQL. The exchange of DISTRIBUTED tables is not: it takes effect at once, on several
-nodes. A transaction that only read lets go of its snapshot before it; within one that has changes it is refused (25001),
-because a later ROLLBACK would seem to undo it.
+DDL is transactional, as in PostgreSQL. SCATTER and GATHER take effect immediately on several nodes. A transaction that
+has only read releases its snapshot first. A transaction with writes rejects them (25001), because ROLLBACK could not
+undo them.
 """
 
 from typing import Final

@@ -1,8 +1,8 @@
-"""Addresses as users write them: ``host:port``, ``[v6]:port``, and ``exdb://`` targets with several of them, or with none:
-``exdb:///NAME`` is the database that a process of this machine shares under that name.
+"""Parses ``host:port``, ``[v6]:port`` and ``exdb://`` URLs.
 
-One place reads them, so that a configuration file, ``connect()`` and ``discover()`` refuse the same mistakes with the
-same words. Names are not resolved here: a host that does not exist is found out by the connection attempt.
+A URL may list several hosts. ``exdb:///NAME`` names a database that a process on this machine shares. Configuration
+files, ``connect()`` and ``discover()`` all use this parser, so they report the same errors. Host names are not resolved
+here.
 """
 
 from dataclasses import dataclass
@@ -90,9 +90,9 @@ def _bad(text: str, why: str) -> InterfaceError:
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """What ``exdb://user:password@host1:port1,host2:port2/database?option=value`` says.
+    """A parsed ``exdb://user:password@host1:port1,host2:port2/database?option=value``.
 
-    `password` never shows in its text form. Without a host, the one address is a SharedName.
+    The text form omits `password`. A URL without a host has one SharedName as its address.
     """
 
     addresses: tuple[Address | SharedName, ...]

@@ -1,6 +1,7 @@
-"""What the cluster's calls of a connection are given, checked before anything is sent, alike in this process and over the network.
+"""Validates the arguments of cluster operations for embedded and remote connections.
 
-A wrong type would come to light in the listener's thread, or at another node, where nobody knows what the caller meant.
+Validation precedes sending. Otherwise a wrong type would fail in the listener thread or on another node, without the
+caller's context.
 """
 
 from collections.abc import Sequence

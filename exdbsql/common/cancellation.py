@@ -1,12 +1,16 @@
-"""Stopping a statement that runs in another thread.
+"""Cancels a statement that runs in another thread.
 
-A statement is Python code, compiled or in the engine, so it is stopped the way Python offers: an exception set in its
-thread (`PyThreadState_SetAsyncExc`, https://docs.python.org/3/c-api/init.html). That arrives between two bytecodes; one
-long call into C, a sort for example, ends first. Two things need care. The exception must not hit the thread after the
-statement has ended, so both sides announce before they look (Dekker's way: the canceller sets `_requested`, then reads
-who runs; the runner clears who runs, then reads `_requested`), and the runner takes back what was sent and not
-delivered. And it must not hit a commit, whose outcome has to stay definite, nor the begin or end of a transaction, so
-only the statement itself runs where it can be hit.
+`PyThreadState_SetAsyncExc` (https://docs.python.org/3/c-api/init.html) raises an exception in that thread between two
+bytecodes. A long C call, such as a sort, finishes first.
+
+- The exception must not arrive after the statement ends. As in Dekker's algorithm, the canceller sets `requested` and
+  then reads `thread`, while the executing thread clears `thread` and then reads `requested`. The executing thread
+  consumes any undelivered exception.
+- The exception must not interrupt a commit, whose outcome must be definite, or the start or end of a transaction. Only
+  statement execution is cancellable.
+- If the exception arrives in a destructor or a garbage collector callback, Python passes it to `sys.unraisablehook` and
+  continues. During a cancellation, a hook records that loss silently and forwards other exceptions. The hook takes no
+  lock and starts no thread, because the interrupted code may hold any lock.
 """
 
 import ctypes
@@ -38,11 +42,10 @@ callback of a weak reference."""
 
 
 class StatementCancelled(BaseException):
-    """Arrives in the thread that runs the statement; never leaves the session. Not an Exception, so that no handler on
-    the way swallows it.
+    """Raised in the executing thread and caught by the session. ``except Exception`` does not catch it.
 
     Attributes:
-        message, sqlstate: of the error that the session makes of it.
+        message, sqlstate: the fields of the error that the session reports.
     """
 
     message: ClassVar[str] = "the statement was cancelled"
@@ -50,13 +53,12 @@ class StatementCancelled(BaseException):
 
 
 class Cancellation:
-    """Who runs a statement of one session now, and whether somebody wants it to stop.
+    """The cancellation state of one session.
 
     Attributes:
-        thread: the identifier of the running thread, 0 where none runs. The session writes it directly, because this
-            is on the path of every statement.
-        at_rest: what is in `thread` while nothing runs: 0, or ENDED. What runs may outlive its session, and puts this there in the end.
-        requested: somebody asked; the runner has to `settle`.
+        thread: the ID of the executing thread, or 0. The session writes it directly for speed.
+        at_rest: the value that `thread` takes when a statement ends: 0, or ENDED if the session has closed.
+        requested: whether a cancellation is pending. The executing thread must then call `settle`.
     """
 
     __slots__ = ("_followed", "_lock", "_lost", "_sent_at", "at_rest", "requested", "thread")

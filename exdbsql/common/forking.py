@@ -1,9 +1,9 @@
-"""What becomes of databases and connections in a process that was forked, which has them all as copies, and can use none.
+"""Closes inherited databases and connections in a forked child process.
 
-It has one thread: who held a lock in another one never gives it back, the rows that a commit was about to change stay half changed, and
-nobody takes part in a cluster. And it has the same sockets: a word from the child would put the parent's connection out of
-step, and as long as the child has them too, nobody would see the parent's end, nor could it take its ports again. So in the child all that
-was open is closed, without a word to anybody; the parent goes on. The child opens what it needs itself.
+The child has only one thread. Locks of other threads stay locked, commits stay incomplete, and no listener runs. The
+child also shares the parent's sockets. Writing to them would corrupt the parent's connections, and keeping them would
+hide the parent's exit and block its ports. The child therefore closes everything without sending messages, and must
+open its own connections. The parent is unaffected.
 """
 
 import contextlib

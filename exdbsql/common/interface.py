@@ -1,7 +1,8 @@
-"""What a connection stands on: a session, in this process or at the other end of a socket.
+"""The interfaces that local and remote sessions implement.
 
-:class:`~exdbsql.dbapi.connection.Connection` and :class:`~exdbsql.dbapi.cursor.Cursor` know only these two protocols, so that an
-embedded and a remote connection are the same classes and cannot drift apart.
+:class:`
+    exdbsql.dbapi.connection.Connection` and :class:`
+    exdbsql.dbapi.cursor.Cursor` use these protocols, so the same classes serve embedded and remote connections.
 """
 
 from collections.abc import Sequence
@@ -21,44 +22,44 @@ DISCONNECTED = "disconnected"
 
 
 class CopyInput(Protocol):
-    """A COPY FROM STDIN of a session, in this process or not."""
+    """A COPY FROM STDIN of a local or remote session."""
 
     def write(self, data: bytes | str) -> None:
-        """More of the text."""
+        """Send a chunk of input."""
         ...
 
     def write_rows(self, rows: Sequence[Sequence[Any]]) -> None:
-        """Rows of Python values."""
+        """Send rows of Python values."""
         ...
 
     def finish(self) -> Answer:
-        """Insert them."""
+        """Insert all rows."""
         ...
 
     def abort(self, reason: str) -> None:
-        """Give it up."""
+        """Abort the COPY."""
         ...
 
 
 class CopyOutput(Protocol):
-    """A COPY TO STDOUT of a session, in this process or not."""
+    """A COPY TO STDOUT of a local or remote session."""
 
     @property
     def columns(self) -> tuple[ColumnInfo, ...]:
-        """Of what is copied."""
+        """The output columns."""
         ...
 
     def read(self) -> bytes:
-        """The next part of the text; empty at the end."""
+        """Return the next chunk, or empty bytes at the end."""
         ...
 
     def finish(self) -> Answer:
-        """How many rows there were."""
+        """Complete the COPY and return the row count."""
         ...
 
 
 class ClusterCalls(Protocol):
-    """The cluster's calls (REFERENCE section 2). All raise NotClusterError where the database is in no cluster."""
+    """Cluster operations. Each raises NotClusterError if the database is not in a cluster."""
 
     def listen(self) -> None:
         """The node's main loop, until the cluster stops."""

@@ -1,8 +1,7 @@
-"""What a statement gives back, in one form for sessions in this process and over the network.
+"""Statement results for local and remote sessions.
 
-Two levels, because the first is on the hot path. :class:`Shape` is what is the same each time a statement runs, made
-once and cached with it; a session's ``run`` answers with an :data:`Answer`, a bare tuple of shape and outcome. For
-people and the shell, :class:`Result` is the same with names.
+On the hot path, ``run`` returns an :data:`Answer`: a tuple of a :class:`Shape` and the outcome. The shape is cached
+with the statement. :class:`Result` holds the same data in named fields, for applications and the shell.
 """
 
 from collections.abc import Callable, Sequence
@@ -65,14 +64,14 @@ Answer = tuple[Shape, list[Row] | None, int, NextPage | None]
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """A statement's whole outcome.
+    """The complete result of a statement.
 
     Attributes:
-        columns: names and types, or None for a statement that gives no rows.
-        rows: all rows, as tuples; empty where there are none.
-        rowcount: rows given or changed; 0 for statements of another kind.
+        columns: names and types, or None if the statement has no result set.
+        rows: all rows as tuples.
+        rowcount: the number of rows returned or changed; 0 for other statements.
         tag: PostgreSQL's command tag.
-        notices: what the server wants to say beside the result, a line each.
+        notices: the server's notices, one line each.
     """
 
     columns: tuple[ColumnInfo, ...] | None

@@ -1,10 +1,10 @@
-"""Where the processes of one user on one machine meet: a folder with a Unix socket for each database that is shared (``is_shm=True``).
+"""Locates the Unix sockets of databases shared between one user's processes (``is_shm=True``).
 
-The folder is ``/tmp/exdbsql-UID``, or what the environment variable ``EXDBSQL_SHARED_DIR`` names: for processes that see different ``/tmp``, as services
-with PrivateTmp do. It is not the runtime folder of the login session (``XDG_RUNTIME_DIR``), which goes with the last logout and which a process of cron does
-not know: two processes with different folders would each have a database of that name, without a word. tmux chose ``/tmp`` for the same reason.
+The directory is ``/tmp/exdbsql-UID``. ``EXDBSQL_SHARED_DIR`` overrides it, for example for services with PrivateTmp.
+``XDG_RUNTIME_DIR`` is unsuitable, because it is removed at logout and unset under cron. Processes with different
+directories would silently open different databases of the same name.
 
-Nobody else comes in: the folder must belong to the user and be closed to all others, and both ends ask the system whose process the other one is.
+The directory must belong to the user and be inaccessible to others. Both ends check the peer's user ID.
 """
 
 import hashlib

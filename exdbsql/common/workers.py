@@ -1,7 +1,7 @@
-"""Threads that carry out what is handed to them, in order: a pool for work that nobody waits for.
+"""A thread pool that starts tasks in order and returns no futures.
 
-The standard library's pool makes a future of each piece of work, with a lock and a condition that wakes whoever waits for it. Nobody does
-here, and a request over the network takes about a fifth less of the processor without.
+The standard library's pool allocates a future with a lock and a condition for each task. Omitting them saves about a
+fifth of the CPU time of a network request.
 """
 
 import logging
@@ -18,12 +18,11 @@ Work = Callable[[], object]
 
 
 class Workers:
-    """At most so many threads, each begun when there is more work under way than threads: none waits for another one that may be blocked,
-    below that limit. One thread hands out work.
+    """A pool that adds a thread when tasks outnumber threads. Only one thread may submit tasks.
 
     Args:
-        most: threads.
-        name: what their names begin with.
+        most: the maximum number of threads. Below it, a blocked task does not delay other tasks.
+        name: the prefix of the thread names.
     """
 
     def __init__(self, most: int, name: str) -> None:

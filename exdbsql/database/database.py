@@ -1,8 +1,8 @@
-"""An open database of this process: engine, statements, sessions, and where there is one the node of a cluster.
+"""An open database: its engine, statement cache, sessions and optional cluster node.
 
-Made by :func:`exdbsql.open_database`. This is where a commit and a DDL statement part ways: locally, or through the
-replicated log (:mod:`exdbsql.replication.replicator`). A database that is in no cluster, and a transaction that touched no
-replicated table, take the local way without a look at the network.
+:func:`exdbsql.open_database` creates it. It routes commits and DDL to the local engine or the replicated log
+(:mod:`exdbsql.replication.replicator`). Standalone databases, and transactions that use no replicated table, commit
+without network access.
 """
 
 from time import monotonic
@@ -39,13 +39,13 @@ class Database:
     """An open database.
 
     Attributes:
-        name: its `dbname`.
-        engine: tables and transactions.
-        statements: the statements that were prepared.
-        watch: over statements of sessions that have set a limit.
-        replication: the node's part in a cluster, or None.
-        storage: where it is kept, or None where it lives in memory alone.
-        waits_at_commit: a commit waits, for the cluster or for the disk: it is something that the session does.
+        name: the `dbname`.
+        engine: the tables and transactions.
+        statements: the statement cache.
+        watch: the watchdog that enforces statement limits.
+        replication: the node's replicator, or None.
+        storage: the durable storage, or None for an in-memory database.
+        waits_at_commit: whether commits wait for the cluster or the disk, and so run under the session's guard.
     """
 
     def __init__(
@@ -70,7 +70,7 @@ class Database:
 
     @property
     def dictionary(self) -> Dictionary:
-        """The dictionary as it is now."""
+        """The current dictionary."""
         return self.engine.dictionary
 
     @property
@@ -79,7 +79,7 @@ class Database:
         return None if self.replication is None else self.replication.node_id
 
     def connect(self) -> Connection:
-        """A new connection; one thread uses it at a time.
+        """Open a connection for use by one thread at a time.
 
         Raises:
             InterfaceError: the database is closed.
@@ -87,15 +87,15 @@ class Database:
         return Connection(self.open_session())
 
     def connect_async(self) -> AsyncConnection:
-        """A new connection for the tasks of the event loop that runs in this thread; not awaited.
+        """Open a connection for this thread's event loop. This method is not a coroutine.
 
         Raises:
-            InterfaceError: the database is closed; no loop runs here.
+            InterfaceError: the database is closed, or no event loop is running.
         """
         return AsyncConnection(self.connect())
 
     def open_session(self) -> Session:
-        """A new session: what a connection stands on.
+        """Open a session for a connection.
 
         Raises:
             InterfaceError: the database is closed.
@@ -108,12 +108,12 @@ class Database:
         return session
 
     def forget(self, session: Session) -> None:
-        """A session has ended."""
+        """Unregister a closed session."""
         with self._lock:
             self._sessions.discard(session)
 
     def follow_early_data(self) -> None:
-        """The node may send the rows of large transactions early now, or no longer."""
+        """Pass the node's early data setting to all sessions."""
         early = None if self.replication is None else self.replication.log.early
         with self._lock:
             for session in list(self._sessions):
@@ -132,16 +132,17 @@ class Database:
     # --- changes -----------------------------------------------------------------------------------------------------
 
     def commit(self, transaction: Transaction, *, sync: bool = True) -> None:
-        """Commit; the transaction is over either way.
+        """Commit a transaction. The transaction ends even if the commit fails.
 
         Args:
-            transaction: what to commit.
-            sync: whether to wait until a durable database has it on the disk.
+            transaction: the transaction to commit.
+            sync: whether to wait until a durable database has flushed the commit.
 
         Raises:
-            ConflictError, IntegrityError: what others committed is in the way. The former where ON CONFLICT would have dealt with it.
-            OperationalError: the disk refuses: :meth:`Storage.settle`.
-            NoQuorumError, CommitOutcomeUnknownError, ClusterStoppedError: see :meth:`Replication.commit`.
+            ConflictError, IntegrityError: a concurrent commit conflicts. A violation that ON CONFLICT would have
+                handled raises ConflictError.
+            OperationalError: the disk write failed.
+            NoQuorumError, CommitOutcomeUnknownError, ClusterStoppedError: the replicated commit failed.
         """
         try:
             if self.replication is None:
@@ -196,7 +197,7 @@ class Database:
 
     @property
     def is_at_hand(self) -> bool:
-        """Whether no statement has to wait: not for the node to become a member of its cluster, nor for a large commit that is being applied."""
+        """Whether a statement can start without waiting for cluster membership or a commit in progress."""
         replication = self.replication
         is_member = replication is None or replication.is_ready or replication.is_detached
         return is_member and not self.engine.commit_lock.locked()
@@ -217,12 +218,12 @@ class Database:
         return feature is not None
 
     def execute_ddl(self, ddl: DdlText) -> None:
-        """Run a DDL statement as a transaction of its own, on all nodes where there are several.
+        """Execute DDL in a separate transaction, on all nodes of a cluster.
 
         Raises:
-            ProgrammingError: the dictionary does not allow it.
-            IntegrityError: a unique index over rows that are not.
-            Error: the cluster's, as for a commit.
+            ProgrammingError: the statement is invalid for the current dictionary.
+            IntegrityError: existing rows violate a new unique index.
+            Error: a cluster error, as for a commit.
         """
         if self.replication is None:
             self.engine.execute_ddl(ddl.statement, ddl.text)
@@ -236,13 +237,13 @@ class Database:
     # --- the end -----------------------------------------------------------------------------------------------------
 
     def close(self) -> None:
-        """End all sessions, rolling back what is open, and let the rows go. Closing twice is no error.
+        """Roll back and close all sessions and release the rows. Repeated calls have no effect.
 
-        Where the node is still in its cluster, it leaves as if it had crashed: the others notice at once, and its rank
-        is missed. ``con.stop()`` is the orderly end.
+        A node that is still in its cluster leaves as if it had crashed, and its rank is missing from the quorum. Use
+        ``con.stop()`` for an orderly shutdown.
 
         Raises:
-            ClusterError: the caller is a callback of the cluster; nothing has happened.
+            ClusterError: the caller is a cluster callback. The database stays open.
         """
         if self.replication is not None:
             callbacks.refuse("close()")
@@ -263,7 +264,7 @@ class Database:
             self.storage.close()
 
     def after_fork(self) -> None:
-        """In a forked process: close without a word."""
+        """Close the database in a forked child without sending messages."""
         self._lock = new_reentrant_lock()
         self._closed = True
         for session in list(self._sessions):

@@ -1,9 +1,7 @@
-"""Durable databases by their folder: ``connect("path/to/folder")``.
+"""Opens durable databases by directory: ``connect("path/to/folder")``.
 
-One process has a folder open at a time, and in it one database serves all connections: `connect` a second time gives another session of
-the same one, as programs expect that use a connection per thread. It is closed with its last session.
-
-A folder is made where there is none. One that holds something else is refused, because whoever names it has most likely mistyped.
+Only one process can open a directory at a time. Its connections share one database, which closes with its last session.
+A missing directory is created. A directory with unrelated contents is rejected, because the path is probably mistyped.
 """
 
 from pathlib import Path

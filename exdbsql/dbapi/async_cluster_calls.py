@@ -1,8 +1,8 @@
-"""The cluster's calls of an :class:`~exdbsql.dbapi.async_connection.AsyncConnection`.
+"""Cluster operations of an :class:`
+    exdbsql.dbapi.async_connection.AsyncConnection`.
 
-Most of them wait for other nodes, for as long as it takes. So each runs in a thread of its own, and a task that is cancelled leaves it alone:
-what it does to the cluster it does in any case, as if a thread had been hit by Ctrl-C. Over the network it has the connection's turn until it ends,
-for there a connection does one thing at a time.
+Most operations can wait indefinitely for other nodes, so each runs in a separate thread. Cancelling the task does not
+stop the operation. A remote connection handles one request at a time, so it stays locked until the operation ends.
 """
 
 import asyncio
@@ -21,7 +21,7 @@ T = TypeVar("T")
 
 
 class AsyncClusterCalls(ABC):
-    """Those of :class:`Connection`, under their names; what they mean, give and raise is told there."""
+    """Asynchronous versions of the cluster methods of :class:`Connection`."""
 
     _connection: Connection
     _loop: asyncio.AbstractEventLoop

@@ -1,15 +1,15 @@
-"""Connections for asyncio: :class:`AsyncConnection`, the same as :class:`~exdbsql.dbapi.connection.Connection` with calls that are awaited.
+"""The asyncio counterpart of :class:`
+    exdbsql.dbapi.connection.Connection`.
 
-Names and meaning are those of the plain connection, as psycopg 3 has it for its own
-(https://www.psycopg.org/psycopg3/docs/advanced/async.html). What differs is where things run:
+As in psycopg 3 (https://www.psycopg.org/psycopg3/docs/advanced/async.html), methods keep their names and meaning.
 
-- A statement that surely ends soon (it reads or changes rows by their keys, see :mod:`exdbsql.engine.query.short_statements`) and a commit of few rows
-  run in the loop's own thread, as fibers (:mod:`exdbsql.cluster.threads.fibers`): a commit that waits for the cluster holds up nobody, and a
-  hundred of them cost no change of threads.
-- Everything else of a database in this process, and all of a remote one, runs in a thread that the connection has for itself.
+- Short statements (:mod:`exdbsql.engine.query.short_statements`) and small commits run in the event loop's thread as
+  fibers (:mod:`exdbsql.cluster.threads.fibers`). A commit that waits for the cluster neither blocks the loop nor needs
+  a thread switch.
+- Other embedded calls and all remote calls run in the connection's worker thread.
 
-One task uses a connection at a time; others wait for their turn. A task that is cancelled stops its statement. Its commit it does not
-stop: that ends by itself, one way or the other, as it does when Ctrl-C hits a thread that commits.
+One task uses a connection at a time, and other tasks wait. Cancelling a task cancels its statement. A commit in
+progress runs to completion.
 """
 
 import asyncio
@@ -49,7 +49,9 @@ _within: Final[ContextVar[tuple[object, ...]]] = ContextVar("exdbsql_within", de
 
 
 class AsyncConnection(AsyncClusterCalls):
-    """One session with a database, for the tasks of one event loop. Made by :func:`exdbsql.connect_async` and :meth:`Database.connect_async`.
+    """A connection for the tasks of one event loop.
+
+    :func:`exdbsql.connect_async` and :meth:`Database.connect_async` create it.
 
     Raises:
         InterfaceError: no event loop runs in this thread.
@@ -76,7 +78,7 @@ class AsyncConnection(AsyncClusterCalls):
     # --- where things run --------------------------------------------------------------------------------------------
 
     def answers_at_once(self, sql: str, parameters: Parameters = None) -> bool:
-        """Whether this statement may run here and now: it is the connection's turn, and there is nothing to wait for."""
+        """Whether the connection is free and the statement can run without waiting."""
         self._share -= 1
         session = self._here
         return (
@@ -88,7 +90,7 @@ class AsyncConnection(AsyncClusterCalls):
         )
 
     async def run(self, work: Callable[[], T], *, statement: tuple[str, Parameters] | None = None) -> T:
-        """In this connection's turn: for cursors. `statement` is what `work` runs, where that is one, with its parameters."""
+        """Run `work` for a cursor under the connection's lock. `statement` is its SQL and parameters, if any."""
         self._check_loop()
         if self._share <= 0:
             self._share = _SHARE
@@ -135,11 +137,11 @@ class AsyncConnection(AsyncClusterCalls):
         return AsyncCursor(self, self._connection.cursor(row_factory))
 
     async def execute(self, sql: str, parameters: Parameters = None) -> AsyncCursor:
-        """Run one statement on a new cursor, and return that."""
+        """Execute a statement on a new cursor and return the cursor."""
         return await self.cursor().execute(sql, parameters)
 
     async def executemany(self, sql: str, parameters: Sequence[Any]) -> AsyncCursor:
-        """The same for :meth:`AsyncCursor.executemany`."""
+        """Call :meth:`AsyncCursor.executemany` on a new cursor and return the cursor."""
         return await self.cursor().executemany(sql, parameters)
 
     async def commit(self) -> None:
@@ -185,10 +187,9 @@ class AsyncConnection(AsyncClusterCalls):
         first_pause_s: float = 0.002,
         longest_pause_s: float = 1.0,
     ) -> T:
-        """Run an asynchronous function as one transaction, and commit it; again where another try may succeed.
+        """Run an asynchronous function in a transaction and commit, retrying after retryable errors.
 
-        Tasks that call this for one connection take turns, each with a whole transaction. Everything else is as in
-        :meth:`Connection.run_transaction`.
+        Concurrent calls on one connection run one after another. See :meth:`Connection.run_transaction`.
         """
         self._check_loop()
         self._connection._check_open()
@@ -217,14 +218,14 @@ class AsyncConnection(AsyncClusterCalls):
                 self._transaction_call = None
 
     def cancel(self) -> None:
-        """Stop the statement that runs now; not awaited. It raises OperationalError (57014) where it is awaited."""
+        """Cancel the running statement, which raises OperationalError (57014). This method is not a coroutine."""
         self._connection.cancel()
 
     async def close(self) -> None:
-        """Roll back what is open, and end the session.
+        """Roll back any open transaction and close the session.
 
         Raises:
-            InterfaceError: the connection is closed already; or this is another loop.
+            InterfaceError: the connection is already closed or belongs to another event loop.
         """
         self._check_loop()
         if self._is_held_up:  # its end is that of the connection; the node rolls back what is open

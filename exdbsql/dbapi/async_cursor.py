@@ -18,7 +18,8 @@ _PAGE_ROWS: Final = 1000
 
 
 class AsyncCursor:
-    """Runs statements and gives their rows, as :class:`~exdbsql.dbapi.cursor.Cursor` does. Made by :meth:`AsyncConnection.cursor`.
+    """The asyncio counterpart of :class:`
+        exdbsql.dbapi.cursor.Cursor`.
 
     Attributes:
         connection: the connection that made it.
@@ -37,7 +38,7 @@ class AsyncCursor:
         return self
 
     async def executemany(self, sql: str, parameters: Sequence[Any]) -> Self:
-        """Run one statement for each row of parameters, as one; errors as :meth:`Cursor.executemany`."""
+        """Execute a statement atomically for all parameter rows; see :meth:`Cursor.executemany`."""
         await self.connection.run(partial(self._cursor.executemany, sql, parameters))
         return self
 
@@ -87,7 +88,7 @@ class AsyncCursor:
 
     @property
     def arraysize(self) -> int:
-        """Rows that `fetchmany` gives where it is not told."""
+        """The default number of rows for `fetchmany`."""
         return self._cursor.arraysize
 
     @arraysize.setter
@@ -101,7 +102,7 @@ class AsyncCursor:
 
     @property
     def rowcount(self) -> int:
-        """Rows given or changed by the last statement; -1 where there was none, or it does not count."""
+        """The number of rows that the last statement returned or changed, or -1 if not applicable."""
         return self._cursor.rowcount
 
     @property
@@ -110,7 +111,7 @@ class AsyncCursor:
         return self._cursor.statusmessage
 
     async def close(self) -> None:
-        """Let the rows go. The cursor cannot be used afterwards; closing twice is no error."""
+        """Close the cursor and release its rows. Repeated calls have no effect."""
         self._cursor.close()
 
     async def __aenter__(self) -> Self:

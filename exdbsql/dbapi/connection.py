@@ -1,11 +1,11 @@
-"""The connection of PEP 249, with the cluster's calls of REFERENCE section 2.
+"""The PEP 249 connection, extended with cluster operations.
 
-Transactions begin by themselves with the first statement and end with `commit` or `rollback`; with ``autocommit = True``
-each statement is a transaction of its own, unless the program says BEGIN. Used as a context manager, a connection
-commits at the end of the block, or rolls back if the block raised, and closes.
+The first statement starts a transaction, and `commit` or `rollback` ends it. With ``autocommit = True``, each statement
+outside BEGIN commits separately. As a context manager, a connection commits on success, rolls back on an exception, and
+then closes.
 
-`commit` never returns unless the transaction is committed. In particular, after a statement failed (state "failed") it
-rolls back and raises, where PostgreSQL's COMMIT would answer ROLLBACK and most programs would not look.
+`commit` returns only if the transaction committed. In the state "failed" it rolls back and raises an error. PostgreSQL
+returns the tag ROLLBACK instead, which most applications do not check.
 """
 
 import contextlib
@@ -38,11 +38,12 @@ T = TypeVar("T")
 
 
 class Connection:
-    """One session with a database. One thread uses it at a time (`threadsafety` 1); `cancel` may come from another.
+    """A database connection for one thread at a time. Any thread may call `cancel`.
 
     Attributes:
-        session: what lies below, for shells and tools: ``session.execute(sql)`` gives a whole result with names.
-        row_factory: how new cursors show rows: `tuple_row` (the rule), `dict_row`, `namedtuple_row`, or one of your own.
+        session: the underlying session, for tools. ``session.execute(sql)`` returns a complete result.
+        row_factory: the row factory of new cursors: `tuple_row` (default), `dict_row`, `namedtuple_row` or a custom
+            one.
     """
 
     Warning = errors.Warning
@@ -63,7 +64,7 @@ class Connection:
 
     @property
     def session(self) -> SessionInterface:
-        """The session below."""
+        """The underlying session."""
         self._check_open()
         return self._session
 
@@ -77,21 +78,21 @@ class Connection:
         return self._closed
 
     def cursor(self, row_factory: RowFactory | None = None) -> Cursor:
-        """A new cursor; all cursors of a connection share its transaction.
+        """Create a cursor. All cursors of a connection share its transaction.
 
         Args:
-            row_factory: how it shows rows; the connection's where not given.
+            row_factory: overrides the connection's row factory.
         """
         self._check_open()
         factory = row_factory or self.row_factory
         return Cursor(self) if factory is tuple_row else ShapedCursor(self, factory)
 
     def execute(self, sql: str, parameters: Parameters = None) -> Cursor:
-        """Run one statement on a new cursor, and return that; see :meth:`Cursor.execute`."""
+        """Call :meth:`Cursor.execute` on a new cursor and return the cursor."""
         return self.cursor().execute(sql, parameters)
 
     def executemany(self, sql: str, parameters: Sequence[Any]) -> Cursor:
-        """The same for :meth:`Cursor.executemany`."""
+        """Call :meth:`Cursor.executemany` on a new cursor and return the cursor."""
         return self.cursor().executemany(sql, parameters)
 
     def take_notices(self) -> list[str]:
@@ -101,32 +102,33 @@ class Connection:
     def create_function(
         self, name: str, arguments: Sequence[str], result: str, function: Callable[..., Any], *, strict: bool = False
     ) -> None:
-        """Let SQL call a Python function, in all connections of this database; one of the same name and types is replaced.
+        """Register a Python function for all connections, replacing one with the same name and types.
 
         Args:
-            name: by which SQL calls it; folded to lower case.
-            arguments: types of its arguments, by their SQL names: ``["integer", "text"]``.
-            result: type of its result; what it returns is converted to it, and None is NULL.
-            function: gets stored values (int, Decimal, str, date ...), None for NULL. What it raises becomes DataError 38000.
-            strict: do not call it where an argument is NULL: the result is NULL.
+            name: the SQL name, folded to lower case.
+            arguments: the SQL argument types, such as ``["integer", "text"]``.
+            result: the SQL type to which the return value is converted. None is NULL.
+            function: receives stored values (int, Decimal, str, date ...) and None for NULL. Its exceptions become
+                DataError 38000.
+            strict: return NULL without calling the function if an argument is NULL.
 
         Raises:
-            NotSupportedError: the connection is a remote one; functions live in the process of the database.
-            ProgrammingError: a type that does not exist.
+            NotSupportedError: the connection is remote.
+            ProgrammingError: a type does not exist.
         """
         self._embedded("create_function").create_function(name, arguments, result, function, strict=strict)
 
     def create_aggregate(
         self, name: str, arguments: Sequence[str], result: str, accumulator: Callable[[], Any]
     ) -> None:
-        """Let SQL use a Python class as an aggregate, also as a window function; otherwise as `create_function`.
+        """Register a Python class as an aggregate and window function; see `create_function`.
 
         Args:
-            name: by which SQL calls it.
-            arguments: types of its arguments.
-            result: type of its result.
-            accumulator: called for each group; gives an object with ``step(*arguments)`` for each row and ``finalize()``; for
-                windows also with ``value()``, and ``inverse(*arguments)``, so that one object goes through many frames.
+            name: the SQL name.
+            arguments: the SQL argument types.
+            result: the SQL result type.
+            accumulator: creates one object per group, with ``step(*arguments)`` and ``finalize()``. With ``value()``
+                and ``inverse(*arguments)``, one object serves many window frames.
 
         Raises:
             NotSupportedError: the connection is a remote one.
@@ -143,14 +145,14 @@ class Connection:
         return session
 
     def commit(self) -> None:
-        """Commit the open transaction, if there is one. Returning means that it is committed.
+        """Commit the open transaction, if any. The transaction ends even if the commit fails.
 
         Raises:
-            ConflictError: another transaction changed the same rows first; try again.
-            IntegrityError: a constraint, because of what other nodes committed meanwhile.
-            NoQuorumError: not committed, and never will be.
-            CommitOutcomeUnknownError: it cannot be known yet; ask :meth:`transaction_status`.
-            ProgrammingError: a statement had failed (25P02). In each of these cases the transaction is over.
+            ConflictError: another transaction changed the same rows first. Retry the transaction.
+            IntegrityError: a concurrent commit caused a constraint violation.
+            NoQuorumError: the transaction did not commit and never will.
+            CommitOutcomeUnknownError: the outcome is not yet known. Call :meth:`transaction_status`.
+            ProgrammingError: an earlier statement failed (25P02).
         """
         if self._closed:
             self._check_open()
@@ -162,10 +164,10 @@ class Connection:
         self._session.rollback()
 
     def close(self) -> None:
-        """Roll back what is open, and end the session.
+        """Roll back any open transaction and close the session.
 
         Raises:
-            InterfaceError: the connection is closed already; PEP 249 wants an error of any call that comes after.
+            InterfaceError: the connection is already closed, as PEP 249 requires.
         """
         self._check_open()
         self._end()
@@ -185,7 +187,7 @@ class Connection:
                     self._session.abandon()
 
     def cancel(self) -> None:
-        """Stop the statement that runs now, from another thread: there it raises OperationalError (57014)."""
+        """Cancel the running statement from another thread. The statement raises OperationalError (57014)."""
         self._check_open()
         self._session.cancel()
 
@@ -200,24 +202,25 @@ class Connection:
         first_pause_s: float = 0.002,
         longest_pause_s: float = 1.0,
     ) -> T:
-        """Run a function as one transaction, and commit it; again from its start where another try may succeed, at the next host of the
-        target where the connection is lost.
+        """Run a function in a transaction and commit, retrying after retryable errors.
+
+        If the connection is lost, the retry uses the next host of the target.
 
         Args:
-            work: called with this connection. It must not commit, and what it does besides the database may happen more
-                than once.
-            retries: how many more times, after the first.
-            isolation: "read committed", "repeatable read" or "serializable", in any case; None: what the session has.
-            first_pause_s, longest_pause_s: seconds between tries; each pause is about twice the one before.
+            work: receives this connection and must not commit. Its external side effects may be repeated.
+            retries: the maximum number of attempts after the first.
+            isolation: "read committed", "repeatable read" or "serializable" (case-insensitive). None uses the session's
+                level.
+            first_pause_s, longest_pause_s: the range of the delay, which roughly doubles after each attempt.
 
         Returns:
-            What `work` returned, of the run that was committed.
+            The return value of `work` in the committed attempt.
 
         Raises:
-            ProgrammingError: a transaction is open already (25001).
-            InterfaceError: a wrong argument.
-            CommitOutcomeUnknownError: it cannot be known yet, also not after the pauses.
-            Error: the last error that was retryable, or one that is not; whatever else `work` raised. Rolled back.
+            ProgrammingError: a transaction is already open (25001).
+            InterfaceError: an argument is invalid.
+            CommitOutcomeUnknownError: the outcome is still unknown after all delays.
+            Error: the last retryable error, or any other exception from `work`. The transaction is rolled back.
         """
         self._check_open()
         check_arguments(work, retries, isolation, first_pause_s, longest_pause_s)
@@ -231,7 +234,7 @@ class Connection:
 
     @property
     def autocommit(self) -> bool:
-        """Whether each statement is a transaction of its own. False at first, as PEP 249 has it."""
+        """Whether each statement commits separately. The default is False, as PEP 249 requires."""
         self._check_open()
         return self._session.autocommit
 
@@ -279,10 +282,10 @@ class Connection:
         return self._session.cluster
 
     def listen(self) -> None:
-        """The node's main loop, in this thread; returns when the cluster runtime has stopped.
+        """Run the node's main loop in this thread until the cluster runtime stops.
 
         Raises:
-            NotClusterError: here and below: the database is in no cluster.
+            NotClusterError: the database is not in a cluster. All cluster methods raise this error.
         """
         self._cluster.listen()
 
@@ -296,7 +299,7 @@ class Connection:
         self._cluster.stop()
 
     def barrier(self) -> None:
-        """Return after all nodes have entered. One that is gone is waited for, until it is back and enters, or is taken off the list of members.
+        """Wait until all nodes have entered the barrier. An absent member must return and enter, or be removed.
 
         Raises:
             NoQuorumError: this node was not a member of a cluster within a minute, or the quorum was lost.
@@ -305,26 +308,26 @@ class Connection:
         self._cluster.barrier()
 
     def attach(self, params: ClusterParams | None = None, *, on_local_changes: str = "error") -> list[str]:
-        """Join the cluster (again), and return when this node has the cluster's rows.
+        """Join or rejoin the cluster and wait until this node has the cluster's rows.
 
         Args:
-            params: other parameters than those the database was opened with.
-            on_local_changes: what to do with changes made to replicated tables while detached: "error" refuses and
-                lists them, "discard" saves them to a file first.
+            params: replaces the parameters with which the database was opened.
+            on_local_changes: how to handle changes made to replicated tables while detached. "error" fails and lists
+                them. "discard" saves them to a file first.
 
         Returns:
-            Names of the files, in the node's `state_dir`, that took what was given up; SQL that makes it again.
+            The names of the SQL files in the node's `state_dir` that reproduce the discarded changes.
 
         Raises:
-            ClusterError: local changes would be lost (55000), or the cluster is another one than this node left.
-            InvalidParameterError: a wrong argument.
-            ClusterStoppedError: the cluster runtime has stopped; local changes are as they were.
-            NoQuorumError: the cluster was not reached in time; the node goes on trying.
+            ClusterError: local changes would be lost (55000), or the node left a different cluster.
+            InvalidParameterError: an argument is invalid.
+            ClusterStoppedError: the cluster runtime has stopped. Local changes are kept.
+            NoQuorumError: the cluster was not reached in time. The node keeps trying.
         """
         return self._cluster.attach(params, on_local_changes)
 
     def detach(self) -> None:
-        """Leave the cluster without waiting for the others; the database is at once free for local work.
+        """Leave the cluster without waiting for other nodes. Local work is possible immediately.
 
         Raises:
             BusyError: this connection has an open write transaction.
@@ -332,17 +335,17 @@ class Connection:
         self._cluster.detach()
 
     def force_recovery(self) -> str:
-        """An operator's explicit word that the other nodes are gone for good: go on, alone, from what this node has.
+        """Declare the other nodes permanently lost and continue from this node's data.
 
-        The cluster gets a new id; nodes of the old one are refused until their markers are removed.
+        The cluster gets a new ID. Nodes of the old cluster are rejected until their membership files are removed.
 
         Returns:
-            A sentence that says what may be lost.
+            A description of the possible data loss.
         """
         return self._cluster.force_recovery()
 
     def remove_node(self, node_id: int) -> None:
-        """An operator's word that a member will not come back: take it off the member list. Returns when that is decided.
+        """Remove a permanently unavailable member and wait until the change commits.
 
         Raises:
             ClusterError: no such member (42704); it is connected, or is this node (55000).
@@ -351,12 +354,12 @@ class Connection:
         self._cluster.remove_node(check_node_id(node_id))
 
     def set_rank(self, node_id: int, rank: int) -> None:
-        """Give a member another rank, for all to count by from now on. Returns when that is decided.
+        """Change a member's rank and wait until the change commits.
 
         Raises:
             InvalidParameterError: the rank is out of range.
-            ClusterError: no such member (42704); with the new rank the nodes that are there would be no quorum (55000).
-            NoQuorumError: there is no quorum to decide it.
+            ClusterError: the member does not exist (42704), or the active nodes would lose the quorum (55000).
+            NoQuorumError: there is no quorum to commit the change.
         """
         self._cluster.set_rank(check_node_id(node_id), check_rank(rank))
 
@@ -365,12 +368,12 @@ class Connection:
         return self._cluster.info()
 
     def active_nodes(self) -> list[NodeInfo]:
-        """The nodes that are there, this one included."""
+        """Return the active nodes, including this one."""
         return self._cluster.active_nodes()
 
     @property
     def window(self) -> ClusterWindow:
-        """The window in which transactions gather before they are sent together; can be set while running."""
+        """The batching window for transactions. It can be changed while the node runs."""
         return self._cluster.get_window()
 
     @window.setter
@@ -384,19 +387,19 @@ class Connection:
         *,
         on_conflict: str = "error",
     ) -> ExchangeReport:
-        """Push to `nodes` what they lack of the DISTRIBUTED `tables`; None means all. Atomic over all of them.
+        """Atomically send changes of DISTRIBUTED tables to other nodes.
 
         Args:
-            tables, nodes: which.
-            on_conflict: where both sides have changed a row since they last met: "error" voids the operation, "source"
-                keeps the sending node's row, "target" the receiving node's. The kept row counts as changed anew by the
-                receiving node, so the other side takes it when the two meet next.
+            tables, nodes: the tables and the receiving nodes. None means all.
+            on_conflict: how to handle a row changed on both sides since their last exchange. "error" aborts, "source"
+                keeps the sender's row, and "target" keeps the receiver's. The kept row counts as a new change by the
+                receiver, so the next exchange propagates it.
 
         Raises:
-            ConflictError: a row was changed on both sides; not retryable, it does not go away by itself.
-            IntegrityError: a row would break a constraint of a node that receives.
-            OperationalError: this connection's transaction has changes or savepoints (25001); commit first.
-            ClusterError: a node cannot be reached.
+            ConflictError: a row was changed on both sides. This error is not retryable.
+            IntegrityError: a row would violate a constraint on a receiving node.
+            OperationalError: the transaction has changes or savepoints (25001).
+            ClusterError: a node is unreachable.
         """
         return self._cluster.scatter(check_tables(tables), check_nodes(nodes), on_conflict)
 
@@ -407,10 +410,12 @@ class Connection:
         *,
         on_conflict: str = "error",
     ) -> ExchangeReport:
-        """Pull from `nodes` what this node lacks of the DISTRIBUTED `tables`; None means all. Atomic; as `scatter`."""
+        """Atomically fetch changes of DISTRIBUTED tables from other nodes; see `scatter`."""
         return self._cluster.gather(check_tables(tables), check_nodes(nodes), on_conflict)
 
     def transaction_status(self, transaction_id: str) -> str:
-        """What became of the transaction of a CommitOutcomeUnknownError: "committed", "void" or "unknown". Where a client has lost its node, the
-        question ends the matter: a commit that has not come by now is void."""
+        """Return "committed", "void" or "unknown" for the transaction of a CommitOutcomeUnknownError.
+
+        If the client lost its node, this call aborts a commit that has not yet arrived.
+        """
         return self._cluster.transaction_status(check_transaction_id(transaction_id))

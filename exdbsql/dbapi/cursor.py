@@ -1,8 +1,7 @@
-"""The cursor of PEP 249, for embedded and remote connections alike.
+"""The PEP 249 cursor for embedded and remote connections.
 
-Made for the embedded case, where a statement costs about a microsecond: `execute` is one call into the session, whose answer
-is kept as it came; description, row count and iterator are worked out when somebody asks, and rows are handed on
-as the tuples that the engine gave.
+An embedded statement can take about a microsecond, so `execute` makes one call and stores the answer unchanged. The
+description, row count and iterator are computed on demand. Rows are the engine's tuples.
 """
 
 import io
@@ -31,12 +30,12 @@ _NO_ROWS: Final[Iterator[Row]] = iter(())
 
 
 class Cursor:
-    """Runs statements and gives their rows. Made by :meth:`Connection.cursor`.
+    """Executes statements and fetches their rows. :meth:`Connection.cursor` creates it.
 
     Attributes:
-        arraysize: rows that `fetchmany` gives where it is not told; 1, as PEP 249 has it.
-        connection: the connection that made it.
-        lastrowid: always None: rows have no number of their own.
+        arraysize: the default number of rows for `fetchmany`; initially 1.
+        connection: the cursor's connection.
+        lastrowid: always None.
     """
 
     arraysize: int = 1
@@ -54,17 +53,17 @@ class Cursor:
         self._iterator: Iterator[Row] | None = None
 
     def execute(self, sql: str, parameters: Parameters = None) -> Self:
-        """Run one statement.
+        """Execute one statement.
 
         Args:
-            sql: its text, with `?`, `$1` or `:name` where values go.
-            parameters: the values: a sequence, or a mapping for `:name`.
+            sql: the statement, with `?`, `$1` or `:name` placeholders.
+            parameters: a sequence of values, or a mapping for `:name`.
 
         Returns:
             This cursor, so that ``for row in cursor.execute(…)`` works.
 
         Raises:
-            Error: what is wrong; see the tree in :mod:`exdbsql.schema.errors`.
+            Error: the statement failed; see :mod:`exdbsql.schema.errors`.
         """
         try:
             self._answer = self._run(sql, parameters)
@@ -75,7 +74,7 @@ class Cursor:
         return self
 
     def executemany(self, sql: str, parameters: Sequence[Any]) -> Self:
-        """Run one statement for each row of parameters, as one: all of them or none. The fast way to load rows.
+        """Execute a statement atomically for all parameter rows. This is the fast way to load rows.
 
         Raises:
             Error: as `execute`; InterfaceError for a statement that gives rows.
@@ -87,7 +86,7 @@ class Cursor:
         return self
 
     def copy(self, sql: str) -> Copy:
-        """Begin a COPY FROM STDIN or TO STDOUT, as psycopg 3 does; use what this gives as a context manager.
+        """Start a COPY FROM STDIN or TO STDOUT and return a context manager, as in psycopg 3.
 
         Raises:
             ProgrammingError: another statement, or a COPY with a file, which `execute` runs (42601).
@@ -128,7 +127,7 @@ class Cursor:
         return self
 
     def take_answer(self, answer: Answer) -> None:
-        """What a COPY that has ended gave: its row count."""
+        """Store the row count of a completed COPY."""
         self._answer = answer
 
     def fetchone(self) -> Row | None:
@@ -173,7 +172,7 @@ class Cursor:
         return None
 
     def give_up(self) -> None:
-        """Rows were fetched, and the program has not got them: it gets no others of this result either, as if they came right behind."""
+        """Discard the rest of the result after an interrupted fetch, so that no rows are skipped silently."""
         shape, _, count, _ = self._answer
         if shape is not None:
             self._answer, self._iterator = (shape, [], count, _given_up), None
@@ -197,7 +196,7 @@ class Cursor:
         return rows
 
     def fetchall(self) -> list[Row]:
-        """All rows that were not fetched yet; the list as it came, without a copy, where none was."""
+        """Return all remaining rows. The list is not copied if no row has been fetched."""
         _, rows, _, more = self._answer
         if self._iterator is None and rows is not None and more is None and not self.connection._closed:
             self._iterator = _NO_ROWS
@@ -223,7 +222,7 @@ class Cursor:
 
     @property
     def is_complete(self) -> bool:
-        """Whether all rows of the result are here, so that fetching them waits for nothing."""
+        """Whether all rows have been received, so that fetching does not block."""
         return self._answer[3] is None
 
     @property
@@ -234,7 +233,7 @@ class Cursor:
 
     @property
     def rowcount(self) -> int:
-        """Rows given or changed by the last statement; -1 where there was none, or it does not count."""
+        """The number of rows that the last statement returned or changed, or -1 if not applicable."""
         return self._answer[2]
 
     @property
@@ -244,14 +243,14 @@ class Cursor:
         return None if shape is None else shape.tag(max(count, 0))
 
     def callproc(self, name: str, parameters: Sequence[Any] = ()) -> Sequence[Any]:
-        """PEP 249's optional call of a stored procedure, which is a function here: its value is the result to fetch.
+        """Call a function and make its value available as the result set.
 
         Args:
-            name: a function's name, built in or made by the program.
+            name: a built-in or user-defined function.
             parameters: its arguments.
 
         Returns:
-            The parameters as they were: functions change none.
+            The unchanged parameters.
 
         Raises:
             Error: as `execute`; ProgrammingError (42883) where there is no such function for these arguments.
@@ -260,15 +259,15 @@ class Cursor:
         return parameters
 
     def nextset(self) -> None:
-        """PEP 249's optional step to the next result of the same statement; there is never one."""
+        """Return None, because a statement has at most one result set."""
         self._check_open()
 
     def setinputsizes(self, sizes: Sequence[Any]) -> None:
-        """Nothing to prepare for: values have the sizes that they have."""
+        """Do nothing, as PEP 249 allows."""
         self._check_open()
 
     def setoutputsize(self, size: int, column: int | None = None) -> None:
-        """Nothing to prepare for."""
+        """Do nothing, as PEP 249 allows."""
         self._check_open()
 
     def _check_open(self) -> None:
@@ -278,7 +277,7 @@ class Cursor:
             raise InterfaceError("the cursor is closed")
 
     def close(self) -> None:
-        """Let the rows go. The cursor cannot be used afterwards; closing twice is no error."""
+        """Close the cursor and release its rows. Repeated calls have no effect."""
         self._forget()
         self._run = _closed
 

@@ -1,6 +1,6 @@
-"""A cursor whose rows are made by a row factory; see :mod:`exdbsql.dbapi.row_factories`.
+"""A cursor that applies a row factory; see :mod:`exdbsql.dbapi.row_factories`.
 
-A class of its own, so that the plain cursor, whose every instruction is on the hot path, knows nothing of it.
+A separate class keeps row factories out of the plain cursor's hot path.
 """
 
 from typing import TYPE_CHECKING, Any, Self
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 class ShapedCursor(Cursor):
-    """A cursor that shows rows by `row_factory`, which may be changed before an `execute`."""
+    """A cursor that builds rows with `row_factory`, which may be changed before `execute`."""
 
     __slots__ = ("_make", "row_factory")
 

@@ -1,15 +1,15 @@
-"""Running a transaction until it commits: what `Connection.run_transaction` does.
+"""The retry loop of `Connection.run_transaction`.
 
-A function of the program's is the transaction; it runs again, from its start, where an error says that another try may
-succeed (`Error.retryable`: a lost conflict, no quorum at the moment). Between tries lies a pause that doubles, with a random part, so that
-two that hinder each other do not meet again ("Exponential Backoff And Jitter", AWS Architecture Blog, 2015).
+The application's function runs again after an error marked `Error.retryable`, such as a conflict or a missing quorum.
+The delay doubles and has a random part, so that competing transactions separate ("Exponential Backoff And Jitter", AWS
+Architecture Blog, 2015).
 
-A commit whose outcome is unknown is not simply run again, because that could apply it twice: the cluster is asked what became of it,
-for as long as the pauses last.
+Repeating a commit with an unknown outcome could apply it twice. The loop polls its status instead, until the delays are
+used up.
 
-Where the connection is lost, and its target has several hosts, it goes on at the next one: what was not committed is rolled back there where
-it was, and runs again from its start; what may have been committed is asked after first. So it does where the node has no quorum or has
-left its cluster, and another one has a quorum: a node that is cut off from the others, or whose disk is full, may still be there for its clients.
+If the connection is lost, the loop fails over to the target's next host. It resolves an in-doubt commit before it
+retries. It also fails over if the node has no quorum or has left the cluster and another node has a quorum, because a
+partitioned node or one with a full disk may still accept clients.
 """
 
 import random
@@ -35,7 +35,7 @@ T = TypeVar("T")
 
 
 class Transactional(Protocol):
-    """What this module needs of a connection."""
+    """The connection methods that the retry loop uses."""
 
     @property
     def autocommit(self) -> bool:
@@ -73,7 +73,7 @@ def pauses(count: int, first_s: float, longest_s: float) -> Iterator[float]:
 def check_arguments(
     work: object, retries: object, isolation: object, first_pause_s: object, longest_pause_s: object
 ) -> None:
-    """Raise InterfaceError where an argument cannot be meant."""
+    """Raise InterfaceError for an invalid argument."""
     levels = (READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE)
     if isolation is not None and not (isinstance(isolation, str) and isolation.lower() in levels):
         raise InterfaceError(f"run_transaction: isolation is one of {', '.join(levels)}, got {isolation!r}")
@@ -115,7 +115,7 @@ def run_transaction(
 
 
 def within_another() -> ProgrammingError:
-    """The error of a transaction that would begin within another one of its connection."""
+    """Return the error for a nested transaction."""
     return ProgrammingError(
         "run_transaction needs a connection without an open transaction",
         sqlstate=ACTIVE_SQL_TRANSACTION,

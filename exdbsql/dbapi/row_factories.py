@@ -1,10 +1,9 @@
-"""How a cursor shows its rows: as tuples (the rule), as dicts, as named tuples, or by a function of the program's.
+"""Row factories: tuples (default), dicts, named tuples or custom objects.
 
-A row factory is told of each result once, with the names of its columns, and gives the function that makes each row from
-the tuple of values: what depends on the names alone is worked out once. (psycopg 3 has the same division.) With
-`tuple_row` the cursor is the plain one, so whoever asks for nothing pays nothing.
+As in psycopg 3, a factory is called once per result. It receives the column names and returns a function that converts
+each tuple. `tuple_row` uses the plain cursor and has no overhead.
 
-A connection has one in `row_factory` for its new cursors; ``con.cursor(row_factory=...)`` says it for one.
+`Connection.row_factory` applies to new cursors. ``con.cursor(row_factory=...)`` overrides it.
 """
 
 from collections import namedtuple
@@ -24,12 +23,12 @@ RowFactory = Callable[[Sequence[str]], RowMaker]
 
 
 def tuple_row(names: Sequence[str]) -> RowMaker:
-    """Rows as plain tuples: what a cursor gives where nothing else was asked for."""
+    """Return rows as tuples. This is the default."""
     return tuple
 
 
 def dict_row(names: Sequence[str]) -> RowMaker:
-    """Rows as dicts by column name; of columns that share a name the last counts, so give them names with AS."""
+    """Return rows as dicts. If columns share a name, the last one is used."""
     wanted = tuple(names)
 
     def make(row: Row) -> dict[str, Any]:
@@ -39,7 +38,7 @@ def dict_row(names: Sequence[str]) -> RowMaker:
 
 
 def namedtuple_row(names: Sequence[str]) -> RowMaker:
-    """Rows as named tuples. A name that Python does not take (``?column?``, one used twice) becomes ``_`` and its place."""
+    """Return rows as named tuples. An invalid or duplicate name becomes ``_`` followed by its position."""
     make: RowMaker = _row_class(tuple(names))._make
     return make
 

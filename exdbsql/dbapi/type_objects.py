@@ -1,8 +1,7 @@
-"""PEP 249's module-level names: the globals, the constructors of values, the type objects.
+"""The module globals, value constructors and type objects of PEP 249 (https://peps.python.org/pep-0249/).
 
-https://peps.python.org/pep-0249/. `threadsafety` is 1: threads share the module, and each has connections of its own;
-a connection may be handed to another thread, but two threads that use it at the same moment get an
-:class:`~exdbsql.schema.errors.InterfaceError`.
+`threadsafety` is 1. A connection may move between threads, but concurrent use raises :class:`
+    exdbsql.schema.errors.InterfaceError`.
 """
 
 import datetime

@@ -1,4 +1,4 @@
-"""How a session's transactions end."""
+"""Commits and rolls back a session's transactions."""
 
 from exdbsql.cluster.threads import callbacks
 from exdbsql.commands.settings import Settings
@@ -17,8 +17,8 @@ class SessionCommits(Turns):
     """The part of a session that commits and rolls back.
 
     Attributes:
-        settings: what SET changed.
-        guarantees: what the session asks of the cluster.
+        settings: the session's settings.
+        consistency: the session's read and commit guarantees.
     """
 
     def __init__(self, database: SessionOwner) -> None:

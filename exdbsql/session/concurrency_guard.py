@@ -1,7 +1,7 @@
-"""Whose turn it is: a session does one thing at a time, and what it does can be cancelled.
+"""Ensures that a session runs one operation at a time, and makes that operation cancellable.
 
-Threads: one at a time; a second one gets an InterfaceError, not a mixed-up transaction. Test and mark are one attribute,
-which also tells `cancel` whom to stop.
+A second thread gets an InterfaceError. One attribute both marks the session as busy and identifies the thread to
+cancel.
 """
 
 from collections.abc import Callable
@@ -23,14 +23,14 @@ from exdbsql.session.transaction_block import TransactionBlock
 
 
 class Turns:
-    """The part of a session that lets one thing run.
+    """The part of a session that rejects concurrent use.
 
     Attributes:
-        block: the transaction, which fails where what runs does.
-        date_style: the setting DateStyle, which is in force while something runs.
+        block: the transaction block, which fails if an operation fails.
+        date_style: the DateStyle setting that applies during an operation.
 
     Args:
-        in_cluster: whether the database has a node of a cluster, which waits for its callbacks.
+        in_cluster: whether the database has a cluster node, which waits for its callbacks.
     """
 
     block: TransactionBlock

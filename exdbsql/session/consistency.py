@@ -1,18 +1,18 @@
-"""What a session asks of the cluster and of the disk beyond the defaults: ``read_consistency`` and ``synchronous_commit``.
+"""Implements the settings ``read_consistency`` and ``synchronous_commit``.
 
 read_consistency
-    ``local`` (the default): a transaction reads the newest that this node has, which may be older than what others have
-    committed. ``linearizable``: before a transaction takes its snapshot, the node gets everything that was committed
-    anywhere by then; that costs a round through the log, and needs a quorum. The snapshot of a transaction of several statements is for
-    them all, so it asks whatever the first of them uses.
-synchronous_commit
-    ``quorum`` (the default): a commit returns when it is decided, and applied here. ``all``: it returns when all active
-    nodes have applied it, so that whoever is told of it finds it on any of them. ``off``: as ``quorum``, but what this node alone keeps
-    (in a database of one process, everything) may come to the disk a moment after the commit has returned: it survives the end of the
-    process at once, and that of the machine a moment later.
+- ``local`` (default): a transaction reads this node's latest state, which may lag behind other nodes.
+- ``linearizable``: the node applies all committed transactions before it takes a snapshot. This needs a quorum and one
+  log round trip. A multi-statement transaction always does so, because its statements share the snapshot.
 
-Otherwise both ask the cluster for replicated tables alone; what touches only LOCAL and DISTRIBUTED ones is as fast as ever. Outside of a cluster,
-and on a detached node, there is nobody to ask, and both hold as they are.
+synchronous_commit
+- ``quorum`` (default): a commit returns when it is decided and applied on this node.
+- ``all``: a commit returns when all active nodes have applied it.
+- ``off``: like ``quorum``, but node-local writes (all writes in a standalone database) may be flushed shortly after the
+  commit returns. They survive a process crash immediately, and a machine crash after the flush.
+
+Otherwise, work on LOCAL and DISTRIBUTED tables does not contact the cluster. Standalone databases and detached nodes
+meet both guarantees without communication.
 """
 
 from typing import TYPE_CHECKING, Final
@@ -30,7 +30,7 @@ NAMES: Final = ("read_consistency", "synchronous_commit")
 
 
 class Guarantees:
-    """The wishes of one session.
+    """The read and commit guarantees of one session.
 
     Attributes:
         linearizable: reads see everything that was committed anywhere before they began.

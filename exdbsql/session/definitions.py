@@ -1,8 +1,7 @@
-"""What a session sees and plans against, and how it changes definitions.
+"""Selects the catalog that a session plans against, and executes DDL.
 
-Most sessions see the database's own. One whose transaction has executed DDL sees what that made of them
-(:mod:`exdbsql.engine.ddl.private_catalog`), one that has temporary tables sees those too (:mod:`exdbsql.engine.ddl.temporary`); then its statements
-are planned for it alone.
+Most sessions use the database's catalog. A session with uncommitted DDL (:mod:`exdbsql.engine.ddl.private_catalog`) or
+temporary tables (:mod:`exdbsql.engine.ddl.temporary`) has a private catalog and private plans.
 """
 
 import re
@@ -33,10 +32,10 @@ _NAMES_PUBLIC: Final = re.compile(r"\bpublic\"?\s*\.", re.IGNORECASE)
 
 
 class SessionDefinitions(SessionCommits):
-    """The part of a session that knows definitions.
+    """The part of a session that plans statements and executes DDL.
 
     Attributes:
-        engine: the database below.
+        engine: the storage engine.
     """
 
     def __init__(self, database: SessionOwner) -> None:

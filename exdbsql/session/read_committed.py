@@ -1,19 +1,19 @@
-"""READ COMMITTED, as users of PostgreSQL expect it, without locks.
+"""Implements READ COMMITTED by replaying statements instead of locking rows.
 
-Each statement sees what was committed when it began. PostgreSQL lets a statement that meets a row which another transaction has
-changed wait, and then work on the newest row. Here nobody waits, so the other may commit in between, and what this transaction
-did to the row is out of date. Then its statements are run again, in their order, on a new snapshot, as if each had waited: WHERE and SET
-are evaluated on the newest rows, and nextval gives again what it gave. Nobody can tell the difference, as long as each gives
-again what it gave before (count of rows, RETURNING, and what was read of tables after changing them); where one does not, the
-program may have acted on the former answer, and the transaction fails with a ConflictError. So that error comes under READ COMMITTED only
+Each statement sees the data committed before it began. PostgreSQL waits for a concurrent writer and then uses the
+latest row. Here a concurrent commit can make a write stale. The transaction then replays its statements in order on a
+new snapshot. WHERE and SET use the latest rows, and nextval repeats its values.
 
-- if a row that the transaction has changed was changed by another that committed first, *and*
-- an answer that it had given since its first change would now be another, or was too long to remember (`MAX_ROWS`), *or*
-- the same happened in `ATTEMPTS` runs in a row.
+Each statement must reproduce its result (row count, RETURNING, and reads of tables after changing them), because the
+application may have acted on it. ConflictError is raised only if another transaction committed a change to the same row
+first, and one of these holds:
 
-A statement that fails when it runs again fails as it would have after waiting: a unique value that another transaction took
-meanwhile is an IntegrityError, whenever it is found. A single statement with autocommit has given no answer yet, so it always just runs again. Reads before the first change, and reads
-of other tables, are not repeated: no level below REPEATABLE READ promises anything about them.
+- A result since the first write differs, or was too large to record (`MAX_ROWS`).
+- The conflict recurred in `ATTEMPTS` consecutive replays.
+
+A replayed statement fails as it would have after waiting. For example, a concurrently inserted unique value raises
+IntegrityError. An autocommit statement has returned no result yet, so it can always be retried. Reads before the first
+write and reads of other tables are not replayed, because this level does not promise repeatable reads.
 """
 
 import random
@@ -90,7 +90,7 @@ class _Entry:
 
 
 class StatementLog:
-    """What a READ COMMITTED transaction has run since its first change."""
+    """The statements of a READ COMMITTED transaction since its first write."""
 
     __slots__ = ("_block", "_dictionary", "_entries")
 

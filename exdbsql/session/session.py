@@ -1,16 +1,12 @@
-"""A session in this process: where each statement goes.
+"""Executes the statements of a local session.
 
-The life of a statement here (`run`):
+1. `run` looks up the SQL text in :mod:`exdbsql.commands.statement_cache`.
+2. A planned statement runs in the session's transaction or in an autocommit transaction (:mod:`.transaction_block`).
+   Transaction control, DDL, SCATTER, GATHER, SET and SHOW go to :mod:`exdbsql.commands.utility`.
+3. As in PostgreSQL, an error marks an open transaction as failed. Statements then raise 25P02 until ROLLBACK or
+   ROLLBACK TO SAVEPOINT.
 
-1. The text is looked up; most statements end this step with one dictionary look-up (:mod:`.statement_cache`).
-2. A planned statement runs in the session's transaction, or with autocommit in one of its own
-   (:mod:`.transaction_block`). A text that was not planned is one of the session's own (:mod:`.own_statements`):
-   transaction control, DDL, an exchange of DISTRIBUTED tables, SET, SHOW.
-3. An error leaves an open transaction *failed*, as in PostgreSQL: until it is rolled back, wholly or to a savepoint,
-   every statement is refused with 25P02.
-
-What it stands on: whose turn it is (:mod:`.turns`), the ends of transactions (:mod:`.session_commits`), and what it sees and plans
-against (:mod:`.session_definitions`).
+The base classes are in :mod:`.concurrency_guard`, :mod:`.commits` and :mod:`.definitions`.
 """
 
 from _thread import start_new_thread

@@ -1,4 +1,4 @@
-"""What ``current_setting`` and ``set_config`` do in a session."""
+"""Implements ``current_setting`` and ``set_config`` for a session."""
 
 from typing import TYPE_CHECKING
 

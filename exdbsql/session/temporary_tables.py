@@ -1,7 +1,7 @@
-"""The temporary tables of a session, and what commits do to them.
+"""Tracks a session's temporary tables (:mod:`exdbsql.engine.ddl.temporary`) across transactions.
 
-What they are is :mod:`exdbsql.engine.ddl.temporary`. A transaction begins with the tables that the session has; when it has committed, the session
-has those that the transaction left. They end with the session.
+A transaction starts with the session's tables. A commit replaces them with the transaction's tables. They are dropped
+when the session ends.
 """
 
 from collections.abc import Callable, Iterable
@@ -18,7 +18,7 @@ from exdbsql.schema.model.ddl_statements import DropTable
 
 
 class TemporaryTables:
-    """Those of one session.
+    """The temporary tables of one session.
 
     Attributes:
         catalog: their definitions and rows; None where there are none.

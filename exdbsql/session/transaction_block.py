@@ -1,8 +1,8 @@
-"""The transaction of a session: begun or not, failed or not, its savepoints.
+"""The transaction state and savepoints of a session.
 
-A block is *implicit* where PEP 249 began it with the first statement, and *explicit* after BEGIN. The engine's
-transaction, and with it the snapshot, begins with the first statement of the block, as in PostgreSQL; so an explicit
-block may have none yet. After an error the block is *failed*: only a rollback, whole or to a savepoint, helps.
+A block is *implicit* if its first statement opened it (PEP 249), and *explicit* after BEGIN. As in PostgreSQL, the
+first statement takes the snapshot, so an explicit block may have no engine transaction yet. After an error, the block
+is *failed* until ROLLBACK or ROLLBACK TO SAVEPOINT.
 """
 
 from collections.abc import Callable, Sequence
@@ -26,8 +26,7 @@ from exdbsql.session.transaction_modes import TransactionModes
 
 @dataclass(slots=True)
 class Savepoint:
-    """A savepoint: its name, its place in the transaction, how many statements the log had then; what was set, the open cursors; whether the
-    transaction was read-only."""
+    """A named transaction position with its statement log length, settings, cursors and access mode."""
 
     name: str
     mark: Mark

@@ -1,7 +1,7 @@
-"""Isolation level and read-only mode: what the next transaction gets.
+"""Resolves the isolation level and access mode of the next transaction.
 
-Three layers, as in PostgreSQL: BEGIN or SET TRANSACTION says it for one transaction, SET SESSION CHARACTERISTICS or
-``default_transaction_isolation`` for the session, and REPEATABLE READ, a snapshot, is where nobody said anything.
+BEGIN and SET TRANSACTION override the session default. SET SESSION CHARACTERISTICS and
+``default_transaction_isolation`` set that default, which is initially REPEATABLE READ.
 """
 
 from exdbsql.commands.control import Modes
@@ -11,13 +11,13 @@ from exdbsql.engine.txn.transaction import REPEATABLE_READ
 
 
 class TransactionModes:
-    """The modes of one session, worked out when they change, because every transaction reads them.
+    """The effective modes of a session, cached because every transaction reads them.
 
     Attributes:
         isolation: the level of the current or next transaction.
-        read_only: whether it may not change anything.
-        chosen: what was said for this transaction alone.
-        usual: nothing was said for it, and it is a REPEATABLE READ that may change rows.
+        read_only: whether writes are rejected.
+        chosen: the modes specified for this transaction only.
+        usual: whether the transaction has no overrides and is REPEATABLE READ, READ WRITE.
     """
 
     __slots__ = ("_settings", "chosen", "isolation", "read_only", "usual")

@@ -1,18 +1,17 @@
-"""`statement_timeout` and `work_mem`: a thread that looks at running statements from time to time.
+"""A watchdog thread that enforces `statement_timeout` and `work_mem`.
 
-A statement runs in compiled loops that have no room for a look at the clock, so somebody else looks. The library starts no thread by
-itself; this one starts when a session sets a limit, and ends when the last session that has one is gone. A statement does not announce
-itself to it: the session puts a new number into ``Cancellation.thread`` for each statement anyway, and as long as the very
-same object is there, the same statement runs. So limits cost the statements nothing.
+Compiled statements do not check the clock. The thread starts when a session sets a limit and stops when no session has
+one. Each statement already stores a new object in ``Cancellation.thread``. The watchdog recognizes a statement by that
+object's identity, so limits add no work to statements.
 
-- `statement_timeout` (milliseconds, or with a unit, ``'5s'``): error 57014, between that time and a tenth (at most 50 ms) later. What
-  Python cannot interrupt, one long sort in C for example, ends first.
-- `work_mem` (kilobytes, or with a unit, ``'64MB'``): error 53200 when the process has grown by more than that since the statement
-  began. It is for statements that would make the process die, a join that explodes for example; it is rough where
-  several statements run at once. Where it is 0 and the database has a limit for its rows, twice that limit is in force: sorts and
-  hash tables must not take what the rows may not, and the load of what the rows may take must not be in its own way.
+- `statement_timeout` (milliseconds, or a value such as ``'5s'``) raises 57014 up to 10% late, and at most 50 ms late. A
+  long C call, such as a sort, finishes first.
+- `work_mem` (kilobytes, or a value such as ``'64MB'``) raises 53200 if the process grows by more than the limit during
+  the statement. It guards against memory exhaustion and is approximate with concurrent statements. If it is 0 and the
+  database has a memory limit, twice that limit applies. This bounds sorts and hash tables but still allows a load that
+  fills the database.
 
-In both cases what the statement did is undone, and the database goes on.
+In both cases the statement is rolled back and the database stays available.
 """
 
 import os
@@ -56,7 +55,7 @@ def default_work_memory(memory_limit: int | None) -> int | None:
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """What one session's statements may take; None: as much as they like."""
+    """The statement limits of one session. None means unlimited."""
 
     timeout_s: float | None = None
     memory_bytes: int | None = None
@@ -81,7 +80,7 @@ class _Seen:
 
 
 class StatementWatch:
-    """The watch of one database."""
+    """Enforces the statement limits of one database."""
 
     def __init__(self) -> None:
         self._limits: dict[Cancellation, Limits] = {}

@@ -1,8 +1,7 @@
-"""Fields to values and back, a column at a time: that is what Python's `map` is quick at.
+"""Converts between fields and values one column at a time, because `map` is fast.
 
-A type reads a text by :attr:`SqlType.parse`, with PostgreSQL's rules. For the types that large files are made of there is a way
-around it, which gives the same for what programs write, and raises for the rest: then the fields go through `parse` one by one,
-and that also finds which one is wrong.
+:attr:`SqlType.parse` implements PostgreSQL's input rules. Common types have a fast path that accepts the usual formats
+and raises an exception for others. The fallback calls `parse` on each field and identifies the invalid one.
 """
 
 from __future__ import annotations

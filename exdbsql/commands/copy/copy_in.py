@@ -1,7 +1,7 @@
-"""COPY FROM in a session.
+"""Executes COPY FROM in a session.
 
-What is written is read into rows as it comes, so that a mistake shows at once; nothing of the database changes before `finish`,
-which inserts all rows as one statement, as `executemany` does. So a COPY that is given up has left nothing behind.
+Input is parsed as it arrives, so errors are reported early. `finish` inserts all rows as one statement, like
+`executemany`. The database does not change before that, so an aborted COPY has no effect.
 """
 
 from __future__ import annotations
@@ -34,11 +34,7 @@ _BATCH: Final = 1000
 
 
 class CopyIn:
-    """One COPY FROM STDIN that is under way.
-
-    Args:
-        session: whose.
-        copy: the statement.
+    """A COPY FROM STDIN in progress.
 
     Raises:
         ProgrammingError: no such table or column (42P01, 42703), a generated column (42P10).

@@ -1,4 +1,4 @@
-"""COPY TO in a session: the query is run when it begins, its rows become text as they are asked for."""
+"""Executes COPY TO in a session. The query runs at the start, and rows are formatted on demand."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 
 
 class CopyOut:
-    """One COPY TO STDOUT that is under way.
+    """A COPY TO STDOUT in progress.
 
     Attributes:
-        columns: of what is copied.
+        columns: the output columns.
 
     Raises:
-        ProgrammingError: no such table or column; what planning the query finds.
-        NotSupportedError: a statement that gives no rows.
+        ProgrammingError: a table or column does not exist, or the query is invalid.
+        NotSupportedError: the statement returns no rows.
     """
 
     def __init__(self, session: SessionContext, copy: Copy) -> None:

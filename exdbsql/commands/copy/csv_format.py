@@ -1,4 +1,4 @@
-"""Fields of COPY's CSV format: quoted where they must be; an unquoted NULL string is NULL, a quoted one is text."""
+"""Reads and writes CSV fields. The NULL string means NULL only if it is unquoted."""
 
 from __future__ import annotations
 

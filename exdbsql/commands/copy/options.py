@@ -1,4 +1,4 @@
-"""The options of COPY: their values, and what PostgreSQL allows of them."""
+"""Defines the options of COPY and validates them by PostgreSQL's rules."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _NO_DELIMITER_OF_TEXT: Final = "\\.abcdefghijklmnopqrstuvwxyz0123456789"
 
 @dataclass(frozen=True, slots=True)
 class CopyOptions:
-    """How the text looks.
+    """The format options of a COPY.
 
     Attributes:
         format: "text" or "csv".

@@ -1,7 +1,7 @@
-"""From a stream of text to rows of values, with the line that each came from.
+"""Parses COPY input into rows and records the line number of each row.
 
-A block goes the quick way, column by column, if there is nothing special about it; otherwise record by record, field by field, which
-also finds which field is wrong: its line and column are in the error's context, as in PostgreSQL.
+Plain blocks are converted column by column. Other blocks are converted field by field. As in PostgreSQL, the context of
+an error names the line and the column.
 """
 
 from __future__ import annotations
@@ -28,16 +28,16 @@ SHOWN = 100
 
 
 class RowReader:
-    """Reads rows.
+    """Parses COPY input into rows.
 
     Args:
-        table: its name, for messages.
-        names, kinds: of the columns that the records have.
-        options: how the text looks.
+        table: the table name for messages.
+        names, kinds: the names and types of the input columns.
+        options: the format options.
 
     Attributes:
-        rows: what has been read.
-        lines: for each row the line that it ends on.
+        rows: the rows parsed so far.
+        lines: the last line number of each row.
     """
 
     def __init__(self, table: str, names: Sequence[str], kinds: Sequence[SqlType], options: CopyOptions) -> None:

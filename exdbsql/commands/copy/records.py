@@ -1,12 +1,11 @@
-"""A stream of text, cut where records end.
+r"""Splits COPY input at record boundaries.
 
-Text comes in pieces of any size; what goes on is blocks of whole records, and what is left waits for the next piece. Only the ends of
-records are looked for here, so that the common block (no quote in it, no backslash) can be taken apart by `str.split`. The
-rules, PostgreSQL's:
+Input arrives in chunks of any size. The output is blocks of complete records, and the remainder is buffered. Fields are
+not parsed here, so that `str.split` can handle a block without quotes or backslashes. The rules are PostgreSQL's:
 
-- A record ends with a newline, a carriage return, or both; the first one decides, and the others must be the same.
-- In text, a newline behind a backslash is data. In CSV, one between quotes is.
-- A record ``\\.`` ends the data; what follows is not looked at.
+- A record ends with LF, CR or CRLF. All records must end like the first.
+- A newline is data if it follows a backslash (text format) or is quoted (CSV).
+- The record ``\.`` ends the data. Later input is ignored.
 """
 
 from __future__ import annotations
@@ -25,10 +24,10 @@ END_OF_DATA: Final = "\\."
 
 
 class Records:
-    """Cuts a stream.
+    """Splits a stream into blocks of complete records.
 
     Attributes:
-        newline: what ends a record, once that is known.
+        newline: the record terminator, once detected.
     """
 
     def __init__(self, options: CopyOptions) -> None:

@@ -1,4 +1,4 @@
-"""The file that COPY TO writes: it takes the place of the one of its name when all rows are in it."""
+"""Writes the output file of COPY TO. An existing file is replaced after all rows are written."""
 
 from __future__ import annotations
 

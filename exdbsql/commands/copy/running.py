@@ -1,7 +1,7 @@
-"""COPY as a statement of a session: with a file, since what `execute` runs has no stream.
+"""Executes COPY to or from a file, the only form that `execute` supports.
 
-A program may read and write its own files. A client of a node would read and write the node's, so that is refused unless the node's
-configuration allows it.
+An embedded application may use its own files. A remote client would access the server's files, so the server's
+configuration must allow that.
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
-"""COPY as a statement, read from its tokens::
+"""Parses COPY::
 
     COPY t [(column, …)] {FROM | TO} {'file' | STDIN | STDOUT} [[WITH] (option, …)] [WHERE condition]
     COPY (query) TO {'file' | STDOUT} [[WITH] (option, …)]
 
-and in the place of ``(option, …)`` the spelling from before PostgreSQL 9.0: ``CSV HEADER DELIMITER AS ';' NULL AS ''
-QUOTE AS '"' ESCAPE AS '"' FORCE QUOTE a, b FORCE NOT NULL c``.
+The syntax from before PostgreSQL 9.0 may replace the option list: ``CSV HEADER DELIMITER AS ';' NULL AS '' QUOTE AS '"'
+ESCAPE AS '"' FORCE QUOTE a, b FORCE NOT NULL c``.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""What `cursor.copy` gives to a program, in the way of psycopg 3 (https://www.psycopg.org/psycopg3/docs/basic/copy.html)::
+"""The stream object that `Cursor.copy` returns.
+
+The interface follows psycopg 3 (https://www.psycopg.org/psycopg3/docs/basic/copy.html)::
 
     with cursor.copy("COPY t (id, name) FROM STDIN") as copy:
         for row in rows:
@@ -8,7 +10,7 @@
         for data in copy:
             file.write(data)
 
-Leaving the block finishes a COPY FROM; an exception in the block gives it up, and nothing is loaded.
+Leaving the block completes a COPY FROM. An exception in the block aborts it, and no rows are loaded.
 """
 
 from __future__ import annotations
@@ -31,7 +33,7 @@ _ROWS_AT_ONCE: Final = 1000
 
 
 class Copy:
-    """One COPY that is under way; made by :meth:`Cursor.copy`, and used as a context manager."""
+    """A COPY in progress. :meth:`Cursor.copy` returns it for use as a context manager."""
 
     def __init__(self, cursor: Cursor, statement: Statement, stream: CopyInput | CopyOutput) -> None:
         self._cursor = cursor
@@ -54,19 +56,19 @@ class Copy:
     # --- COPY FROM -----------------------------------------------------------------------------------------------------
 
     def write(self, data: bytes | bytearray | memoryview | str) -> None:
-        """Send a part of the text, cut anywhere. Text is text; bytes are in the encoding of the statement, UTF-8 if none.
+        """Send a chunk of input, split at any position. Bytes use the statement's encoding (default UTF-8).
 
         Raises:
-            DataError: what is wrong with the text so far; where, is in its context.
+            DataError: the input is invalid. The error's context gives the position.
         """
         self._send_rows()
         self._to_server.write(data if isinstance(data, (str, bytes)) else bytes(data))
 
     def write_row(self, row: Sequence[Any]) -> None:
-        """Send one row of Python values, None for NULL. A text for a column of another type is read as the type reads it.
+        """Send one row of Python values. None is NULL, and strings are parsed as the column's type.
 
         Raises:
-            DataError, ProgrammingError: a value does not fit; perhaps only after some more rows.
+            DataError, ProgrammingError: a value is invalid. Rows are buffered, so a later call may raise the error.
         """
         self._rows.append(tuple(row))
         if len(self._rows) == _ROWS_AT_ONCE:
@@ -92,7 +94,7 @@ class Copy:
         return self._output  # type: ignore[return-value]  # by its direction
 
     def read(self) -> bytes:
-        """The next part of the text, whole lines of it; empty at the end."""
+        """Return the next chunk of complete lines, or empty bytes at the end."""
         return self._from_server.read()
 
     def __iter__(self) -> Iterator[bytes]:
@@ -100,11 +102,11 @@ class Copy:
             yield data
 
     def set_types(self, types: Sequence[str]) -> None:
-        """Have `rows` give values of these SQL types rather than texts."""
+        """Make `rows` return values of these SQL types instead of strings."""
         self._types = types
 
     def rows(self) -> Iterator[tuple[Any, ...]]:
-        """The rows, as tuples of texts, None for NULL; of values, after `set_types`."""
+        """Yield tuples of strings, or of typed values after `set_types`. NULL is None."""
         columns = self._from_server.columns
         kinds = [TEXT] * len(columns) if self._types is None else [parse_type(name) for name in self._types]
         reader = RowReader("", [column.name for column in columns], kinds, self._statement.options)

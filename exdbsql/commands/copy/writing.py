@@ -1,4 +1,4 @@
-"""From rows of values to text, some rows at a time."""
+"""Formats batches of rows as COPY output."""
 
 from __future__ import annotations
 
