@@ -1,1 +1,4 @@
-"""The schema: SQL types, the dictionary, the DDL parser and printer, the codec."""
+"""SQL types and values, the data dictionary, the DDL parser and the error classes.
+
+This is the lowest layer. It imports no other package of exdbsql.
+"""

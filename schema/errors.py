@@ -1,20 +1,20 @@
-"""The one tree of errors.
+"""The exception hierarchy.
 
-It lies in the lowest layer because every layer raises from it; users import the classes from ``exdbsql``.
+Every layer raises these classes. Applications import them from ``exdbsql``.
 
 ::
 
     Exception
     ├── Warning
-    └── Error                               every error of ours; carries code, sqlstate, retryable, detail, hint, position
+    └── Error                               has code, sqlstate, retryable, detail, hint, position
         ├── InterfaceError                  the driver was used wrongly (a closed cursor, a missing parameter)
         └── DatabaseError
             ├── DataError                   a value does not fit (overflow, bad text, division by zero)
             ├── IntegrityError              a constraint would be broken
-            ├── InternalError               a bug of ours
+            ├── InternalError               a bug in exdbsql
             ├── ProgrammingError            the statement is wrong (syntax, unknown names)
             ├── NotSupportedError           a feature that exdbsql does not have (0A000)
-            └── OperationalError            the database's state, not the statement's
+            └── OperationalError            caused by the state of the database
                 ├── ConflictError           87   another transaction changed the same rows first
                 ├── CommitOutcomeUnknownError    whether the commit took effect cannot be known yet
                 └── ClusterError            900
@@ -29,7 +29,7 @@ It lies in the lowest layer because every layer raises from it; users import the
                     ├── DuplicateNodeIdError    910
                     └── DdlNotSupportedError    911
 
-The first two levels are PEP 249's; the numbers below ``OperationalError`` are REFERENCE section 7's.
+The first two levels follow PEP 249. The numbers are the values of `Error.code` (docs/errors.md).
 """
 
 import builtins
@@ -39,11 +39,11 @@ from exdbsql.schema import sqlstate as states
 
 
 class Warning(builtins.Warning):  # PEP 249 fixes the name
-    """Something worth telling that stops nothing, e.g. a value that was truncated on request."""
+    """A condition that does not stop the statement, such as a requested truncation."""
 
 
 class ErrorDetails(TypedDict, total=False):
-    """What every error may be told beside its message; see :class:`Error`."""
+    """The optional keyword arguments of :class:`Error`."""
 
     sqlstate: str | None
     detail: str | None
@@ -59,13 +59,13 @@ class Error(Exception):
     """Base of all errors of exdbsql.
 
     Attributes:
-        message: one sentence; what is wrong, and with what.
+        message: one sentence that names the problem and the object.
         sqlstate: five characters, PostgreSQL's codes (see :mod:`exdbsql.schema.sqlstate`).
-        code: the number of REFERENCE section 7, or 0 for an error that has none.
+        code: the numeric error code (docs/errors.md), or 0 if the error has none.
         retryable: whether running the same transaction again may succeed.
-        detail: facts that help (the key, the ranks), or None.
+        detail: further facts, such as the key or the ranks, or None.
         context: where in the data it was found (a line of COPY), or None.
-        hint: what would be right, or None.
+        hint: a suggested correction, or None.
         position: offset in characters, from 0, into the text of the statement, or None.
         statement: the text that `position` points into, or None.
         file: the file that the text came from, or None.
@@ -90,7 +90,7 @@ class Error(Exception):
 
     @property
     def line_and_column(self) -> tuple[int, int] | None:
-        """Line and column, both from 1, of `position`; None where either text or position is unknown."""
+        """The line and column of `position`, counted from 1. None if the text or the position is unknown."""
         if self.position is None or self.statement is None:
             return None
         before = self.statement[: self.position]
@@ -123,19 +123,19 @@ class DatabaseError(Error):
 
 
 class DataError(DatabaseError):
-    """A value does not fit: out of range, unreadable text, division by zero."""
+    """A value is invalid: out of range, malformed text or division by zero."""
 
     default_sqlstate = "22000"
 
 
 class OperationalError(DatabaseError):
-    """The database's state forbids it: resources, connections, conflicts, the cluster."""
+    """An operation failed because of resources, a connection, a conflict or the state of the cluster."""
 
     default_sqlstate = "58000"
 
 
 class IntegrityError(DatabaseError):
-    """A constraint would be broken; names the constraint and the key."""
+    """A constraint was violated. The error names the constraint and the key."""
 
     default_sqlstate = "23000"
 
@@ -159,7 +159,7 @@ class InternalError(DatabaseError):
 
 
 class ProgrammingError(DatabaseError):
-    """The statement is wrong: syntax, unknown names, wrong number of parameters."""
+    """The statement is invalid: a syntax error, an unknown name or the wrong number of parameters."""
 
     default_sqlstate = "42000"
 
@@ -199,7 +199,7 @@ class ConflictError(OperationalError):
 
 
 class CommitOutcomeUnknownError(OperationalError):
-    """The commit may have taken effect or not; ask ``con.transaction_status(transaction_id)`` later.
+    """The outcome of the commit is unknown. Call ``con.transaction_status(transaction_id)`` later.
 
     Attributes:
         transaction_id: names the transaction on every node.
@@ -222,13 +222,13 @@ class ClusterError(OperationalError):
 
 
 class NotClusterError(ClusterError):
-    """A cluster call on a database that is in no cluster."""
+    """A cluster operation was called on a database that is not attached to a cluster."""
 
     code = 901
 
 
 class InvalidParameterError(ClusterError):
-    """A cluster parameter is wrong; says which and why."""
+    """A cluster parameter is invalid. The message names the parameter and the reason."""
 
     code = 902
     default_sqlstate = states.INVALID_PARAMETER_VALUE
@@ -242,14 +242,14 @@ class ClusterStoppedError(ClusterError):
 
 
 class ProtocolError(ClusterError):
-    """A peer spoke out of protocol."""
+    """A peer violated the protocol, or encoded data is malformed."""
 
     code = 904
     default_sqlstate = states.PROTOCOL_VIOLATION
 
 
 class NoQuorumError(ClusterError):
-    """No quorum: says the ranks present, the ranks of all members, and who is missing."""
+    """The node has no quorum. The message gives the reachable rank, the total rank and the missing members."""
 
     code = 905
     default_sqlstate = states.CANNOT_CONNECT_NOW
@@ -257,7 +257,7 @@ class NoQuorumError(ClusterError):
 
 
 class BusyError(ClusterError):
-    """Cannot stop with write transactions open."""
+    """The node cannot stop while write transactions are open."""
 
     code = 906
     default_sqlstate = states.OBJECT_IN_USE
@@ -278,14 +278,14 @@ class SyncError(ClusterError):
 
 
 class DuplicateNodeIdError(ClusterError):
-    """The node id is taken."""
+    """Another node already uses this node ID."""
 
     code = 910
     default_sqlstate = states.DUPLICATE_OBJECT
 
 
 class DdlNotSupportedError(ClusterError):
-    """This DDL cannot be done in a cluster."""
+    """The DDL statement is not supported in a cluster."""
 
     code = 911
     default_sqlstate = states.FEATURE_NOT_SUPPORTED

@@ -1,4 +1,4 @@
-"""``c_calls.c`` where it was built (docs/compiled.md), else None."""
+"""Loads the optional C extension ``c_calls.c`` (docs/compiled.md). The result is None if it was not built."""
 
 from importlib import import_module
 from typing import Any

@@ -1,4 +1,4 @@
-"""Which version of the coercion rules a logged DDL statement was written under.
+"""Selects the version of the coercion rules for logged DDL and stored definitions.
 
 A log holds DDL as text. Replaying it validates constraints and computes column values again, and must reach the same
 result as the first time. Version 1 of the rules gave other results for negated patterns with ANY or ALL, for char(n),

@@ -1,9 +1,9 @@
-"""Taking containers out of the sight of Python's cyclic collector: for what is in no cycle, lives for long, and is many.
+"""Removes long-lived acyclic containers from Python's cyclic garbage collector.
 
-The collector untracks a tuple of plain values by itself, but none of a subclass, as named tuples are, and none that leads to a
-dictionary. A full collection visits whatever is tracked: with half a million of them it stops the process for 100 ms.
+The collector untracks tuples of plain values, but not named tuples or tuples that contain a dict. A full collection
+visits every tracked object, which pauses the process for 100 ms with half a million objects.
 
-It is safe for any value: the collector takes what it does not see for reachable, so at worst a cycle through it would not be freed.
+Untracking is safe for any value. The collector treats an untracked object as reachable, so at worst a cycle leaks.
 """
 
 import ctypes

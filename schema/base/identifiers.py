@@ -1,6 +1,6 @@
-"""Names in SQL: case folding, quoting, the bound on their length, and suggestions for misspelt ones.
+"""SQL identifiers: case folding, quoting, the length limit and suggestions for misspelt names.
 
-PostgreSQL's rules (manual, section 4.1.1): an unquoted name folds to lower case, a quoted one is taken as it is.
+An unquoted name folds to lower case, and a quoted name is unchanged (PostgreSQL's manual, section 4.1.1).
 """
 
 import difflib

@@ -1,4 +1,4 @@
-"""Packers of msgpack that are used again: to make one takes longer than to pack a small message, for the room that it begins with."""
+"""A pool of msgpack packers. Allocating a packer's buffer takes longer than packing a small message."""
 
 from collections.abc import Callable
 from typing import Any, Final
@@ -10,7 +10,7 @@ KEPT_BYTES: Final = 256 * 1024
 
 
 class Packers:
-    """Packs values, in any number of threads at once.
+    """A thread-safe pool of packers.
 
     Args:
         options: as ``msgpack.Packer`` takes them.
@@ -23,7 +23,7 @@ class Packers:
         self._idle: list[Callable[[object], bytes]] = []
 
     def pack(self, value: object) -> bytes:
-        """`value` as bytes. Raises what msgpack raises."""
+        """Serialize `value`. Exceptions from msgpack propagate."""
         try:
             pack = self._idle.pop()
         except IndexError:  # others have them all

@@ -1,6 +1,6 @@
-"""Texts of several statements cut into single ones, and what a shell asks before it sends anything.
+"""Splits SQL text into statements and detects incomplete input.
 
-Statements end at semicolons outside strings, quoted names and comments. What is in them is not looked at.
+A statement ends at a semicolon outside strings, quoted names and comments. The statements are not parsed.
 """
 
 from itertools import islice

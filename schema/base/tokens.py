@@ -1,9 +1,8 @@
-"""SQL text as tokens, by PostgreSQL's lexical rules (manual, section 4.1).
+"""The SQL tokenizer, which follows PostgreSQL's lexical rules (manual, section 4.1).
 
-This is what lets us find our own words (DISTRIBUTED, LOCAL, SCATTER ...) and the ends of statements without being fooled
-by strings, quoted names and comments. Positions are exact offsets into the text, for messages. sqlglot has a tokenizer
-too; ours exists because an unfinished string must be told from a wrong one (a shell waits for the rest of it), because
-sqlglot glues words such as PRIMARY KEY into tokens, and because one regular expression is quicker.
+Callers use it to find statement boundaries and keywords such as DISTRIBUTED outside strings, quoted names and comments.
+Positions are exact offsets into the text. Unlike sqlglot's tokenizer, it distinguishes an unterminated string from an
+invalid one, which the shell needs. It also keeps words such as PRIMARY KEY separate, and it is faster.
 """
 
 import re
@@ -17,7 +16,7 @@ from exdbsql.schema.errors import ProgrammingError
 
 
 class TokenKind(Enum):
-    """What a token is."""
+    """The lexical class of a token."""
 
     WORD = "word"  # keyword or unquoted name
     QUOTED_NAME = "quoted name"
@@ -32,11 +31,11 @@ class Token(NamedTuple):
     """One token.
 
     Attributes:
-        kind: what it is.
+        kind: the lexical class.
         value: a word folded to lower case, a quoted name without its quotes, a string's content, else the text itself;
             for an unfinished token, what is missing.
         start: offset of its first character.
-        end: offset behind its last character.
+        end: offset after its last character.
     """
 
     kind: TokenKind

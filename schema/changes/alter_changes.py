@@ -1,8 +1,8 @@
-"""What ALTER TABLE makes of a dictionary: one function per action.
+"""Applies ALTER TABLE to a dictionary, with one function for each action.
 
-A table keeps its id through all of them. Whether the rows obey (a new NOT NULL, a key, a type that values do not convert to) is
-for the engine, which carries the action out. What reads the table from elsewhere is looked after: indexes, foreign keys of other
-tables, sequences and comments follow renames; views, whose text is not rewritten, forbid changes of the columns they name.
+The table keeps its ID. The engine, not this module, validates the existing rows. A rename also updates indexes, foreign
+keys of other tables, sequences and comments. The text of a view is not rewritten, so a column that a view names cannot
+be changed.
 """
 
 from collections.abc import Callable

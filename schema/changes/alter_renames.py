@@ -1,4 +1,4 @@
-"""ALTER TABLE ... RENAME: of a table, a column, a constraint; and everything elsewhere that calls it by its name."""
+"""Renames a table, a column or a constraint, and updates the references to it."""
 
 from collections.abc import Iterable
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""What ALTER TABLE asks before it changes a column or a key: whether it exists, and who needs it."""
+"""Existence and dependency checks that ALTER TABLE runs before it changes a column or a key."""
 
 from collections.abc import Iterable
 from typing import TYPE_CHECKING

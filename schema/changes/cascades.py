@@ -1,4 +1,4 @@
-"""What goes with a type or a sequence that is dropped by CASCADE: columns, defaults, constraints, indexes, views."""
+"""Drops the columns, defaults, constraints, indexes and views that depend on a dropped type or sequence."""
 
 from dataclasses import replace
 from typing import TYPE_CHECKING

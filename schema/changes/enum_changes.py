@@ -1,4 +1,4 @@
-"""What ALTER TYPE makes of a dictionary: an enum type with another name, one more label, or a label that is called otherwise."""
+"""Applies ALTER TYPE to a dictionary: renames an enum type, adds a label or renames a label."""
 
 from dataclasses import replace
 from typing import TYPE_CHECKING

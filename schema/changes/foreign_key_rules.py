@@ -1,4 +1,4 @@
-"""What must hold between a foreign key, its table and the table that it references. Codes are PostgreSQL's."""
+"""Validates a foreign key against its table and the referenced table. The SQLSTATEs are PostgreSQL's."""
 
 from collections.abc import Iterable
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""What CREATE INDEX and DROP INDEX make of a dictionary."""
+"""Applies CREATE INDEX and DROP INDEX to a dictionary."""
 
 from typing import TYPE_CHECKING
 

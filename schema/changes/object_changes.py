@@ -1,4 +1,4 @@
-"""What the statements about types, sequences, views and comments make of a dictionary."""
+"""Applies DDL for types, sequences, views and comments to a dictionary."""
 
 from collections.abc import Iterable
 from dataclasses import replace

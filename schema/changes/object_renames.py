@@ -1,4 +1,4 @@
-"""ALTER INDEX, SEQUENCE and VIEW ... RENAME TO, and whatever calls them by their names."""
+"""Renames an index, a sequence or a view, and updates the references to it."""
 
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

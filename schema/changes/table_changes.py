@@ -1,4 +1,4 @@
-"""What CREATE TABLE and DROP TABLE make of a dictionary."""
+"""Applies CREATE TABLE and DROP TABLE to a dictionary."""
 
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""What must hold between the types that CREATE TYPE made and the tables that use them."""
+"""Checks the dependencies between user-defined types and the objects that use them."""
 
 from collections.abc import Container, Iterable, Mapping
 from typing import TYPE_CHECKING

@@ -1,6 +1,6 @@
-"""ALTER TABLE. Actions are read with their own rules; what concerns the table as it is, the dictionary checks.
+"""Parses ALTER TABLE. Checks that need the current definition of the table are in `schema.changes`.
 
-Refused by name: schemas, partitions, triggers, rules, row-level security and inheritance.
+Schemas, partitions, triggers, rules, row-level security and inheritance raise an error that names the feature.
 """
 
 from dataclasses import replace

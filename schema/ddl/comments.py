@@ -1,4 +1,4 @@
-"""COMMENT ON TABLE, COLUMN, CONSTRAINT, INDEX, SEQUENCE, TYPE, VIEW ... IS 'text' or NULL."""
+"""Parses COMMENT ON for tables, columns, constraints, indexes, sequences, types and views."""
 
 from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.ddl.names import read_relation_name

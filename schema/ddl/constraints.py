@@ -1,7 +1,7 @@
-"""The constraints of CREATE TABLE: those of the table, and those behind a column.
+"""Parses the table constraints and column constraints of CREATE TABLE.
 
-Rules that a single clause breaks are reported at that clause. The columns of keys and the expressions of checks may refer
-to columns that come later, so they wait in the draft, with their places, until all columns are known.
+An error in a single clause is reported at that clause. Keys and checks may refer to later columns, so `TableDraft`
+holds them with their positions until all columns are known.
 """
 
 from dataclasses import dataclass, field, replace
@@ -29,7 +29,7 @@ _AFTER_DEFAULT: Final = (
 
 @dataclass(slots=True)
 class TableDraft:
-    """A table while it is read.
+    """A table definition that is being parsed.
 
     Attributes:
         checks: name, and the offsets between which the expression stands.
@@ -53,7 +53,7 @@ class TableDraft:
     sequences: list[tuple[str, SequenceOptions]] = field(default_factory=list)
 
     def add_key(self, key: UniqueKey, *, primary: bool) -> None:
-        """Takes a PRIMARY KEY or UNIQUE constraint; ProgrammingError 42P16 for a second primary key."""
+        """Add a PRIMARY KEY or UNIQUE constraint. Raises ProgrammingError 42P16 for a second primary key."""
         if primary:
             exists = self.primary_key is not None or any(other.is_primary for other in self.uniques)
             require_single_primary_key(self.name, exists=exists)
@@ -244,7 +244,7 @@ def skip_expression(reader: TokenReader) -> tuple[int, int]:
 
 
 class within:
-    """Moves the position of errors from an expression's own text into the whole text."""
+    """Converts error positions from offsets in an expression to offsets in the whole text."""
 
     def __init__(self, reader: TokenReader, start: int) -> None:
         self._reader = reader

@@ -1,4 +1,4 @@
-"""Schema files: DDL text, in a file or not, to a dictionary, with errors that say file, line and column."""
+"""Builds a dictionary from a schema file or from DDL text. Errors give the file, line and column."""
 
 import os
 import re
@@ -38,7 +38,7 @@ def canonical(dictionary: Dictionary) -> Dictionary:
     """The same definitions with the ids that their canonical DDL gives them.
 
     Nodes that found a cluster compare their dictionaries by that text alone, so their schema files may have the same
-    statements in another order. Ids go into write sets (R2): they must not depend on that order.
+    statements in another order. IDs must not depend on that order (R2, deterministic certification).
     """
     return Dictionary().with_all(parse_ddl(dictionary.to_sql()))
 

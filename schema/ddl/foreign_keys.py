@@ -1,4 +1,4 @@
-"""REFERENCES: the part of FOREIGN KEY that table and column constraints share."""
+"""Parses the REFERENCES clause of table constraints and column constraints."""
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.ddl.names import read_column_names, read_relation_name

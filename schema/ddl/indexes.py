@@ -1,4 +1,4 @@
-"""CREATE INDEX: columns and expressions, directions, INCLUDE, NULLS NOT DISTINCT, the condition of a partial index.
+"""Parses CREATE INDEX: key columns and expressions, sort order, INCLUDE, NULLS NOT DISTINCT and WHERE.
 
 Every index is an ordered index. The index method, operator classes and storage options are read and not stored.
 """
@@ -76,7 +76,7 @@ def _read_expression(reader: TokenReader, table: str, token: Token) -> str:
 
 
 def _read_direction(reader: TokenReader) -> tuple[bool, bool]:
-    """Whether DESC is said, and whether NULLs are to sort at the other end than that brings."""
+    """Whether DESC is said, and whether NULLs are to sort at the opposite end from the default brings."""
     direction = reader.accept_one_of("asc", "desc")
     descending = direction is not None and direction.value == "desc"
     if reader.accept("nulls"):

@@ -1,4 +1,4 @@
-"""Names in DDL: of relations, and lists of columns."""
+"""Parses relation names and column lists in DDL."""
 
 from typing import Final
 

@@ -1,12 +1,10 @@
-"""DDL text to statements, and where each of them is read.
+"""The entry point of the recursive-descent DDL parser.
 
-A recursive-descent parser over the tokens. sqlglot parses only the expressions within (see
-:mod:`exdbsql.schema.model.expressions`): its own parser of DDL forgives and forgets a good deal (it falls back to an opaque
-command, it drops positions), and a schema must be taken exactly or refused with the place of the mistake. It knows our
-kinds of tables in both spellings, ``CREATE DISTRIBUTED TABLE t (...)`` and ``CREATE TABLE t (...) DISTRIBUTED``.
+sqlglot parses only the embedded expressions (:mod:`exdbsql.schema.model.expressions`). Its DDL parser drops positions
+and accepts unknown syntax as an opaque command, so it cannot report errors exactly. The table kind has two spellings:
+``CREATE DISTRIBUTED TABLE t (...)`` and ``CREATE TABLE t (...) DISTRIBUTED``.
 
-Each kind of statement has a module of its own (``ddl_table``, ``ddl_alter``, ``ddl_indexes`` ...). The rest of PostgreSQL's
-DDL is refused by name.
+Each kind of statement has its own module in this package. Other PostgreSQL DDL raises an error that names the feature.
 """
 
 from collections.abc import Mapping

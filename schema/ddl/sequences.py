@@ -1,4 +1,4 @@
-"""CREATE, ALTER and DROP SEQUENCE, and the options that identity columns share with them."""
+"""Parses CREATE, ALTER and DROP SEQUENCE, and the sequence options of identity columns."""
 
 from dataclasses import replace
 from typing import Any

@@ -1,6 +1,6 @@
-"""CREATE TABLE: kinds, columns, options; the constraints are in :mod:`exdbsql.schema.ddl.constraints`.
+"""Parses CREATE TABLE. :mod:`exdbsql.schema.ddl.constraints` parses its constraints.
 
-Refused by name: partitioned tables, typed tables and inheritance.
+Partitioned tables, typed tables and inheritance raise an error that names the feature.
 """
 
 from dataclasses import replace

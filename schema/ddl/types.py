@@ -1,4 +1,4 @@
-"""CREATE TYPE ... AS ENUM, and ALTER TYPE. PostgreSQL's other kinds of types (composite, range, base) are refused by name."""
+"""Parses CREATE TYPE ... AS ENUM and ALTER TYPE. Composite, range and base types are not supported."""
 
 from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.changes.type_rules import require_new_type

@@ -1,9 +1,8 @@
-"""CREATE [OR REPLACE] VIEW and DROP VIEW.
+"""Parses CREATE [OR REPLACE] VIEW and DROP VIEW.
 
-The query is kept as canonical text: what sqlglot prints for PostgreSQL, unquoted names in lower case. What its columns are,
-and that they exist, is found out by the layer that runs it; which relations it reads is known here
-(`read_relations`), so that none of them can be dropped from under it. Refused: recursive and materialized views,
-WITH CHECK OPTION.
+The query is stored as canonical text. The query layer resolves its columns. `read_relations` finds the relations that
+it reads, so that DROP can check dependencies. Recursive views, materialized views and WITH CHECK OPTION are not
+supported.
 """
 
 from exdbsql.schema.ddl.constraints import within

@@ -1,4 +1,5 @@
 """The data dictionary: immutable definitions of tables, indexes, views and sequences.
 
-Within `schema`, it may import `sqlstate`, `errors`, `base`, `values`, `types`.
+Within `schema`, it may import `sqlstate`, `errors`, `base`, `values`, `types`. As the only exception, `dictionary`
+imports `changes.apply` for the public method `Dictionary.with_ddl`.
 """

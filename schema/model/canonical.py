@@ -1,9 +1,8 @@
-"""Canonical text of expressions and queries: the tokens that were written, with names folded, in one spacing.
+"""Normalizes expressions and queries to canonical text.
 
-Nothing is parsed and printed again: a printer for many dialects changes what it does not know (``->``, ``a[1]``, ``?``), and a definition
-must mean for ever what was written. What is the same token by token is the same text: comments and blanks go, keywords are in
-upper case, other unquoted names in lower case, a quoted name keeps its quotes where it needs them. Reading canonical text gives the same
-tokens, and so the same text, again.
+The text is built from the original tokens. Printing a sqlglot tree could change the meaning of ``->``, ``a[1]`` or
+``?``. Comments are removed and spacing is uniform. Keywords are in upper case, and other unquoted names are in lower
+case. A name keeps its quotes only if it needs them. Normalization is idempotent.
 """
 
 from collections.abc import Iterator, Sequence

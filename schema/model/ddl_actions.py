@@ -1,4 +1,4 @@
-"""The actions of ALTER TABLE, as values. Names of unnamed constraints are "", expressions of checks are not yet checked."""
+"""The parsed actions of ALTER TABLE. An unnamed constraint has the name "". CHECK expressions are not yet validated."""
 
 from dataclasses import dataclass
 from typing import TypeAlias
@@ -19,7 +19,7 @@ class AddConstraint:
 
 @dataclass(frozen=True, slots=True)
 class AddColumn:
-    """``ADD COLUMN``, with the constraints that stood behind the column, and the options of its own sequence."""
+    """``ADD COLUMN``, with the column's constraints and the options of its sequence."""
 
     column: Column
     constraints: tuple[AddConstraint, ...] = ()

@@ -1,6 +1,7 @@
-"""The statements that change a dictionary, as values. :mod:`exdbsql.schema.ddl.parser` parses them from text.
+"""Parsed DDL statements, as :mod:`exdbsql.schema.ddl.parser` returns them.
 
-`command_tag` gives what PostgreSQL answers to each. The actions of ALTER TABLE are in :mod:`exdbsql.schema.model.ddl_actions`.
+`command_tag` returns PostgreSQL's command tag. The actions of ALTER TABLE are in
+:mod:`exdbsql.schema.model.ddl_actions`.
 """
 
 import re
@@ -130,7 +131,7 @@ class AlterIndex:
 
 @dataclass(frozen=True, slots=True)
 class AlterSequence:
-    """``ALTER SEQUENCE``: the options that change, or the new name. ``options.restart`` concerns the values, not the dictionary."""
+    """``ALTER SEQUENCE``: the changed options or the new name. ``options.restart`` does not affect the dictionary."""
 
     name: str
     options: SequenceOptions
@@ -175,7 +176,7 @@ class DropView:
 
 @dataclass(frozen=True, slots=True)
 class CommentOn:
-    """``COMMENT ON ... IS 'text'``; None takes the comment away."""
+    """``COMMENT ON ... IS 'text'``. None removes the comment."""
 
     key: CommentKey
     text: str | None

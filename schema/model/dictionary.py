@@ -1,9 +1,8 @@
 """The dictionary: all definitions of a database, as one immutable value.
 
-A DDL statement makes a new dictionary from the old one, so whoever holds one sees a consistent set of definitions, and
-compares versions to learn of a change. All nodes of a cluster execute the same statements in the same order and so come
-to equal dictionaries, ids included: an id is given from a counter that never goes back, so that a table that was
-dropped and made again is another table to whoever remembers the id.
+A DDL statement creates a new dictionary, so a reader always sees consistent definitions and detects a change by the
+version. All nodes of a cluster apply the same statements in the same order, so their dictionaries and IDs are equal.
+IDs are never reused: a table that is dropped and created again has a new ID.
 """
 
 import hashlib
@@ -75,14 +74,14 @@ class Dictionary:
 
     Attributes:
         tables: by name.
-        indexes: made by CREATE INDEX, by name; tables, indexes and keys share one space of names.
+        indexes: made by CREATE INDEX, by name; tables, indexes and keys share one namespace.
         version: grows by one with every statement that changed something.
         next_table_id: the id that the next table or sequence gets, from 1.
         types: the enum types that CREATE TYPE made, by name.
         sequences: by name, those of serial and identity columns included.
         views: by name.
-        comments: texts by what they are about.
-        hidden: in what a session with temporary tables sees, names of permanent tables that these hide.
+        comments: comment texts by object.
+        hidden: the permanent tables that a session's temporary tables hide.
     """
 
     tables: Mapping[str, Table] = field(default_factory=_empty)
@@ -103,14 +102,14 @@ class Dictionary:
         return apply_ddl(self, stmt)
 
     def with_all(self, statements: Iterable[DdlStatement]) -> "Dictionary":
-        """The dictionary after several statements; all or none."""
+        """The dictionary after all `statements`. If one fails, none takes effect."""
         made = self
         for stmt in statements:
             made = made.with_ddl(stmt)
         return made
 
     def table(self, name: str) -> Table:
-        """The table of that name; ProgrammingError 42P01, with a hint, where there is none."""
+        """The table called `name`. Raises ProgrammingError 42P01 if it does not exist."""
         found = self.tables.get(name)
         if found is None:
             message = f'relation "{name}" does not exist'
@@ -118,7 +117,7 @@ class Dictionary:
         return found
 
     def table_by_id(self, table_id: int) -> Table | None:
-        """The table with that id, or None where it was dropped or never was."""
+        """The table with this ID, or None if it does not exist."""
         return next((table for table in self.tables.values() if table.id == table_id), None)
 
     def indexes_of(self, table: str) -> list[IndexDef]:
@@ -133,15 +132,18 @@ class Dictionary:
         return found
 
     def to_sql(self) -> str:
-        """Canonical DDL that makes the same, in an order in which it can be executed."""
+        """Canonical DDL that recreates the definitions, in dependency order."""
         return "\n\n".join(dictionary_sql(self))
 
     def digest(self) -> str:
-        """Hexadecimal SHA-256 of the canonical DDL: equal where tables and indexes are equal, ids and version aside."""
+        """The hexadecimal SHA-256 of the canonical DDL. It does not depend on IDs or the version."""
         return hashlib.sha256(self.to_sql().encode("utf-8", "surrogatepass")).hexdigest()
 
     def difference(self, other: "Dictionary", sides: Sides = SIDES) -> list[str]:
-        """What differs between this dictionary and `other`, a line each; empty where the digests are equal. `sides`: where the two are, in words."""
+        """One line for each difference from `other`. The list is empty if the digests are equal.
+
+        `sides` names the two dictionaries in those lines.
+        """
         return differences(self._definitions(), other._definitions(), sides)
 
     def _definitions(self) -> Definitions:
@@ -150,7 +152,7 @@ class Dictionary:
         return Definitions(self.types, without_ids, self.indexes, sequences, self.views, self.comments)
 
     def relation_names(self) -> set[str]:
-        """What shares one space of names: tables, indexes, keys, sequences and views."""
+        """The names of all tables, indexes, keys, sequences and views. They share one namespace."""
         keys = (key.name for table in self.tables.values() for key in table.unique_keys)
         return {*self.tables, *self.indexes, *self.sequences, *self.views, *keys}
 
@@ -180,7 +182,7 @@ class Dictionary:
         return key.name in holders[key.kind]
 
     def changed(self, **parts: Any) -> "Dictionary":
-        """The dictionary with some of its parts replaced and the next version; comments on what is gone go too."""
+        """A copy with `parts` replaced and the next version. Comments on dropped objects are removed."""
         frozen: dict[str, Any] = {
             name: MappingProxyType(dict(part)) if isinstance(part, Mapping) else part for name, part in parts.items()
         }

@@ -1,4 +1,4 @@
-"""What differs between two dictionaries, in lines for people: a node that may not join is told these."""
+"""Describes the differences between two dictionaries, for example for a node whose join is rejected."""
 
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple, TypeVar
@@ -19,7 +19,7 @@ Named = TypeVar("Named")
 
 
 class Definitions(NamedTuple):
-    """What a dictionary defines, by name; the ids of tables and sequences set to 0."""
+    """The definitions of a dictionary by name, with table and sequence IDs set to 0."""
 
     types: Mapping[str, SqlType]
     tables: Mapping[str, Table]
@@ -30,7 +30,7 @@ class Definitions(NamedTuple):
 
 
 class Sides(NamedTuple):
-    """Where the two dictionaries are, as the lines say it."""
+    """The phrases that identify the two dictionaries in messages."""
 
     here: str = "on this side"
     there: str = "on the other side"

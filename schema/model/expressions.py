@@ -1,9 +1,9 @@
-"""The expressions of CHECK, DEFAULT, generated columns and indexes: checked, and kept as canonical text.
+"""Validates and normalizes the expressions of CHECK, DEFAULT, generated columns and indexes.
 
-Canonical text (:mod:`exdbsql.schema.model.canonical`) is made of the tokens that were written, without outer parentheses, comments, and the
-table's own name before a column. sqlglot parses a shadow of it, to find columns and what is not allowed.
-What an expression may hold follows PostgreSQL: no subqueries, aggregates, window functions or parameters; a DEFAULT no
-columns. Whether its functions exist and its types agree is found out by the layer that runs it.
+The canonical text (:mod:`exdbsql.schema.model.canonical`) omits outer parentheses, comments and the table's own name
+before a column. sqlglot parses a masked copy to find columns and forbidden constructs. As in PostgreSQL, subqueries,
+aggregates, window functions and parameters are forbidden, and a DEFAULT cannot refer to a column. The query layer
+checks functions and types.
 """
 
 from collections.abc import Collection

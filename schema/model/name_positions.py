@@ -1,13 +1,13 @@
-"""Which words of a query or an expression can only be names, found from the tokens before a parser sees them.
+"""Finds the tokens of a query or an expression that can only be identifiers.
 
-PostgreSQL has about a hundred reserved words; the other three hundred of its keywords (``comment``, ``show``, ``set``, ``date`` ...) name tables and
-columns as any word does, because its grammar tells from the place what a word is. sqlglot's does that for some only, and knows the words of
-thirty other dialects besides. So what can only be a name is found here, and disguised (:mod:`exdbsql.schema.model.canonical` in a text,
-``engine.query.tokens`` among tokens).
+PostgreSQL reserves about 100 keywords. The other 300, such as ``comment`` and ``date``, can name tables and columns.
+sqlglot allows only some of them and also reserves words of other dialects. Therefore
+:mod:`exdbsql.schema.model.canonical` and :mod:`exdbsql.engine.query.parser` mask these identifiers before parsing.
 
-One pass from left to right knows three states: an operand is expected (behind ``SELECT``, ``WHERE``, ``=``, ``(``, ``,``, also the name of a relation behind
-``FROM``), an operand has ended, or neither. A word that is not reserved, where an operand is expected, is a name, unless a parenthesis (a call) or
-a string (a typed literal) follows, or it is one of the few exceptions below. Where an operand has ended, it is an alias if no operand follows.
+One left-to-right pass has three states: an operand is expected (after ``SELECT``, ``FROM``, ``=``, ``(`` and the like),
+an operand has ended, or neither. Where an operand is expected, an unreserved word is an identifier unless it starts a
+call or a typed literal, or is one of the exceptions below. After an operand, the word is an alias if no operand
+follows.
 """
 
 from collections.abc import Sequence

@@ -1,7 +1,7 @@
-"""Definitions as canonical DDL: what ``SHOW CREATE TABLE`` shows, what digests are made of, what reads back as the same.
+"""Prints definitions as canonical DDL, for ``SHOW CREATE TABLE`` and digests. The text parses to equal definitions.
 
-Canonical: kind before the word TABLE (none for replicated), a line per column, constraints after the columns, a
-constraint's name only where it is not the one that the dictionary would choose.
+The table kind precedes TABLE and is omitted for replicated tables. Each column has one line, and the constraints follow
+the columns. A constraint's name is printed only if it differs from the default name.
 """
 
 from collections.abc import Iterable

@@ -1,4 +1,4 @@
-"""The queries of views: canonical text, and the relations that they read."""
+"""Normalizes the query of a view and finds the relations that it reads."""
 
 from functools import lru_cache
 

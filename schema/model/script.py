@@ -1,7 +1,7 @@
-"""A whole dictionary as a script: every statement stands behind those that it needs.
+"""Prints a dictionary as a DDL script in dependency order.
 
-Types come first, then sequences, tables with their indexes, owners of sequences, views, comments. A table comes after those
-that it references; where tables reference each other in a ring, some foreign keys are added at the end.
+The order is types, sequences, tables with their indexes, sequence owners, views and comments. A table follows the
+tables that it references. Foreign keys that close a cycle are added at the end.
 """
 
 from collections.abc import Mapping

@@ -1,6 +1,6 @@
-"""Sequences: what statements say about them, the rules that they obey, and what they are when nothing is said.
+"""Sequence options, their defaults and their validation.
 
-Rules and defaults are PostgreSQL's (CREATE SEQUENCE). Which number comes next is not part of a definition.
+The rules are those of PostgreSQL's CREATE SEQUENCE. The next value is not part of the definition.
 """
 
 from dataclasses import dataclass, replace
@@ -13,7 +13,7 @@ from exdbsql.schema.types.sql_types import BIGINT, SqlType
 
 @dataclass(frozen=True, slots=True)
 class SequenceOptions:
-    """What a statement says about a sequence; None where it says nothing.
+    """The sequence options of a statement. An omitted option is None.
 
     Attributes:
         name: for the sequence of an identity column (SEQUENCE NAME), else None.

@@ -1,7 +1,7 @@
-"""What a dictionary is made of: tables, columns, constraints, indexes. All values, none with behaviour beyond look-ups.
+"""Immutable definitions of tables, columns, constraints, indexes, sequences and views.
 
-Expressions (defaults, checks) are canonical SQL text in PostgreSQL's dialect; the layer that runs them parses them. A
-name of a constraint or an index may be empty in a parsed statement: the dictionary then chooses one as PostgreSQL does.
+Expressions are canonical SQL text, which the query layer parses. In a parsed statement, the name of a constraint or an
+index may be empty. The dictionary then chooses a name as PostgreSQL does.
 """
 
 from collections.abc import Sequence as Names
@@ -13,7 +13,7 @@ from exdbsql.schema.types.sql_types import SqlType
 
 
 class TableKind(Enum):
-    """How a table's rows reach other nodes (REFERENCE section 3); the value is the word in DDL."""
+    """How a table's rows reach other nodes (docs/table-kinds.md). The value is the DDL keyword."""
 
     REPLICATED = "REPLICATED"
     DISTRIBUTED = "DISTRIBUTED"
@@ -25,14 +25,14 @@ REPLICATED: Final = TableKind.REPLICATED
 
 
 class Identity(Enum):
-    """How an identity column takes values from its sequence; the value is the words in DDL."""
+    """How an identity column uses its sequence. The value is the DDL spelling."""
 
     ALWAYS = "ALWAYS"
     BY_DEFAULT = "BY DEFAULT"
 
 
 class OnCommit(Enum):
-    """What a commit does to a temporary table; the value is the words in DDL."""
+    """The effect of a commit on a temporary table. The value is the DDL spelling."""
 
     PRESERVE_ROWS = "PRESERVE ROWS"
     DELETE_ROWS = "DELETE ROWS"
@@ -64,8 +64,8 @@ class UniqueKey:
     Attributes:
         deferrable: whether checking may wait until commit.
         initially_deferred: whether it waits unless SET CONSTRAINTS says otherwise.
-        nulls_not_distinct: NULLs are taken for equal.
-        is_primary: a PRIMARY KEY that is deferrable: rows cannot be known by it, since for a while two may share a value.
+        nulls_not_distinct: NULLs count as equal.
+        is_primary: a deferrable PRIMARY KEY. It cannot identify rows, because it allows temporary duplicates.
     """
 
     name: str
@@ -89,7 +89,7 @@ class Check:
 
 
 class ReferentialAction(Enum):
-    """What happens to referencing rows; the value is the words in DDL."""
+    """The action of a foreign key on referencing rows. The value is the DDL spelling."""
 
     NO_ACTION = "NO ACTION"
     RESTRICT = "RESTRICT"
@@ -132,7 +132,7 @@ class IndexColumn:
 
     Attributes:
         name: a column, or "" where the part is the value of `expression`.
-        nulls_swapped: NULLs sort at the other end than that.
+        nulls_swapped: NULLs sort at the opposite end from the default.
     """
 
     name: str
@@ -143,12 +143,12 @@ class IndexColumn:
 
 @dataclass(frozen=True, slots=True)
 class IndexDef:
-    """An index made by CREATE INDEX; the indexes of constraints are not listed, they are the constraints.
+    """An index from CREATE INDEX. The index of a constraint is represented by its `UniqueKey` instead.
 
     Attributes:
         where: text of the condition of the rows that a partial index holds, or None.
         include: columns after INCLUDE: not part of the key; rows are in memory, so they change nothing.
-        nulls_not_distinct: a unique index takes NULLs for equal.
+        nulls_not_distinct: a unique index treats NULLs as equal.
     """
 
     name: str
@@ -161,7 +161,7 @@ class IndexDef:
 
     @property
     def is_plain(self) -> bool:
-        """Whether it has every row, by the values of its columns."""
+        """Whether the index is neither a partial index nor an expression index."""
         return self.where is None and all(column.expression is None for column in self.columns)
 
     @property
@@ -172,10 +172,10 @@ class IndexDef:
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """A table. `id` is 0 until the dictionary gives it one, which is never used again after a drop.
+    """A table. `id` is 0 until the dictionary assigns an ID. IDs are never reused.
 
     Attributes:
-        primary_key: by which rows are known. A deferrable one is among `uniques` instead.
+        primary_key: the key that identifies rows. A deferrable one is among `uniques` instead.
         on_commit: of a temporary table, which belongs to one session and has the kind LOCAL; None for all others.
     """
 
@@ -230,12 +230,12 @@ class Table:
 
     @property
     def declared_primary_key(self) -> UniqueKey | None:
-        """The constraint that PRIMARY KEY made, a deferrable one too."""
+        """The PRIMARY KEY constraint, even if it is deferrable."""
         return self.primary_key or next((key for key in self.uniques if key.is_primary), None)
 
     @property
     def certain_keys(self) -> tuple[UniqueKey, ...]:
-        """The keys that hold at every moment: those that are not deferrable."""
+        """The unique keys that are not deferrable."""
         return tuple(key for key in self.unique_keys if not key.deferrable)
 
     @property
@@ -259,7 +259,7 @@ class Sequence:
         type: smallint, integer or bigint.
         minimum, maximum: lowest and highest value.
         cache: how many values a session takes at once.
-        cycle: whether it goes on at the other end when it is exhausted.
+        cycle: whether it wraps around when it is exhausted.
         owned_by: table and column with which it is dropped, or None.
     """
 
@@ -277,7 +277,10 @@ class Sequence:
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """A view: `query` is canonical SQL text; `columns` the names that were given to its columns, or (). A temporary one is its session's."""
+    """A view. A temporary view belongs to one session.
+
+    `query` is canonical SQL text. `columns` holds the declared column names, if any.
+    """
 
     name: str
     query: str
@@ -287,7 +290,7 @@ class View:
 
 @dataclass(frozen=True, slots=True)
 class CommentKey:
-    """What a comment is about.
+    """Identifies the object of a comment.
 
     Attributes:
         kind: the word in DDL: TABLE, COLUMN, CONSTRAINT, INDEX, SEQUENCE, TYPE or VIEW.

@@ -1,8 +1,7 @@
-"""What must hold of a table or an index before a dictionary takes it, and the names it gives to unnamed constraints.
+"""Validates table and index definitions and names their unnamed constraints.
 
-The single rules are functions of their own, so that the parser can apply each where it knows the position in the text;
-`complete_table` and `complete_index` apply all of them, for definitions that did not come from text.
-Error codes are PostgreSQL's for the same mistakes.
+Each rule is a separate function, so the parser can report its error with a position. `complete_table` and
+`complete_index` apply all rules, for definitions that were not parsed from text. The SQLSTATEs are PostgreSQL's.
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -118,7 +117,7 @@ def _part_name(column: IndexColumn) -> str:
 
 
 def require_new_relation(name: str, taken: Collection[str]) -> None:
-    """Tables, indexes and keys share one space of names (42P07)."""
+    """Tables, indexes and keys share one namespace (42P07)."""
     if name in taken:
         raise ProgrammingError(f'relation "{name}" already exists', sqlstate=sqlstate.DUPLICATE_TABLE)
 

@@ -1,7 +1,7 @@
-"""Definitions as lists that the codec packs, and back.
+"""Converts definitions to and from lists that the codec can serialize.
 
-Types travel as their DDL text, so that a type has one spelling everywhere. A malformed list raises KeyError, TypeError,
-ValueError or ProgrammingError; :func:`exdbsql.schema.model.dictionary.dictionary_from_wire` turns these into ProtocolError.
+A type is encoded as its DDL text. A malformed list raises KeyError, TypeError, ValueError or ProgrammingError.
+:func:`exdbsql.schema.model.dictionary.dictionary_from_wire` converts these to ProtocolError.
 """
 
 from collections.abc import Mapping

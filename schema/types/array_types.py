@@ -1,6 +1,6 @@
-"""Array types: conversions. An array type is its element type; how many dimensions a value has is the value's own matter.
+"""Conversions for array types. The type fixes the element type, but not the number of dimensions.
 
-Values are :class:`exdbsql.schema.values.array.Array`; lists and tuples are taken too, their elements converted one by one.
+Values are :class:`exdbsql.schema.values.array.Array`. Lists and tuples are converted element by element.
 """
 
 from collections.abc import Callable

@@ -1,7 +1,7 @@
-"""Values to bytes and back: msgpack, with extension types for what msgpack does not know.
+"""Serializes values as msgpack with extension types.
 
-Everything that leaves the process or is written to disk passes here: log entries, frames of the protocols, snapshots.
-So that nothing that a table can hold fails to travel, integers of any size and strings with lone surrogates pass too.
+Log entries, protocol frames and snapshots use this encoding. It covers every value that a table can hold, including
+integers beyond 64 bits and strings with lone surrogates.
 
 ========= ===================== =====================================================================
 extension Python class          bytes
@@ -19,8 +19,8 @@ extension Python class          bytes
 11        EnumValue             position and label as a msgpack array
 ========= ===================== =====================================================================
 
-All multi-byte integers are big-endian. Numbers are never reused for another class: nodes of different versions talk.
-Bounds: no container can claim more elements than there are bytes, and a caller bounds the bytes with `max_bytes`.
+Multi-byte integers are big-endian. Extension numbers are never reused, because different versions share the format. A
+container cannot declare more elements than the input has bytes, and `max_bytes` limits the input.
 """
 
 import struct

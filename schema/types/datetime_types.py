@@ -1,8 +1,8 @@
-"""Dates and times: date, time, timestamp, timestamptz.
+"""Conversions for date, time, timestamp and timestamptz.
 
-The session's time zone is always UTC, so that what a literal means does not depend on the node that reads it. ISO 8601
-is read here, and means the same under every DateStyle. `datetime_text` reads the other spellings.
-Python's range holds: years 1 to 9999, no time ``24:00``, no infinity.
+The session time zone is always UTC, so a literal has the same value on every node. This module parses ISO 8601, which
+is independent of DateStyle. `values.datetime_text` parses the other formats. Python's limits apply: years 1 to 9999, no
+time ``24:00`` and no infinity.
 """
 
 import re

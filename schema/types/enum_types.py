@@ -1,4 +1,4 @@
-"""Enum types: conversions, and what a definition must obey (PostgreSQL's manual, section 8.7)."""
+"""Conversions and label validation for enum types (PostgreSQL's manual, section 8.7)."""
 
 from collections.abc import Sequence
 from typing import Any

@@ -1,6 +1,6 @@
-"""The type interval: conversions; its values are in :mod:`exdbsql.schema.values.interval`.
+"""Conversions for the interval type. Its value class is in :mod:`exdbsql.schema.values.interval`.
 
-Left out: the styles of output besides PostgreSQL's own.
+The only output style is ``postgres``.
 """
 
 from collections.abc import Callable

@@ -1,11 +1,10 @@
-"""The types json and jsonb: conversions.
+"""Conversions for json and jsonb.
 
-A json value is its text, kept as it was written (blanks, order and repetition of keys included) and known to be valid; it is
-stored and fetched as `str`, and has no equality or order, as in PostgreSQL. A jsonb value is a document,
-:class:`exdbsql.schema.values.jsonb.Jsonb`.
+A json value is validated text, stored and fetched unchanged as `str`. As in PostgreSQL, it has no equality or order. A
+jsonb value is a :class:`exdbsql.schema.values.jsonb.Jsonb`.
 
-A `str` that is given for either is JSON text, as an untyped literal would be; dicts and lists are taken as documents. For
-a string, number, boolean or null at the top write ``Jsonb(value)``: that a bare 1 or "x" was meant as JSON would be a guess.
+Both types read a `str` as JSON text, and a dict or list as a document. A top-level scalar is ambiguous and must be
+passed as ``Jsonb(value)``.
 """
 
 from typing import Any

@@ -1,4 +1,4 @@
-"""Numbers: smallint, integer, bigint, numeric, real, double precision.
+"""Conversions for smallint, integer, bigint, numeric, real and double precision.
 
 Rounding is PostgreSQL's: numeric to integer rounds halves away from zero, double precision to integer rounds halves to
 even (it uses the C library's rint), and double precision to numeric keeps 15 significant digits. Text output of floats

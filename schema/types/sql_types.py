@@ -1,7 +1,7 @@
-"""SQL types: the values that columns hold, and the conversions into and out of them.
+"""The `SqlType` class and the built-in SQL types.
 
-A type is a small immutable value: PostgreSQL's name and the parameters. Its conversions hang on it as attributes, so that
-``t.coerce(v)`` is one look-up and one call; equality and hash see only name and parameters.
+A type is an immutable value that consists of PostgreSQL's name and the type parameters. Only these affect equality and
+the hash. The conversions are attributes, so ``t.coerce(v)`` costs one lookup and one call.
 
 ===================== ============================== =====================================================
 type                  Python class of stored values  remarks
@@ -25,8 +25,8 @@ any[]                 array.Array                    immutable sequence, of any 
 enum types            enum_value.EnumValue           equals its label, orders by declaration
 ===================== ============================== =====================================================
 
-NULL is None, in every type. All values are immutable and hashable; their ``==``, ``hash`` and ``<`` are SQL's (NaN and the
-blanks of char(n) aside).
+NULL is None in every type. All values are immutable and hashable. Their ``==``, ``hash`` and ``<`` follow SQL, except
+for NaN and the padding of char(n).
 """
 
 import uuid
@@ -70,7 +70,7 @@ GUARD_NAMES: Final[dict[str, object]] = {
 
 @dataclass(frozen=True, slots=True)
 class SqlType:
-    """One SQL type with its parameters; make them with the constants and functions of this module.
+    """A SQL type with its parameters. Use the constants and functions of this module to create one.
 
     Attributes:
         name: PostgreSQL's canonical name, e.g. ``integer``, ``character varying``, ``integer[]``; an enum's own name.
@@ -161,7 +161,7 @@ class SqlType:
 
     @property
     def has_order(self) -> bool:
-        """Whether its values can be compared, and so be keys, be sorted and be grouped by: all but json and json[]."""
+        """Whether values can be compared, as keys, sorting and grouping require. False only for json and json[]."""
         return self.element.has_order if self.element is not None else self.is_enum or self.name != "json"
 
     @property
@@ -171,7 +171,7 @@ class SqlType:
 
     @property
     def unconstrained(self) -> "SqlType":
-        """The same type without its parameters: what an expression over such a column gives."""
+        """The type without its parameters, which is the type of an expression over such a column."""
         if self.element is not None:
             return self if self.element.unconstrained is self.element else array_of(self.element.unconstrained)
         is_plain = self.length is self.precision is None and self.fields is None and not self.trimmed

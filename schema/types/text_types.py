@@ -1,11 +1,10 @@
-"""Text, bytes and the rest that is neither number nor time: text, varchar, char, bytea, boolean, uuid.
+r"""Conversions for text, varchar, char, bytea, boolean and uuid.
 
-``character(n)`` is stored padded with blanks to n, as PostgreSQL stores it; comparing it with other text without regard
-to the blanks is the query layer's duty, and is had by coercing the other side to the same type. Text may hold the
-character U+0000, which PostgreSQL cannot store.
+``character(n)`` is stored padded with spaces, as in PostgreSQL. The query layer makes comparisons ignore the padding.
+Unlike in PostgreSQL, text may contain U+0000.
 
-Every type converts to text on assignment except bytea: PostgreSQL would store ``\\x6162`` for ``b'ab'``, which is
-hardly ever what a Python program meant, so we refuse it.
+Every type except bytea converts to text on assignment. PostgreSQL would store ``\x6162`` for ``b'ab'``, which a Python
+program rarely intends.
 """
 
 import re

@@ -1,4 +1,4 @@
-"""Reads tokens in order, for a recursive-descent parser: expects, accepts, and says where something is wrong."""
+"""A token cursor for recursive-descent parsers. Its errors carry a position in the text."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -14,8 +14,8 @@ from exdbsql.schema.types.sql_types import SqlType
 class TokenReader:
     """A position in the tokens of one statement.
 
-    `text` is the whole text that the tokens' offsets point into, `end` where the statement ends in it, `types` the types by
-    name that CREATE TYPE made.
+    `text` is the whole text that the token offsets refer to. `end` is the offset at which the statement ends. `types`
+    holds the user-defined types by name.
     """
 
     def __init__(
@@ -33,7 +33,7 @@ class TokenReader:
         self._end = len(text) if end is None else end
 
     def peek(self, ahead: int = 0) -> Token | None:
-        """The next token, or one further on; None behind the last."""
+        """The next or a later token, without consuming it. None after the last token."""
         position = self._next + ahead
         return self._tokens[position] if position < len(self._tokens) else None
 
@@ -90,22 +90,22 @@ class TokenReader:
         return True
 
     def expect(self, *words: str) -> None:
-        """Consumes these keywords; a syntax error where something else comes."""
+        """Consumes these keywords, or raises a syntax error."""
         if not self.accept(*words):
             raise self.syntax_error(expected=" ".join(words).upper())
 
     def expect_symbol(self, symbol: str) -> None:
-        """Consumes the symbol; a syntax error where something else comes."""
+        """Consumes the symbol, or raises a syntax error."""
         if not self.accept_symbol(symbol):
             raise self.syntax_error(expected=f'"{symbol}"')
 
     def expect_end(self) -> None:
-        """A syntax error unless the statement ends here."""
+        """Raises a syntax error unless the statement ends here."""
         if self.peek() is not None:
             raise self.syntax_error()
 
     def name(self, what: str = "a name") -> str:
-        """A quoted or unquoted name, consumed; `what` it names goes into the hint of the syntax error."""
+        """Consumes an identifier. `what` describes it in the hint of a syntax error."""
         token = self.peek()
         if token is None or token.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME):
             raise self.syntax_error(expected=what)
@@ -154,12 +154,12 @@ class TokenReader:
         return self.text[start:end]
 
     def previous_end(self) -> int:
-        """Offset behind the token that was consumed last."""
+        """The end offset of the last consumed token."""
         return self._tokens[self._next - 1].end if self._next else 0
 
     @contextmanager
     def at(self, token: Token | int | None) -> Iterator[None]:
-        """Gives errors that pass the position of the token (or the offset), unless they have one."""
+        """Sets the position of an error raised in the block, unless the error has one."""
         try:
             yield
         except Error as problem:

@@ -1,6 +1,6 @@
-"""Type names in SQL to types: all of PostgreSQL's spellings of the types that we have, and hints for those that we lack.
+"""Parses PostgreSQL's type names and gives hints for unsupported types.
 
-The names are data (`_SIMPLE`, `_MISSING`); the grammar handles what takes words or parameters after the name.
+`_SIMPLE` and `_MISSING` list the names. The parser handles names that have several words or parameters.
 """
 
 from collections.abc import Mapping

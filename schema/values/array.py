@@ -1,12 +1,11 @@
-"""The value of an array type: an immutable sequence.
+"""`Array`, the immutable Python class of array values.
 
-An `Array` is what a row holds and what a fetch gives; as it cannot change, no fetched value changes the database, and rows
-stay hashable. It reads like a tuple (``a[0]``, slices, ``len``, ``in``, iteration) and equals the list or tuple of the same
-elements; ``list(a)`` is a list of one's own. An element that is NULL is None. An array of several dimensions holds
-arrays, all of one shape; an empty array has no dimensions.
+Rows store and return the same object, so it is immutable and hashable. It behaves like a tuple and equals a list or
+tuple of the same elements. ``list(a)`` makes a mutable copy. A NULL element is None. A multidimensional array contains
+arrays of one shape. An empty array has no dimensions.
 
-Order is PostgreSQL's (array_cmp): element by element, NULL after every value, then the shorter one first, then the one with
-fewer dimensions. Left out: lower bounds other than 1.
+Arrays compare as in PostgreSQL (array_cmp): by elements with NULL last, then by length, then by the number of
+dimensions. The lower bound is always 1.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -34,21 +33,21 @@ class Array(Sequence[Any]):
 
     @classmethod
     def of_elements(cls, elements: tuple[Any, ...]) -> "Array":
-        """An array around stored values, of which none is a list or a tuple; its shape is checked."""
+        """Build an array from stored values, which must not be lists or tuples. The shape is checked."""
         made = cls.__new__(cls)
         made._elements = _checked(elements)
         return made
 
     @classmethod
     def of_scalars(cls, elements: tuple[Any, ...]) -> "Array":
-        """The same of stored values of which none is an array either."""
+        """Build a one-dimensional array from stored scalar values."""
         made = cls.__new__(cls)
         made._elements = elements
         return made
 
     @property
     def elements(self) -> tuple[Any, ...]:
-        """The elements; of an array of several dimensions, arrays."""
+        """The elements. Those of a multidimensional array are arrays."""
         return self._elements
 
     @property
@@ -60,7 +59,7 @@ class Array(Sequence[Any]):
         return (len(self._elements), *(first.dimensions if isinstance(first, Array) else ()))
 
     def flat(self) -> Iterator[Any]:
-        """All elements of all dimensions, the last dimension running fastest."""
+        """All scalar elements in row-major order."""
         for element in self._elements:
             if isinstance(element, Array):
                 yield from element.flat()

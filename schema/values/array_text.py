@@ -1,8 +1,7 @@
-"""Text of arrays: PostgreSQL's ``{1,2,NULL}``, ``{{a,"b c"},{"\\"",""}}`` (manual, section 8.15.2 and 8.15.6).
+"""Parses and formats array literals such as ``{1,2,NULL}`` (PostgreSQL's manual, sections 8.15.2 and 8.15.6).
 
-Elements are separated by commas; one in double quotes, or with a backslash before a character, is taken literally; an
-unquoted one loses the blanks around it, and NULL in any case is NULL. Bounds before the braces (``[1:3]={1,2,3}``) are read
-where they begin at 1, which is what an array without them has.
+Commas separate the elements. Double quotes and backslashes make characters literal. An unquoted element is trimmed, and
+an unquoted NULL in any letter case is NULL. Explicit bounds (``[1:3]={1,2,3}``) must start at 1.
 """
 
 import re

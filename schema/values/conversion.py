@@ -1,11 +1,10 @@
-"""What a SQL type must be able to do, and the errors it raises; the families of types fill it in.
+"""The conversion functions that every SQL type provides, and their errors.
 
-A type is data (a name and its parameters, see :mod:`exdbsql.schema.types.sql_types`) plus one `Conversions` value. The families
-live in the modules called ``..._types`` beside this one (``number_types``, ``text_types``, ``datetime_types`` ...).
+A type consists of a name, parameters and one `Conversions` value. The modules in :mod:`exdbsql.schema.types` implement
+the conversions.
 
-Conversion to the stored form follows PostgreSQL's *assignment* casts (manual, "CREATE CAST" and chapter 10.4): what an
-INSERT into a column of the type accepts. A `str` is read as PostgreSQL reads an untyped literal, so ``'42'`` fits an
-integer column. Left out on purpose: Python's `bool` is not an integer here, as PostgreSQL's boolean is not.
+Conversion to the stored form follows PostgreSQL's assignment casts (manual, "CREATE CAST" and section 10.4). A `str` is
+read as an untyped literal, so an integer column accepts ``'42'``. It does not accept a `bool`.
 """
 
 from collections.abc import Callable
@@ -16,7 +15,7 @@ from exdbsql.schema.errors import DataError, ProgrammingError
 
 
 class Conversions(NamedTuple):
-    """The behaviour of one SQL type; all functions take and give values other than None unless said otherwise.
+    """The conversion functions of one SQL type. Only `coerce` accepts and returns None.
 
     Attributes:
         exact: the Python class whose values may be stored as they are once `guard` holds; None where there is none.

@@ -1,7 +1,7 @@
-"""The DateStyle that is in force: the order of day, month and year in input, and the format of output.
+"""The current DateStyle: the order of day, month and year in input, and the output format.
 
-A session puts its style into `current` while it works. Whatever every node computes for itself (definitions and index
-keys) runs under `ISO_ONLY`, so its result depends on no session, no time zone database and no version of exdbsql.
+A session sets `current` while it runs. Definitions and index keys, which every node computes, use `ISO_ONLY`. They
+therefore do not depend on the session, the time zone database or the version of exdbsql.
 """
 
 from collections.abc import Callable

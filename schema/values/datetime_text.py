@@ -40,7 +40,7 @@ _DAY: Final = timedelta(days=1)
 
 
 class BadSpelling(Exception):
-    """The text is no date or time. A field out of range is a ValueError or OverflowError instead."""
+    """The text is not a date or time. A field out of range raises ValueError or OverflowError instead."""
 
 
 def read_moment(text: str, order: str, *, date_only: bool) -> datetime:

@@ -1,7 +1,7 @@
-"""The value of an enum type: a label that knows its place.
+"""`EnumValue`, the Python class of enum values.
 
-Enum types order by declaration, not by spelling, and rows meet their order everywhere (sorting, indexes, min and max), so the
-value carries its position along. Otherwise it stands for its label: it equals the `str`, hashes like it, prints like it.
+Enum values sort in declaration order, so each value carries its position. Equality, the hash and the text are those of
+the label.
 """
 
 from functools import total_ordering

@@ -1,12 +1,11 @@
-"""The value of the type interval: months, days and microseconds, kept apart as PostgreSQL keeps them.
+"""`Interval`, the Python class of interval values.
 
-A month has no fixed number of days and (where clocks change) a day no fixed number of hours, so the three do not run into
-each other: ``'1 mon -1 day'`` stays what it is. For comparing, a month counts as 30 days and a day as 24 hours; so
-``Interval(months=1) == Interval(days=30)``, as in PostgreSQL, though they print differently. :func:`repr` tells them apart.
+As in PostgreSQL, months, days and microseconds are stored separately, because months and days vary in length.
+Comparisons count a month as 30 days and a day as 24 hours. Thus ``Interval(months=1) == Interval(days=30)``, although
+their text and :func:`repr` differ.
 
-Python's `datetime.timedelta` has no months; it converts to an interval wherever one is wanted, and `Interval.as_timedelta`
-goes back where that loses nothing. How intervals meet dates is in :mod:`exdbsql.schema.values.interval_arithmetic`, their text in
-:mod:`exdbsql.schema.values.interval_text`.
+A `datetime.timedelta` is accepted wherever an interval is expected. `Interval.as_timedelta` converts back if that is
+lossless. See also :mod:`exdbsql.schema.values.interval_arithmetic` and :mod:`exdbsql.schema.values.interval_text`.
 """
 
 import math
@@ -56,11 +55,11 @@ class Interval:
 
     @classmethod
     def from_timedelta(cls, span: timedelta) -> "Interval":
-        """The interval of as many days and microseconds."""
+        """The interval with the same days and microseconds."""
         return cls(0, span.days, span.seconds * MICROSECONDS_PER_SECOND + span.microseconds)
 
     def as_timedelta(self) -> timedelta:
-        """The same span as a timedelta. Raises DataError where it has months, whose length is not fixed, or is too long."""
+        """The equal timedelta. Raises DataError if the interval has months or is too long."""
         if self.months:
             message = f"the interval {self} has months, which a timedelta cannot hold"
             raise DataError(message, sqlstate=sqlstate.DATETIME_FIELD_OVERFLOW)
@@ -71,7 +70,7 @@ class Interval:
 
     @property
     def span(self) -> int:
-        """Microseconds, with 30 days to a month and 24 hours to a day: what equality, order and hash go by."""
+        """The length in microseconds, with 30-day months and 24-hour days. Comparisons and the hash use it."""
         return (self.months * DAYS_PER_MONTH + self.days) * MICROSECONDS_PER_DAY + self.microseconds
 
     def __eq__(self, other: object) -> bool:

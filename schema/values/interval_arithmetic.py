@@ -1,8 +1,8 @@
-"""Dates, times and intervals together: what ``+`` and ``-`` between them give, ``age`` and the ``justify_`` functions.
+"""Arithmetic on dates, times and intervals: ``+``, ``-``, ``age`` and the ``justify_`` functions.
 
-PostgreSQL's rules (manual, section 9.9; timestamp.c): adding an interval adds its months first, keeping the day of the
-month or taking the last one there is (January 31 + 1 month is February 28), then the days, then the time. All moments are
-in UTC, where a day has 24 hours. Python's calendar bounds the results: years 1 to 9999, else DataError 22008.
+The rules are PostgreSQL's (manual, section 9.9; timestamp.c). Addition applies months, then days, then time. The day is
+clamped to the end of the month: January 31 + 1 month is February 28. Timestamps are in UTC, so a day has 24 hours. A
+result outside the years 1 to 9999 raises DataError 22008.
 """
 
 from calendar import monthrange

@@ -1,7 +1,7 @@
-"""Intervals with fields: ``interval '90' minute``, ``interval '1 2:03:04' day to hour``, a column of type ``interval day to second(3)``.
+"""Interval field qualifiers, as in ``interval '90' minute`` and ``interval day to second(3)``.
 
-The last field is the unit of a number that has none, and cuts what is smaller off; larger fields than the first one stay, as PostgreSQL
-keeps them (DecodeInterval and AdjustIntervalForTypmod in its source).
+The last field is the unit of a bare number, and smaller fields are truncated. Fields larger than the first are kept, as
+in PostgreSQL (DecodeInterval and AdjustIntervalForTypmod).
 """
 
 from typing import Final

@@ -1,10 +1,10 @@
-"""Text of intervals: everything that PostgreSQL reads, written in its style ``postgres``.
+"""Parses PostgreSQL's interval input formats and prints the ``postgres`` style.
 
-Read are the verbose style (``@ 1 year 2 mons ago``), abbreviated units (``1h30m``), SQL's (``1-2 3 4:05:06``), and ISO 8601
-with designators (``P1Y2M3DT4H5M6S``) and without (``P0001-02-03T04:05:06``). The two readers follow PostgreSQL's
-ParseDateTime with DecodeInterval, and DecodeISO8601Interval (datetime.c): fields are read from the right, so that a unit is
-known before its number. A number without a unit counts seconds; the fraction of a unit passes down to the smaller ones.
-A few spellings that PostgreSQL stumbles over are read too: ``1day2hours``, ``-.5 day``.
+The input formats are verbose (``@ 1 year 2 mons ago``), abbreviated (``1h30m``), SQL (``1-2 3 4:05:06``) and ISO 8601
+(``P1Y2M3DT4H5M6S`` or ``P0001-02-03T04:05:06``). The parsers follow PostgreSQL's ParseDateTime, DecodeInterval and
+DecodeISO8601Interval (datetime.c). Fields are read from the right, so a unit is known before its number. A bare number
+counts seconds, and a fraction carries into smaller units. Unlike in PostgreSQL, ``1day2hours`` and ``-.5 day`` are
+accepted.
 """
 
 import re

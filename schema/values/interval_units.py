@@ -1,7 +1,7 @@
-"""The units in the text of an interval, and the sums that its fields make.
+"""The units of interval input, and the accumulator that sums the fields.
 
-Each unit counts months, days or microseconds. The fraction of a unit of months becomes days and their fraction time, a
-month having 30 days for this; years and longer only give whole months (PostgreSQL's AdjustFract... in datetime.c).
+Each unit counts months, days or microseconds. A fraction of a month becomes days and time, at 30 days a month. Years
+and longer units yield only whole months (PostgreSQL's AdjustFract functions in datetime.c).
 """
 
 from typing import Final, NamedTuple
@@ -15,7 +15,7 @@ class FieldOverflow(Exception):
 
 
 class Unit(NamedTuple):
-    """A unit of time; just one of the numbers is not 0."""
+    """A unit of time. Exactly one of its fields is nonzero."""
 
     name: str
     months: int = 0
@@ -102,7 +102,7 @@ class Accumulator:
         self._microseconds += whole + (rest > 0.5) - (rest < -0.5)
 
     def interval(self) -> Interval:
-        """The sum; FieldOverflow where a field fits no interval, DataError 22008 where only all the years together do not."""
+        """The sum. Raises FieldOverflow if a field overflows, and DataError 22008 if only the total of years does."""
         try:
             return Interval(self._months, self._days, self._microseconds)
         except DataError:

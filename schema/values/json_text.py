@@ -1,8 +1,8 @@
-"""JSON text to plain values and back, by PostgreSQL's rules for json and jsonb.
+"""Parses and formats JSON text by PostgreSQL's rules for json and jsonb.
 
-The standard library's decoder reads the syntax, which is JSON's own; what it is lenient about (NaN, halves of surrogate pairs,
-depth) and what PostgreSQL adds (order of keys, precision of numbers, U+0000) is here. A *root* is a document as plain
-values: dict (keys in jsonb's order), list, str, bool, int, Decimal, None.
+The standard library parses the syntax. This module adds the rules for NaN, lone surrogates, depth, key order, numeric
+precision and U+0000. A *root* is a document as plain values: dict (in jsonb key order), list, str, bool, int, Decimal
+or None.
 """
 
 import json

@@ -1,16 +1,14 @@
-"""The value of the type jsonb: a JSON document, immutable, compared as PostgreSQL compares it.
+"""`Jsonb`, the immutable Python class of jsonb values. Documents compare as in PostgreSQL.
 
-A `Jsonb` wraps what Python's own values cannot say: in Python ``True == 1``, dicts have no order and no hash, and None is
-SQL's NULL and could not be JSON's null too. It is what a row holds and what a fetch gives, so it must not change: whoever
-wants plain dicts and lists takes `Jsonb.value`, a copy of their own. For looking into a document none is needed::
+Plain Python values cannot represent jsonb: ``True == 1``, dicts are neither sortable nor hashable, and None already
+means SQL NULL. Rows store and return the same object. `Jsonb.value` returns a mutable copy. Reading needs no copy::
 
     document["name"]           # str, int, Decimal, bool or None for a scalar, a Jsonb for an object or an array
     document["tags"][0]; "name" in document; len(document); for key in document: ...
     document == {"name": "x"}  # equal to the dict or list that it was made from
 
-Numbers keep their precision: whole ones are `int`, others `decimal.Decimal` with their scale (``1.50`` stays ``1.50``).
-Of equal keys the last counts; keys come shorter first, then by their bytes, as PostgreSQL keeps them. U+0000 and halves of
-surrogate pairs in strings are refused, as there. Nesting is bounded by `MAX_DEPTH`.
+Integers are `int`, and other numbers are `decimal.Decimal` with their scale. The last of duplicate keys wins. Keys sort
+by length and then by bytes. U+0000 and lone surrogates are rejected. `MAX_DEPTH` limits the nesting.
 """
 
 from collections.abc import Iterator, Mapping
@@ -52,12 +50,12 @@ class Jsonb:
 
     @classmethod
     def parse(cls, text: str) -> "Jsonb":
-        """The document that JSON `text` stands for. Raises DataError 22P02, 22P05, 22003, 54001."""
+        """Parse JSON text. Raises DataError 22P02, 22P05, 22003 or 54001."""
         return cls.of_root(parse_root(text))
 
     @classmethod
     def of_root(cls, root: Any) -> "Jsonb":
-        """A document around what `root` of other documents holds, unchecked; dicts must have been ordered by `ordered`."""
+        """Wrap a value in the form of `root` without validation. Its dicts must have been sorted by `ordered`."""
         made = cls.__new__(cls)
         made._root = root
         return made
@@ -66,7 +64,7 @@ class Jsonb:
     def root(self) -> Any:
         """The inner representation, for operators: dict, list, str, bool, int, Decimal or None.
 
-        It is shared with the database: never change it, never hand it on to a user.
+        The value is shared with the database. Do not modify it or return it to the application.
         """
         return self._root
 

@@ -1,9 +1,9 @@
 """NaN and the infinities with PostgreSQL's order: NaN equals itself and is greater than every other number.
 
-IEEE 754 has it otherwise, and so have Python's classes: NaN compares false with everything, and `Decimal` raises. Sorting, grouping,
-unique keys and indexes need an order and an equality (PostgreSQL's manual, sections 8.1.2 and 8.1.3), and they use Python's operators. So
-the values that are special are of subclasses that overrule these; ordinary numbers pay nothing, as Python asks the
-subclass first whichever side it stands on. Every value that enters the database goes through `number_types`, which puts these in place.
+In Python, every comparison with a float NaN is false, and ordering a `Decimal` NaN raises an exception. Sorting,
+grouping and indexes use Python's operators and need a total order (PostgreSQL's manual, sections 8.1.2 and 8.1.3). The
+special values are therefore instances of subclasses that override the operators. Python tries a subclass's operator
+first on either side, so ordinary numbers are not slowed. `types.number_types` substitutes these instances on input.
 """
 
 import math
