@@ -54,7 +54,7 @@ def read_alter_table(reader: TokenReader) -> AlterTable:
 
 def _read_rename(reader: TokenReader) -> AlterAction:
     if reader.accept("to"):
-        return RenameTable(reader.name("a name of a table"))
+        return RenameTable(reader.name("a table name"))
     constraint = reader.accept("constraint")
     if not constraint:
         reader.accept("column")
@@ -83,7 +83,7 @@ def _read_action(reader: TokenReader, table: str) -> AlterAction:
         reader.accept("column")
         return _read_alter_column(reader)
     if reader.accept_new("validate", "constraint"):
-        return ValidateConstraint(reader.name("a name of a constraint"))
+        return ValidateConstraint(reader.name("a constraint name"))
     if setting := read_table_setting(reader):
         return setting
     if token is None:

@@ -23,7 +23,7 @@ def read_comment(reader: TokenReader) -> CommentOn | NoEffect:
     elif reader.accept("column"):
         key = _read_column(reader)
     elif reader.accept("constraint"):
-        name = reader.name("a name of a constraint")
+        name = reader.name("a constraint name")
         reader.expect("on")
         key = CommentKey("CONSTRAINT", read_relation_name(reader), name)
     else:
@@ -37,7 +37,7 @@ def _read_text(reader: TokenReader) -> str | None:
         return None
     token = reader.peek()
     if token is None or token.kind is not TokenKind.STRING:
-        raise reader.syntax_error(expected="a text in single quotes, or NULL")
+        raise reader.syntax_error(expected="a string constant or NULL")
     return reader.take().value or None
 
 
@@ -48,5 +48,5 @@ def _read_column(reader: TokenReader) -> CommentKey:
     if len(names) == 3 and names[0] == "public":
         names = names[1:]
     if len(names) != 2:
-        raise reader.syntax_error(hint="A column is named as table.column here.")
+        raise reader.syntax_error(hint="Specify the column as table.column.")
     return CommentKey("COLUMN", *names)

@@ -69,7 +69,7 @@ def _read_constraint_name(reader: TokenReader, draft: TableDraft) -> str:
     if not reader.accept("constraint"):
         return ""
     token = reader.peek()
-    name = reader.name("a name of a constraint")
+    name = reader.name("a constraint name")
     with reader.at(token):
         require_new_constraint(draft.name, name, draft.constraint_names)
     draft.constraint_names.append(name)
@@ -215,7 +215,7 @@ def _expect_column_end(reader: TokenReader) -> bool:
         return False
     hint = None
     if token.is_word("auto_increment", "autoincrement", "identity"):
-        hint = "Give the values of keys from your program."
+        hint = "Supply the key values from the application."
     raise reader.syntax_error(hint=hint)
 
 

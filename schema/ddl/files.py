@@ -110,7 +110,7 @@ def _load_text(text: str) -> Dictionary:
         try:
             if _is_temporary(stmt):
                 raise ProgrammingError(
-                    "a schema has no temporary tables, views or sequences: they belong to a session",
+                    "a schema cannot contain temporary tables, views or sequences",
                     sqlstate=sqlstate.INVALID_TABLE_DEFINITION,
                 )
             dictionary = dictionary.with_ddl(stmt)

@@ -20,7 +20,7 @@ def read_create_index(reader: TokenReader) -> CreateIndex:
     reader.expect("index")
     reader.accept_new("concurrently")
     if_not_exists = read_if_not_exists(reader)
-    name = "" if reader.next_is("on") and not if_not_exists else reader.name("a name of an index")
+    name = "" if reader.next_is("on") and not if_not_exists else reader.name("an index name")
     reader.expect("on")
     reader.accept_new("only")
     table = read_relation_name(reader)
@@ -91,7 +91,9 @@ def _read_other_method(reader: TokenReader, *, unique: bool) -> None:
     token = reader.take()
     method = f'index method "{token.value}"'
     if token.value not in ("btree", "hash", "gin", "gist", "spgist", "brin"):
-        raise reader.not_supported(method, at=token, hint="Leave USING out: an index serves equality and ranges.")
+        raise reader.not_supported(
+            method, at=token, hint="Omit USING. Every index supports equality and range conditions."
+        )
     if unique and token.value != "btree":
         raise reader.not_supported(f"a unique index with {method}", at=token)
     reader.uses(method)

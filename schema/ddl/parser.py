@@ -139,9 +139,7 @@ def read_ddl(reader: TokenReader) -> DdlStatement:
 
 
 def _not_ddl(reader: TokenReader) -> ProgrammingError:
-    return reader.syntax_error(
-        hint="Only CREATE TABLE, DROP TABLE and other statements that define something can be here."
-    )
+    return reader.syntax_error(hint="Only CREATE TABLE, DROP TABLE and other DDL statements are allowed here.")
 
 
 def _read_create(reader: TokenReader, start: Token) -> DdlStatement | None:
@@ -168,7 +166,7 @@ def _read_alter(reader: TokenReader, start: Token) -> DdlStatement | None:
         reader.take()
         name, if_exists = read_sequence_name(reader, new=False)
         if reader.accept("rename", "to"):
-            return AlterSequence(name, SequenceOptions(), if_exists, reader.name("a name of a sequence"))
+            return AlterSequence(name, SequenceOptions(), if_exists, reader.name("a sequence name"))
         return AlterSequence(name, read_sequence_options(reader, altering=True), if_exists)
     if reader.next_is("index") or reader.next_is("view"):
         return _read_rename(reader)

@@ -108,5 +108,5 @@ def _read_owner(reader: TokenReader) -> tuple[str, ...]:
     if len(names) == 3 and names[0] == "public":
         names = names[1:]
     if len(names) != 2:
-        raise reader.syntax_error(hint="An owner is a column: OWNED BY table.column, or OWNED BY NONE.")
+        raise reader.syntax_error(hint="Specify OWNED BY table.column or OWNED BY NONE.")
     return tuple(names)

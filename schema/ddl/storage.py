@@ -61,7 +61,7 @@ def accept_tablespace(reader: TokenReader, *prefix: str) -> bool:
     """Consume an optional ``TABLESPACE name`` that follows the keywords in `prefix`."""
     if not reader.accept_new(*prefix, "tablespace"):
         return False
-    reader.name("a name of a tablespace")
+    reader.name("a tablespace name")
     return True
 
 
@@ -113,7 +113,7 @@ def accept_column_setting(reader: TokenReader) -> bool:
 def read_table_setting(reader: TokenReader) -> StorageSetting | None:
     """Consume an optional storage action of ALTER TABLE."""
     if reader.accept_new("cluster", "on") or reader.accept_new("replica", "identity", "using", "index"):
-        return StorageSetting(index=reader.name("a name of an index"))
+        return StorageSetting(index=reader.name("an index name"))
     fixed = (
         "set logged", "set unlogged", "set without cluster", "set without oids", "set access method heap",
         "replica identity default", "replica identity full", "replica identity nothing",

@@ -104,13 +104,13 @@ def _read_options(reader: TokenReader, kind: Token | None) -> Token | None:
     if second := reader.accept_one_of(*_KIND_WORDS):
         if kind is not None:
             with reader.at(second):
-                raise ProgrammingError("the kind of the table is given twice", sqlstate=sqlstate.SYNTAX_ERROR)
+                raise ProgrammingError("the table kind is specified more than once", sqlstate=sqlstate.SYNTAX_ERROR)
         kind = second
         _accept_storage(reader)
     _refuse_options(reader)
     token = reader.peek()
     if token is not None and token.is_word("engine", "strict"):
-        raise reader.syntax_error(hint=f"After the columns may come {', '.join(k.value for k in TableKind)}.")
+        raise reader.syntax_error(hint=f"The column list can be followed by {', '.join(k.value for k in TableKind)}.")
     return kind
 
 
@@ -150,7 +150,7 @@ def _read_elements(reader: TokenReader, draft: TableDraft) -> None:
 def read_column(reader: TokenReader, draft: TableDraft) -> None:
     """A column with its constraints, consumed into the draft."""
     token = reader.peek()
-    name = reader.name("a name of a column")
+    name = reader.name("a column name")
     with reader.at(token):
         require_new_column(name, [column.name for column in draft.columns])
     draft.columns.append(Column(name, _read_column_type(reader, draft, name)))

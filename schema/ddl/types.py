@@ -47,7 +47,7 @@ def read_alter_type(reader: TokenReader) -> AlterType:
         reader.expect("to")
         return AlterType(name, RenameLabel(label, _read_label(reader)))
     if reader.accept("rename", "to"):
-        return AlterType(name, RenameType(reader.name("a name of a type")))
+        return AlterType(name, RenameType(reader.name("a type name")))
     token = reader.peek()
     if token is None:
         raise reader.syntax_error(expected="ADD VALUE, RENAME VALUE or RENAME TO")

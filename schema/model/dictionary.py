@@ -226,4 +226,4 @@ def dictionary_from_wire(packed: Any) -> Dictionary:
             comments=MappingProxyType({CommentKey(*map(str, key)): str(text) for *key, text in packed["comments"]}),
         )
     except (KeyError, TypeError, ValueError, ProgrammingError) as problem:
-        raise ProtocolError(f"these bytes are no dictionary: {problem}") from problem
+        raise ProtocolError(f"malformed dictionary data: {problem}") from problem

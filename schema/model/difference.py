@@ -82,7 +82,7 @@ def _table_differences(what: str, mine: Table, theirs: Table, sides: Sides) -> l
         lambda where, a, b, sides: [_both(where, _describe(a), _describe(b), sides)],
     )
     if not lines and mine.column_names != theirs.column_names:
-        lines.append(f"{what}: columns are in another order")
+        lines.append(f"{what}: the column order differs")
     if mine.primary_key != theirs.primary_key:
         lines.append(_both(what, f"primary key {_key(mine.primary_key)}", _key(theirs.primary_key), sides))
     lines += _compare(

@@ -98,7 +98,7 @@ def unpack_rows(data: bytes | bytearray | memoryview, *, max_bytes: int | None =
     """The rows that `pack_rows` made `data` from, each a tuple. Raises ProtocolError as `unpack` does."""
     rows = _unpack(data, max_bytes, use_list=False)
     if type(rows) is not tuple or not all(type(row) is tuple for row in rows):
-        raise ProtocolError("these bytes are no rows")
+        raise ProtocolError("malformed row data")
     return list(rows)
 
 
@@ -187,14 +187,14 @@ def _restore_big_integer(data: bytes) -> int:
 def _restore_array(data: bytes) -> Array:
     elements = _unpack(data, None, use_list=False)
     if type(elements) is not tuple or any(isinstance(element, (tuple, dict)) for element in elements):
-        raise ProtocolError("these bytes are no array")
+        raise ProtocolError("malformed array data")
     return Array.of_elements(elements)
 
 
 def _restore_enum_value(data: bytes) -> EnumValue:
     position, label = _unpack(data, None, use_list=False)
     if type(position) is not int or type(label) is not str:
-        raise ProtocolError("these bytes are no value of an enum")
+        raise ProtocolError("malformed enum value")
     return EnumValue(label, position)
 
 

@@ -49,9 +49,9 @@ _KNOWN: Final = (*_SIMPLE, *_NUMERIC, *_TEXT_WITH_LENGTH, *_TEMPORAL, "interval"
 _MISSING: Final[dict[str, str | None]] = {
     "timetz": "Use timestamptz.",
     "money": "Use numeric(p,s).",
-    "serial": "It is for columns of CREATE TABLE; here use integer.",
-    "bigserial": "It is for columns of CREATE TABLE; here use bigint.",
-    "smallserial": "It is for columns of CREATE TABLE; here use smallint.",
+    "serial": "Serial types are allowed only in column definitions. Use integer.",
+    "bigserial": "Serial types are allowed only in column definitions. Use bigint.",
+    "smallserial": "Serial types are allowed only in column definitions. Use smallint.",
     "xml": "Use text.",
     "bit": "Use bytea.",
     "varbit": "Use bytea.",
@@ -203,9 +203,9 @@ def _interval(reader: TokenReader) -> SqlType:
     fields = _interval_fields(reader)
     with reader.at(start):
         if fields is not None and fields not in FIELDS:
-            message = f"an interval has no fields {fields.upper()}"
+            message = f"invalid interval qualifier {fields.upper()}"
             raise ProgrammingError(
-                message, sqlstate=sqlstate.SYNTAX_ERROR, hint=f"there are {', '.join(sorted(FIELDS))}"
+                message, sqlstate=sqlstate.SYNTAX_ERROR, hint=f"Valid qualifiers are {', '.join(sorted(FIELDS))}."
             )
     precision = None
     if (fields is None or fields.endswith("second")) and reader.accept_symbol("("):
@@ -221,7 +221,7 @@ def _interval_fields(reader: TokenReader) -> str | None:
         return first and first.value
     last = reader.accept_one_of(*_INTERVAL_UNITS)
     if last is None:
-        raise reader.syntax_error(expected="a field of an interval")
+        raise reader.syntax_error(expected="an interval field")
     return f"{first.value} to {last.value}"
 
 

@@ -61,7 +61,7 @@ def mismatch(type_name: str, value: object) -> ProgrammingError:
     given = f"a Python {class_name}" + (f" ({known_as})" if known_as else "")
     hint = "Decode the bytes first." if known_as == "bytea" else None
     return ProgrammingError(
-        f"{given} does not fit the type {type_name}", sqlstate=sqlstate.DATATYPE_MISMATCH, hint=hint
+        f"{given} cannot be converted to type {type_name}", sqlstate=sqlstate.DATATYPE_MISMATCH, hint=hint
     )
 
 

@@ -27,10 +27,10 @@ class EnumValue:
         object.__setattr__(self, "_hash", hash(label))
 
     def __setattr__(self, name: str, value: object) -> None:
-        raise AttributeError(f"an EnumValue cannot change its {name}")
+        raise AttributeError(f"cannot set attribute {name}: EnumValue is immutable")
 
     def __delattr__(self, name: str) -> None:
-        raise AttributeError(f"an EnumValue cannot lose its {name}")
+        raise AttributeError(f"cannot delete attribute {name}: EnumValue is immutable")
 
     def __eq__(self, other: object) -> bool:
         if isinstance(other, EnumValue):

@@ -194,7 +194,7 @@ def _normal(value: object, depth: int) -> Any:
     if isinstance(value, (float, Decimal)):
         text = format_double(value) if isinstance(value, float) else str(value)
         if not Decimal(text).is_finite():
-            raise DataError(f"JSON has no number {text}", sqlstate=sqlstate.INVALID_TEXT_REPRESENTATION)
+            raise DataError(f"{text} is not a valid JSON number", sqlstate=sqlstate.INVALID_TEXT_REPRESENTATION)
         return number_of(text)
     if depth == 0:
         raise too_deep()
@@ -209,5 +209,5 @@ def _key(key: object) -> str:
     if isinstance(key, str):
         return check_text(str.__str__(key))
     problem = mismatch("jsonb", key)
-    problem.hint = "The keys of a JSON object are text."
+    problem.hint = "The keys of a JSON object must be strings."
     raise problem

@@ -162,7 +162,7 @@ def test_a_dictionary_travels_with_ids_and_version() -> None:
                  "indexes": []}],
 )  # fmt: skip
 def test_what_is_no_dictionary_is_refused(garbage: object) -> None:
-    with pytest.raises(ProtocolError, match="no dictionary"):
+    with pytest.raises(ProtocolError, match="malformed dictionary data"):
         dictionary_from_wire(garbage)
 
 
@@ -181,7 +181,7 @@ def test_differences_are_told_in_lines() -> None:
         "table a: primary key a_pkey (x) on this side, none on the other side",
         "table c: constraint c_x_check: CHECK (x > 0) on this side, CHECK (x > 1) on the other side",
         "table k: REPLICATED on this side, LOCAL on the other side",
-        "table o: columns are in another order",
+        "table o: the column order differs",
         "table only_mine: only on this side",
         "index i: CREATE INDEX i ON a (y) on this side, CREATE INDEX i ON a (y DESC) on the other side",
         "index j: only on the other side",

@@ -162,5 +162,5 @@ def test_bytes_beyond_the_bound_are_refused_before_anything_is_read() -> None:
 
 def test_values_that_are_no_rows_are_refused() -> None:
     for value in (1, {"a": 1}, [1, 2]):
-        with pytest.raises(ProtocolError, match="no rows"):
+        with pytest.raises(ProtocolError, match="malformed row data"):
             unpack_rows(pack(value))

@@ -144,7 +144,7 @@ def test_what_does_not_fit_is_refused(sql_type: SqlType, value: object, state: s
 
 
 def test_errors_name_the_type() -> None:
-    with pytest.raises(ProgrammingError, match=r"a Python bool \(boolean\) does not fit the type integer"):
+    with pytest.raises(ProgrammingError, match=r"a Python bool \(boolean\) cannot be converted to type integer"):
         t.INTEGER.coerce(True)
     with pytest.raises(DataError, match=r"value too long for type character varying\(2\)"):
         t.varchar(2).coerce("abc")
