@@ -44,10 +44,11 @@ def rows(con: Any, sql: str) -> list[tuple[Any, ...]]:
 
 
 @pytest.mark.parametrize("number", range(len(QUERIES)))
-def test_a_tool_s_query_runs(con: Any, number: int) -> None:
+def test_a_tool_s_query_returns_the_expected_rows(con: Any, number: int) -> None:
     oids = dict(rows(con, "SELECT relname, oid FROM pg_class WHERE relname IN ('p', 'q')"))
-    sql = QUERIES[number].replace("{p}", str(oids["p"])).replace("{q}", str(oids["q"]))
-    rows(con, sql)
+    case = QUERIES[number].replace("{p}", str(oids["p"])).replace("{q}", str(oids["q"]))
+    sql, *expected = case.split("\n-- = ")
+    assert [repr(row) for row in rows(con, sql)] == expected
 
 
 @pytest.mark.parametrize(
