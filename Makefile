@@ -1,29 +1,30 @@
-# Two targets do everything on a fresh machine: `make demo` and `make test`. They install into .venv by themselves.
+# `make demo` and `make test` work on a fresh machine. They install the dependencies into .venv.
 PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
 INSTALLED := $(VENV)/.installed
-# setuptools remarks on every editable install that a folder of the same name comes first in imports: here it is the same folder.
+# setuptools warns that a local folder can hide an editable install. Here both are the same folder.
 PIP_INSTALL := $(BIN)/python -W 'ignore:Editable installation' -m pip install --quiet --disable-pip-version-check
 
-# Processes that start quickly: some environments forbid Python to keep its compiled bytecode, and the demo and the tests start hundreds
-# of processes, each of which would compile every module again. It is kept out of the source tree.
+# The demo and the tests start hundreds of processes. Cache their bytecode outside the source tree, even if the
+# environment disables the cache.
 export PYTHONDONTWRITEBYTECODE :=
 export PYTHONPYCACHEPREFIX := $(abspath $(VENV))/pycache
 
-.PHONY: demo test lint types layers unit test-matrix test-threads compiled test-compiled soak bench bench-cluster clean help
+.PHONY: demo check test lint types layers unit test-matrix test-threads compiled test-compiled soak bench bench-cluster clean help
 
 help:
-	@echo "make demo   a three-node cluster from a schema file: SQL, replication, scatter and gather, shown"
-	@echo "make test   lint, types, layers, unit tests, golden scripts, simulator, end-to-end tests"
-	@echo "make test-matrix   every pair of types and operator, compared with the PostgreSQL in EXDBSQL_POSTGRESQL"
-	@echo "make test-threads   the threading and cancellation tests; PYTHON and VENV select another interpreter"
-	@echo "make soak   all interleavings; then simulator, property tests, random SQL with new seeds until stopped (Ctrl-C)"
-	@echo "make bench  the embedded engine beside sqlite3, as ratios of one run; DuckDB and PostgreSQL where installed"
-	@echo "make bench-cluster   commits per second of three nodes, beside other replicated stores; needs a C compiler"
-	@echo "make compiled   what a commit passes through, compiled, into build/compiled (docs/compiled.md)"
-	@echo "make test-compiled   the tests of the cluster once more, with that build"
-	@echo "make clean  removes .venv and caches"
+	@echo "make demo           start three nodes and show SQL, replication, SCATTER and GATHER"
+	@echo "make check          run lint, type checks, import contracts and a subset of the tests"
+	@echo "make test           run lint, type checks, import contracts and all tests except the soak tests"
+	@echo "make test-matrix    compare all operators and type pairs with the PostgreSQL in EXDBSQL_POSTGRESQL"
+	@echo "make test-threads   run the threading and cancellation tests; PYTHON and VENV select the interpreter"
+	@echo "make soak           run the soak tests, then randomized tests with new seeds until Ctrl-C"
+	@echo "make bench          compare the embedded engine with sqlite3, and with DuckDB and PostgreSQL if installed"
+	@echo "make bench-cluster  compare the commit rate of three nodes with other stores; needs a C compiler"
+	@echo "make compiled       compile the commit path into build/compiled (docs/compiled.md)"
+	@echo "make test-compiled  run the cluster and commit tests against the compiled build"
+	@echo "make clean          remove .venv, builds and caches"
 
 $(INSTALLED): pyproject.toml
 	@$(PYTHON) -c 'import sys; sys.exit(0 if sys.version_info >= (3, 11) else "exdbsql needs Python 3.11 or later; %s is %s. Set PYTHON=/path/to/python3.11" % (sys.executable, sys.version.split()[0]))'
@@ -32,11 +33,26 @@ $(INSTALLED): pyproject.toml
 	@$(PYTHON) -m venv $(VENV)
 	@$(PIP_INSTALL) --upgrade pip setuptools
 	@$(PIP_INSTALL) --editable '.[dev]'
-	@$(PIP_INSTALL) --only-binary :all: 'mpi4py>=4.0' mpich || echo "going on without MPI: no wheels for this system; its tests are skipped"
+	@$(PIP_INSTALL) --only-binary :all: 'mpi4py>=4.0' mpich || echo "MPI has no wheels for this system; the MPI tests are skipped"
 	@touch $@
 
 demo: $(INSTALLED)
 	@$(BIN)/python examples/demo.py
+
+# Fast tests from every layer. `make check` should take about a minute on two cores.
+CHECK_TESTS := \
+	tests/test_layout.py tests/compatibility/test_public_interface.py tests/compatibility/test_stored_data.py \
+	tests/schema/changes tests/schema/ddl tests/schema/types \
+	tests/engine/mvcc tests/engine/txn tests/engine/replication tests/engine/query/test_golden.py \
+	tests/differential/test_sql_cases.py tests/hostile tests/tpch \
+	tests/cluster/core tests/cluster/replica/test_replica.py tests/cluster/transport/test_wire.py \
+	tests/exdbsql/protocol tests/exdbsql/server/test_service.py tests/exdbsql/dbapi/test_connection.py \
+	tests/exdbsql/session/test_transactions.py tests/exdbsql/session/test_read_committed.py \
+	tests/exdbsql/commands/test_control.py tests/exdbsql/daemon tests/exdbsql/replication/test_three_nodes.py \
+	tests/shell/render tests/shell/test_cli.py tests/e2e/test_durable.py tests/e2e/test_examples.py
+
+check: lint types layers
+	$(BIN)/python -m pytest -q -n 2 --dist worksteal $(CHECK_TESTS)
 
 test: lint types layers unit
 
@@ -61,7 +77,7 @@ test-matrix: $(INSTALLED)
 test-threads: $(INSTALLED)
 	$(BIN)/python -m pytest -q -n 2 --dist worksteal -m threads
 
-# In a folder of its own, so that the checkout stays pure Python; a copy of all modules, the compiled ones beside their source.
+# The compiled build is a full copy of the package in a separate folder, so the checkout stays pure Python.
 COMPILED := build/compiled
 WITH_COMPILED := PYTHONPATH=$(CURDIR)/$(COMPILED)
 
@@ -80,11 +96,11 @@ test-compiled: $(COMPILED)/.built
 	$(WITH_COMPILED) $(BIN)/pytest -q -n 2 --dist worksteal -m "not patches" tests/test_compiled.py tests/engine/txn/test_certification.py tests/cluster tests/e2e tests/histories $(INTERLEAVED)
 
 soak: $(INSTALLED)
-	$(BIN)/python -m pytest -q -n 2 -m soak $(INTERLEAVED) tests/engine/query/codegen/test_renaming.py
+	$(BIN)/python -m pytest -q -n 2 --dist worksteal -m soak
 	$(BIN)/python -m tests.soak
 
 bench: $(INSTALLED)
-	@$(PIP_INSTALL) --editable '.[bench]' || echo "going on without the drivers of other databases"
+	@$(PIP_INSTALL) --editable '.[bench]' || echo "continuing without the drivers of other databases"
 	$(BIN)/python benchmarks/embedded.py --others
 
 bench-cluster: $(COMPILED)/.built
