@@ -16,9 +16,9 @@ from exdbsql.common.forking import hint_after_fork
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.decimal_context import SessionContext
 from exdbsql.schema.errors import Error, InterfaceError, InternalError, OperationalError
-from exdbsql.schema.types.number_types import numeric_overflow
 from exdbsql.schema.values.date_style import DEFAULT
 from exdbsql.schema.values.date_style import current as current_date_style
+from exdbsql.schema.values.numbers import numeric_overflow
 from exdbsql.session.transaction_block import TransactionBlock
 
 
