@@ -16,11 +16,11 @@ from exdbsql.common.result import ColumnInfo, Parameters, Row, Shape
 from exdbsql.common.statement_arguments import check_text
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.query.codegen.read_fast_path import ReadShortcut
-from exdbsql.engine.query.codegen.write_fast_path import FirstWrite, WriteShortcut
+from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
+from exdbsql.engine.query.codegen.write_fast_path import FirstWrite, WriteFastPath
 from exdbsql.engine.query.definitions.date_literals import with_iso_dates
 from exdbsql.engine.query.functions.reals import with_shortest_reals
-from exdbsql.engine.query.functions.user_functions import OwnFunctions
+from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.query.parser.parse import Placeholders
 from exdbsql.engine.query.prepare import Bound, Planner
 from exdbsql.engine.query.semantics.context import ASSIGN
@@ -102,9 +102,9 @@ class PlannedStatement:
         self._typed: dict[ParameterTypes, PlannedStatement] = {}
         self.bind = fast_binder(bound, statement.converters if typed else statement.generic_converters)
         self.literals = bound.literals
-        self.read: ReadShortcut | None = self._first_read if columns is not None and not statement.writes else None
+        self.read: ReadFastPath | None = self._first_read if columns is not None and not statement.writes else None
         self._lazy_read = statement.read
-        self.write: WriteShortcut | None = self._first_write if columns is None and statement.writes else None
+        self.write: WriteFastPath | None = self._first_write if columns is None and statement.writes else None
         self._lazy_write = statement.write
         self.first_write: FirstWrite | None = None if self.write is None else self._first_first_write
         self._lazy_first_write = statement.first_write
@@ -240,9 +240,9 @@ class DdlText:
 class StatementCache:
     """The statement cache of one catalog. It is thread-safe because each step is one atomic dict operation."""
 
-    def __init__(self, catalog: Catalog, own: OwnFunctions | None = None) -> None:
+    def __init__(self, catalog: Catalog, own: UserFunctions | None = None) -> None:
         self._catalog = catalog
-        self.own = own or OwnFunctions()
+        self.own = own or UserFunctions()
         self._planner = Planner(catalog, self.own)
         self.planned: dict[str, PlannedStatement] = {}
         self._once: dict[str, bool] = {}

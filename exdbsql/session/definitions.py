@@ -18,7 +18,7 @@ from exdbsql.engine.ddl.temporary import SessionCatalog, for_temporary
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.definitions.date_literals import converting_in_session
-from exdbsql.engine.query.functions.user_functions import OwnFunctions
+from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.ddl.parser import parse_ddl
@@ -165,7 +165,7 @@ class SessionDefinitions(SessionCommits):
         self._forget_plans()
 
     @property
-    def _own(self) -> OwnFunctions:
+    def _own(self) -> UserFunctions:
         return self._database.statements.own
 
     def _forget_plans(self) -> None:
