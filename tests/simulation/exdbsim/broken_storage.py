@@ -6,7 +6,7 @@ from contextlib import AbstractContextManager
 from typing import Any
 from unittest.mock import patch
 
-from exdbsql.cluster.exchange.coordinator import ExchangeDesk
+from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
 from exdbsql.engine.log.redo import Redo, Replay
 from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.replication.exchange_store import ClusterExchangeStore
@@ -29,7 +29,7 @@ def prepared_is_forgotten() -> AbstractContextManager[object]:
 
 def prepared_is_left_alone() -> AbstractContextManager[object]:
     """A start prepares it again, and nobody asks for its verdict."""
-    return patch.object(ExchangeDesk, "take_up", lambda self: None)
+    return patch.object(ExchangeCoordinator, "take_up", lambda self: None)
 
 
 def prepared_is_not_in_checkpoints() -> AbstractContextManager[object]:
