@@ -24,9 +24,10 @@ from exdbsql.common.address import Address, SharedName, parse_target
 from exdbsql.common.forking import close_in_children, hint_after_fork
 from exdbsql.common.interface import DISCONNECTED, IDLE, KEPT_NOTICES, OPEN
 from exdbsql.common.result import Answer, Parameters, Result, Row, result_of
+from exdbsql.common.statement_arguments import check_text, sendable
 from exdbsql.protocol import messages
 from exdbsql.protocol.messages import PAGE_ROWS, Reply
-from exdbsql.protocol.parameter_encoding import changed_by, check_text, may_commit, no_sql_value, packed, sendable
+from exdbsql.protocol.parameter_encoding import changed_by, may_commit, no_sql_value, packed
 from exdbsql.protocol.remote_calls import RemoteCalls
 from exdbsql.protocol.wire_socket import WireSocket
 from exdbsql.replication.commit_ids import SESSION_BYTES, name_of, text_of, text_of_bound

@@ -4,10 +4,9 @@ import re
 from collections.abc import Sequence
 from typing import Any, Final
 
-from exdbsql.engine.query.semantics.parameters import no_sequence
 from exdbsql.protocol.messages import COMMITTING, NAMED
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import InterfaceError, InternalError, ProgrammingError
+from exdbsql.schema.errors import InternalError, ProgrammingError
 from exdbsql.schema.types import codec
 
 _SPACE: Final = r"(?:\s|--[^\r\n]*[\r\n]|/\*.*?\*/)"
@@ -32,21 +31,6 @@ def changed_by(sql: str) -> str | None:
     """What a statement that may change rows says of which, for who remembers something of the table; None of any other."""
     found = _CHANGE.match(sql)
     return None if found is None else found[found.lastindex or 0].lower()
-
-
-def check_text(sql: object) -> None:
-    """Refuse what is no text of a statement; InterfaceError."""
-    if not isinstance(sql, str):
-        raise InterfaceError(f"a statement is a str, not {type(sql).__name__}")
-
-
-def sendable(parameters: Any) -> Any:
-    """Parameters as the codec takes them: a list, a dict or None."""
-    if parameters is None or isinstance(parameters, (list, tuple, dict)):
-        return parameters
-    if isinstance(parameters, (str, bytes, set, frozenset)) or not hasattr(parameters, "__len__"):
-        raise no_sequence(parameters)
-    return dict(parameters) if hasattr(parameters, "keys") else list(parameters)
 
 
 def packed(rows: Sequence[Any]) -> bytes:

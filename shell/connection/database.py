@@ -8,7 +8,7 @@ of what it relies on in one place. Left out on purpose: cursors and fetching; a 
 from collections.abc import Sequence
 from typing import Any, Protocol
 
-from exdbsql.commands.copy.stream import CopyInput, CopyOutput
+from exdbsql.common.interface import CopyInput, CopyOutput
 
 
 class ResultColumn(Protocol):
