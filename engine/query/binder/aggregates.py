@@ -91,7 +91,7 @@ def _missing(context: StatementContext, node: exp.Expr, name: str, args: list[Ex
         node,
         f"function {name}({shown}) does not exist",
         sqlstate.UNDEFINED_FUNCTION,
-        "no aggregate of that name takes these types; you might need a cast",
+        "no aggregate matches the name and argument types; you might need a cast",
     )
 
 

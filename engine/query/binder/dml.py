@@ -345,7 +345,7 @@ class ChangeBinder:
             return list(zip(left.expressions, values, strict=True))
         if isinstance(left, exp.Column) and left.args.get("table") is not None:
             raise self.context.error(
-                left, "SET takes the bare name of a column", sqlstate.UNDEFINED_COLUMN, "leave the table's name out"
+                left, "SET requires an unqualified column name", sqlstate.UNDEFINED_COLUMN, "remove the table name"
             )
         return [(left, right)]
 

@@ -382,7 +382,7 @@ class ExpressionBinder:
         if arg.type is not None and not arg.type.is_text:
             raise self.context.error(
                 node,
-                f"argument of {what.upper()} must be a text, not {arg.type}",
+                f"argument of {what.upper()} must be type text, not {arg.type}",
                 sqlstate.UNDEFINED_FUNCTION,
                 "cast it: CAST(... AS text)",
             )

@@ -157,7 +157,7 @@ class FromBinder:
     def _subquery(self, node: exp.Subquery, outer: exp.Expr, *, lateral: bool) -> Plan:
         inner = node.this
         if isinstance(inner, exp.Table) or (isinstance(inner, exp.Subquery) and inner.args.get("joins")):
-            raise self.context.unsupported(node, "a name for a join in parentheses")
+            raise self.context.unsupported(node, "an alias for a parenthesized join")
         self.context.only(node, ("this", "alias", "joins"), "a subquery in FROM")
         parent = self.scope if lateral else self.scope.parent
         return self._derived(self.queries.bind(inner, parent), outer, lateral=lateral)

@@ -71,7 +71,10 @@ class MergeBinder:
         if isinstance(then, exp.Insert) and not matched:
             return MergeWhen(False, "insert", condition, tuple(self._inserted(then, table, binder)))
         raise context.error(
-            when, "this action cannot stand behind this WHEN", sqlstate.SYNTAX_ERROR, "matched rows are not inserted"
+            when,
+            "this action is not allowed in this WHEN clause",
+            sqlstate.SYNTAX_ERROR,
+            "use UPDATE or DELETE with WHEN MATCHED, and INSERT with WHEN NOT MATCHED",
         )
 
     def _inserted(self, then: exp.Insert, table: Table, binder: ExpressionBinder) -> list[Expr]:

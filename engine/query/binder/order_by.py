@@ -53,7 +53,7 @@ class OrderBinder:
             if place is None:
                 raise self.context.error(
                     item,
-                    "ORDER BY on a set operation must name or number one of its columns",
+                    "ORDER BY on a set operation must use the name or position of an output column",
                     sqlstate.FEATURE_NOT_SUPPORTED,
                 )
             keys.append(self._key(item, place, columns[place].nullable))

@@ -83,7 +83,7 @@ def _check_locks(locks: list[exp.Lock]) -> None:
         if not lock.args.get("update"):
             raise NotSupportedError(
                 f"FOR {'KEY ' if lock.args.get('key') else ''}SHARE is not supported",
-                hint="ISOLATION LEVEL SERIALIZABLE guards what was read.",
+                hint="Use ISOLATION LEVEL SERIALIZABLE to detect changes to rows that were read.",
             )
 
 
@@ -95,7 +95,7 @@ def _claims(locks: list[exp.Lock]) -> str:
 def _check_skipping(query: exp.Select, tables: int) -> None:
     if tables > 1:
         raise NotSupportedError(
-            "SKIP LOCKED of several tables is not supported", hint="FOR UPDATE OF names one of them."
+            "SKIP LOCKED of several tables is not supported", hint="Use FOR UPDATE OF with one table."
         )
     if query.args.get("offset") is not None:
         raise NotSupportedError("SKIP LOCKED with OFFSET is not supported")
@@ -161,7 +161,9 @@ def _table_of(source: exp.Expr, context: StatementContext, *, wanted: bool) -> T
         if table is not None or not wanted:
             return table  # without one: a common table, or an error that binding finds
     if isinstance(source, exp.Subquery) or wanted:
-        raise NotSupportedError("FOR UPDATE of a subquery is not supported", hint="FOR UPDATE OF names the tables.")
+        raise NotSupportedError(
+            "FOR UPDATE of a subquery is not supported", hint="Use FOR UPDATE OF to name the tables."
+        )
     return None
 
 
@@ -277,5 +279,5 @@ def claim_row(transaction: Transaction, store: TableStore, key: Any, skips: bool
     raise OperationalError(
         f'could not obtain lock on row in relation "{store.name}"',
         sqlstate=sqlstate.LOCK_NOT_AVAILABLE,
-        hint="another transaction has changed it or selected it FOR UPDATE; SKIP LOCKED leaves such rows out",
+        hint="another transaction has changed it or selected it FOR UPDATE; SKIP LOCKED skips such rows",
     )

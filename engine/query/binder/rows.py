@@ -57,7 +57,7 @@ def values(binder: ExpressionBinder, node: exp.Expr, width: int | None) -> list[
 
     query = query_in(node)
     if query is None:
-        raise binder.context.unsupported(node, "a comparison of a row with something else")
+        raise binder.context.unsupported(node, "comparing a row with a non-row value")
     plan = binder.queries.bind(query, binder.scope)
     columns = output_columns(plan)
     if width is not None and len(columns) != width:
@@ -140,7 +140,7 @@ def is_null(binder: ExpressionBinder, node: exp.Expr, negated: bool) -> Expr:
 def distinct_from(binder: ExpressionBinder, node: exp.NullSafeEQ | exp.NullSafeNEQ) -> Expr:
     """``row IS [NOT] DISTINCT FROM row``."""
     if not (is_row(node.this) and is_row(node.expression)):
-        raise binder.context.unsupported(node, "a comparison of a row with something else")
+        raise binder.context.unsupported(node, "comparing a row with a non-row value")
     left, right = values(binder, node.this, None), values(binder, node.expression, None)
     if len(left) != len(right):
         raise binder.context.error(node, "unequal number of entries in row expressions", sqlstate.SYNTAX_ERROR)

@@ -41,7 +41,7 @@ class SetCalls:
         if len(found.columns) != 1:
             raise self.context.unsupported(node, f"{call.name} outside of FROM")
         if any(isinstance(a, Column) and a.rel == self.rel for a in call.args):
-            raise self.context.unsupported(node, "a set-returning function of another one in a select list")
+            raise self.context.unsupported(node, "a nested set-returning function in a select list")
         self.calls.append(call)
         return Column(call.type, True, self.rel, len(self.calls) - 1, call.name)
 

@@ -226,7 +226,7 @@ def _member(binder: ExpressionBinder, node: exp.Expr, arg: Expr, chain: list[exp
         found = operators.find_operator(binder.context, node, "->", arg, binder.bind(call.expressions[0]))
         if found is None:
             raise binder.context.error(
-                node, "subscript type is not supported", sqlstate.DATATYPE_MISMATCH, "use a text or an integer"
+                node, "subscript type is not supported", sqlstate.DATATYPE_MISMATCH, "use a text or integer subscript"
             )
         arg = found
     return arg
@@ -336,7 +336,7 @@ def overlaps(binder: ExpressionBinder, node: exp.Overlaps) -> Expr:
     ends: list[Expr] = []
     for side in (node.this, node.expression):
         if not rows.is_row(side) or len(rows.parts(side)) != 2:
-            raise binder.context.error(side, "OVERLAPS compares two pairs", sqlstate.SYNTAX_ERROR)
+            raise binder.context.error(side, "OVERLAPS requires two values on each side", sqlstate.SYNTAX_ERROR)
         start, end = (binder.bind(part) for part in rows.parts(side))
         if end.type is not None and end.type.name == "interval":
             end = operators.arithmetic(binder.context, side, "+", start, end)

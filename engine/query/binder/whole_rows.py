@@ -76,7 +76,7 @@ def counted(binder: ExpressionBinder, node: exp.Expr) -> exp.Expr | None:
             return exp.Column(
                 this=exp.to_identifier(column.name, quoted=True), table=exp.to_identifier(source.alias, quoted=True)
             )
-    raise binder.context.unsupported(node, "count() of a row that an outer join may leave out")
+    raise binder.context.unsupported(node, "count() of a row on the nullable side of an outer join")
 
 
 def document(binder: ExpressionBinder, node: exp.Expr, name: str) -> Expr | None:
@@ -118,7 +118,10 @@ def to_document(binder: ExpressionBinder, node: exp.Anonymous) -> Expr:
             return _unnamed_row(binder, node.expressions[0], name)
     if name == "row_to_json":
         raise binder.context.error(
-            node, "row_to_json takes a row", sqlstate.UNDEFINED_FUNCTION, "the name of a table of FROM, or ROW(...)"
+            node,
+            "row_to_json takes a row",
+            sqlstate.UNDEFINED_FUNCTION,
+            "pass the name of a table in FROM, or ROW(...)",
         )
     return binder.call(node, name, [binder.bind(a) for a in node.expressions])
 

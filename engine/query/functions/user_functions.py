@@ -82,7 +82,7 @@ def _checked(name: str, function: object) -> str:
         raise InterfaceError(f"{function!r} cannot be called")
     folded = fold(name)
     if not folded.isidentifier() or not folded.isascii():
-        raise InterfaceError(f"{name!r} is no name of a function", sqlstate=sqlstate.INVALID_NAME)
+        raise InterfaceError(f"{name!r} is not a valid function name", sqlstate=sqlstate.INVALID_NAME)
     return folded
 
 

@@ -84,7 +84,9 @@ def assigned_element(array: Array | None, index: int | None, value: Any) -> Arra
         raise DataError("wrong number of array subscripts", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
     elements = list(array.elements) if array is not None else []
     if index < 1 or index > MAX_ELEMENTS:
-        raise DataError("array subscript out of range", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR, hint="the first is 1")
+        raise DataError(
+            "array subscript out of range", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR, hint="array subscripts start at 1"
+        )
     check_elements(index)
     elements += [None] * (index - len(elements))
     elements[index - 1] = value

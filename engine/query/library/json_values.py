@@ -123,7 +123,7 @@ def _members(values: Sequence[Any]) -> Iterator[tuple[str, Any]]:
         raise DataError(
             "argument list must have even number of elements",
             sqlstate=_INVALID,
-            hint="the arguments are keys and values by turns",
+            hint="the arguments must be alternating keys and values",
         )
     for i in range(0, len(values), 2):
         yield _key(values[i]), values[i + 1]

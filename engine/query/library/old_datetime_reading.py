@@ -121,7 +121,7 @@ def _date_of(f: dict[str, Any], text: str) -> datetime.date:
         raise DataError(
             f'date out of range: "{text}"',
             sqlstate=sqlstate.DATETIME_FIELD_OVERFLOW,
-            hint="the template has no year; PostgreSQL takes 1 BC, which is no date here",
+            hint="the template has no year; the default year, 1 BC, is out of range",
         )
     if "DDD" in f:
         return datetime.date(year, 1, 1) + datetime.timedelta(days=f["DDD"][0] - 1)

@@ -45,7 +45,7 @@ def keyword_hint(text: str, tokens: Sequence[Token], at: int) -> str | None:
     if before is not None and before.lower() in _WITH_BY:
         return f"write {before.upper()} BY"
     if 0 <= at < len(tokens) and tokens[at].token_type == TokenType.R_PAREN:
-        return 'there is no "(" for it'
+        return 'there is no matching "("'
     best, likeness = None, _LIKENESS
     for place in _PLACES:
         word = _word(text, tokens, at + place)

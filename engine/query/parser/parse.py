@@ -175,11 +175,16 @@ def parse_statement(
         raise syntax_error(text, 0, "one statement is expected")
     if isinstance(trees[0], (exp.Condition, exp.Alias, exp.Tuple)) and not isinstance(trees[0], exp.Query):
         near = text[tokens[0].start : tokens[0].end + 1]
-        raise syntax_error(text, tokens[0].start, f'syntax error at or near "{near}"', "a statement begins with a verb")
+        raise syntax_error(
+            text,
+            tokens[0].start,
+            f'syntax error at or near "{near}"',
+            "a statement must begin with a keyword such as SELECT",
+        )
     if isinstance(trees[0], exp.Command):
         raise NotSupportedError(f"{str(trees[0].this).upper()} is not supported", position=0, statement=text)
     if overriding is not None and sum(1 for _ in trees[0].find_all(exp.Insert)) != 1:
-        raise NotSupportedError("OVERRIDING beside several INSERTs is not supported", statement=text)
+        raise NotSupportedError("OVERRIDING in a statement with several INSERTs is not supported", statement=text)
     regroup_prefix_operators(trees[0], tokens)
     return ParsedStatement(trees[0], text, placeholders, overriding)
 
@@ -213,7 +218,7 @@ def _require_verb(token: Token, text: str) -> None:
     word = text[token.start : token.end + 1]
     if word.isalpha() and word.lower() not in _VERBS:
         described = "SHOW COLUMNS FROM t describes a table" if word.lower() in ("describe", "desc") else None
-        hint = described or did_you_mean(word.lower(), _VERBS) or "a statement begins with a verb"
+        hint = described or did_you_mean(word.lower(), _VERBS) or "a statement must begin with a keyword such as SELECT"
         raise syntax_error(text, token.start, f'syntax error at or near "{word}"', hint)
 
 
@@ -229,13 +234,13 @@ def _raise_syntax_error(text: str, tokens: list[Token], error: ParseError) -> No
     line, column = details.get("line"), details.get("col")
     at = next((t for t in tokens if t.line == line and t.col == column), None)
     position = at.start if at is not None else len(text.rstrip())
-    description = details.get("description") or "the statement cannot be read"
+    description = details.get("description") or "the statement cannot be parsed"
     near = text[at.start : at.end + 1] if at is not None else "end of statement"
     if near.upper() == "OVERRIDING":
         raise NotSupportedError("OVERRIDING is not supported", position=position, statement=text) from None
     hint = None
     if "Required keyword" in description:
-        hint = "something is missing here"
+        hint = "the statement is incomplete at this position"
     elif "Expecting" in description:
         hint = description[:1].lower() + description[1:]
     hint = keyword_hint(text, tokens, tokens.index(at) if at is not None else len(tokens)) or hint
@@ -256,9 +261,9 @@ def _refuse_what_only_sqlglot_takes(tokens: list[Token], text: str) -> None:
         if kind == TokenType.VALUES and token.text.upper() != "VALUES":
             raise syntax_error(text, token.start, f'syntax error at or near "{token.text}"', "did you mean VALUES?")
         if previous == kind == TokenType.STRING:
-            raise syntax_error(text, token.start, "two strings stand side by side", "join them with ||")
+            raise syntax_error(text, token.start, "two string constants are adjacent", "join them with ||")
         if kind == TokenType.SEMICOLON:
-            raise syntax_error(text, token.start, "more than one statement", "pass them one by one")
+            raise syntax_error(text, token.start, "more than one statement", "execute each statement separately")
         if kind == TokenType.NUMBER:
             _refuse_junk_after_number(token, text)
         if (

@@ -151,7 +151,7 @@ class EndFinder:
             raise OperationalError(
                 "a regular expression has too many ways to match",
                 sqlstate=sqlstate.STATEMENT_TOO_COMPLEX,
-                hint="a repetition that is bounded by what follows it, [^,]* in place of .*, has fewer",
+                hint="use a narrower repetition, such as [^,]* instead of .*",
             )
 
 

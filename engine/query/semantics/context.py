@@ -255,7 +255,7 @@ def name_of(node: exp.Expr | str) -> str:
                 f"a name is expected, not {node.sql('postgres').replace(MARK, '')}",
                 sqlstate=sqlstate.SYNTAX_ERROR,
                 position=position_of(node),
-                hint="a word of the language is a name between double quotes",
+                hint="use double quotes for a name that is a keyword",
             )
         return name_of(node.this)
     return node.lower().removeprefix(MARK)

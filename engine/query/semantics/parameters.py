@@ -56,7 +56,7 @@ def _exact_number(t: SqlType) -> Converter:
     def convert(value: Any) -> Any:
         if t.is_integer and isinstance(value, (float, Decimal)) and not _is_whole(value):
             raise DataError(
-                f"{value!r} is not of type {t}, which its place in the statement asks for",
+                f"{value!r} is not of type {t}, which the statement requires",
                 sqlstate=sqlstate.INVALID_TEXT_REPRESENTATION,
                 hint="cast the placeholder, e.g. CAST(? AS numeric)",
             )

@@ -133,7 +133,7 @@ class Scope:
                     node,
                     f'column reference "{name}" is ambiguous',
                     sqlstate.AMBIGUOUS_COLUMN,
-                    f"say which is meant: {owners}" if owners else None,
+                    f"qualify the column name: {owners}" if owners else None,
                 )
             if matches:
                 return matches[0].expr()
@@ -155,7 +155,7 @@ class Scope:
 
     def _string_hint(self, node: exp.Column) -> str | None:
         quoted = node.this.args.get("quoted")
-        return "double quotes make a name; a string stands in single quotes" if quoted else None
+        return "use double quotes for names and single quotes for strings" if quoted else None
 
     def _missing_table(self, alias: str, node: exp.Column) -> Exception:
         known = {s.alias for s in self.sources}
