@@ -22,11 +22,13 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from exdbsql.engine.database import Database
 from exdbsql.engine.mvcc.catalog import Catalog, definitions_in_force
+from exdbsql.engine.mvcc.definition_compiler import register_compiler
 from exdbsql.engine.query.bind_statement import bind_statement
 from exdbsql.engine.query.codegen.bulk import BulkChange, compile_bulk
 from exdbsql.engine.query.codegen.function import compile_statement
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath, compile_read
 from exdbsql.engine.query.codegen.write_fast_path import FirstWrite, WriteFastPath, compile_first_write, compile_write
+from exdbsql.engine.query.definitions.compiler import COMPILER
 from exdbsql.engine.query.explain import plan_lines
 from exdbsql.engine.query.functions.reals import with_shortest_reals
 from exdbsql.engine.query.functions.user_functions import UserFunctions
@@ -48,6 +50,8 @@ from exdbsql.schema.errors import DataError, Error, NotSupportedError, Programmi
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.types.sql_types import JSON, TEXT, SqlType
+
+register_compiler(COMPILER)
 
 T = TypeVar("T")
 

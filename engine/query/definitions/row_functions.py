@@ -7,10 +7,10 @@ actions of foreign keys, ALTER TABLE over the rows that are there, indexes over 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.mvcc.definition_compiler import RowFunctions
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.query.binder.definitions import (
     ROW_REL,
@@ -30,20 +30,6 @@ from exdbsql.schema.types.sql_types import SqlType
 
 _OF_ROW: Final = ("row", "txn=None")
 """Arguments of a function of a row."""
-
-
-@dataclass(frozen=True, slots=True)
-class RowFunctions:
-    """What a table says of its rows.
-
-    Attributes:
-        accepted: the row with its generated columns computed, once it has passed NOT NULL and CHECK; raises IntegrityError
-            23502, 23514. It takes the row, and the transaction where expressions may ask it (``current_database()``).
-        defaults: a row of defaults, for a transaction.
-    """
-
-    accepted: Callable[..., Row]
-    defaults: Callable[[Any], Row]
 
 
 def row_functions(table: Table, catalog: Catalog) -> RowFunctions:

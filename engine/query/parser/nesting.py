@@ -9,14 +9,13 @@ not depend on the stack depth of one node (R2).
 from __future__ import annotations
 
 import contextvars
-import threading
 from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final, TypeVar
 
 from sqlglot.tokenizer_core import Token, TokenType
 
-from exdbsql.schema.base.decimal_context import in_own_context
+from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.schema.base.recursion import MOST_NESTED, too_complex
 
 MOST_BRACKETS: Final = 10
@@ -63,30 +62,3 @@ def deeply(work: Callable[[], T]) -> T:
         return with_room(partial(contextvars.copy_context().run, work))
     except (RecursionError, MemoryError):
         raise too_complex() from None
-
-
-def with_room(work: Callable[[], T]) -> T:
-    """Run `work` on the empty stack of a new thread, and return its result or raise its exception.
-
-    Raises:
-        MemoryError: there is no memory for such a thread.
-    """
-    results: list[T] = []
-    errors: list[BaseException] = []
-
-    @in_own_context
-    def run() -> None:
-        try:
-            results.append(work())
-        except BaseException as error:  # noqa: BLE001  whatever it is belongs to the caller
-            errors.append(error)
-
-    thread = threading.Thread(target=run, name="exdbsql deep statement", daemon=True)
-    try:
-        thread.start()
-    except RuntimeError as error:
-        raise MemoryError(f"cannot start a thread: {error}") from error
-    thread.join()
-    if errors:
-        raise errors[0]
-    return results[0]

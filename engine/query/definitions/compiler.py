@@ -1,0 +1,37 @@
+"""The `DefinitionCompiler` that storage uses. `prepare` registers it."""
+
+from typing import Final
+
+from exdbsql.engine.mvcc.definition_compiler import DefinitionCompiler
+from exdbsql.engine.query.binder.definitions import check_view, is_corrected
+from exdbsql.engine.query.definitions.expression_checks import (
+    change_is_volatile,
+    check_definitions,
+    check_is_volatile,
+    default_is_clock_alone,
+    default_is_volatile,
+)
+from exdbsql.engine.query.definitions.index_functions import index_function
+from exdbsql.engine.query.definitions.row_functions import (
+    accepted_function,
+    change_function,
+    default_function,
+    row_functions,
+)
+from exdbsql.engine.query.definitions.view_checks import check_views
+
+COMPILER: Final = DefinitionCompiler(
+    row_functions=row_functions,
+    accepted_function=accepted_function,
+    default_function=default_function,
+    change_function=change_function,
+    index_function=index_function,
+    check_is_volatile=check_is_volatile,
+    change_is_volatile=change_is_volatile,
+    default_is_volatile=default_is_volatile,
+    default_is_clock_alone=default_is_clock_alone,
+    check_definitions=check_definitions,
+    check_views=check_views,
+    check_view=check_view,
+    is_corrected=is_corrected,
+)
