@@ -1,4 +1,4 @@
-"""Binding of a whole statement: which kind it is, and the plan after the rules."""
+"""Binds a statement according to its kind and optimizes its plan."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""EXPLAIN: the plan as a tree with PostgreSQL's names for its nodes, and expressions as SQL again; parameters are shown as ``$n``.
+"""Formats a plan for EXPLAIN, with PostgreSQL's node names, expressions as SQL and parameters as ``$n``.
 
-Two nodes have names of their own: ``Hash Scan`` (the rows that match an outer row come from a hash table which is made once for the
-statement), and ``Top-N Sort``. A filter ``EXISTS (hashed subquery: b.x = a.x)`` looks up in a set that is made once.
+Two nodes are specific to exdbsql: ``Top-N Sort``, and ``Hash Scan``, which probes a hash table that is built once per
+statement. The filter ``EXISTS (hashed subquery: b.x = a.x)`` probes a set that is built once.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A value that is made when it is first asked for: a statement that runs once does not pay for its fast paths."""
+"""Lazy initialization, so that a statement compiles its fast paths only when they are needed."""
 
 from collections.abc import Callable
 from typing import Generic, TypeVar
@@ -9,7 +9,7 @@ T = TypeVar("T")
 
 
 class Lazy(Generic[T]):
-    """Holds what `make` gives, or None where there is nothing to make."""
+    """Caches the result of `make`. The value is None without `make`."""
 
     __slots__ = ("_made", "_make")
 
@@ -18,7 +18,7 @@ class Lazy(Generic[T]):
         self._made: T | None = None
 
     def get(self) -> T | None:
-        """The value; two threads that ask at once may both make it."""
+        """Return the value. Concurrent first calls may each compute it."""
         make = self._make
         if make is not None:
             self._made = deeply(make)

@@ -1,13 +1,11 @@
-"""Preparing statements: from text to a function, and the cache in between.
+"""Compiles SQL text to prepared statements and caches them.
 
-The life of a statement:
+1. A known text is found in `_texts` with one lookup.
+2. Otherwise its literals are lifted (`lexical`) and its shape is looked up in `_shapes`.
+3. Otherwise it is parsed (`parse`), bound (`bind_statement`), optimized (`rules`) and compiled (`codegen`).
 
-1. A text that was seen before finds its statement in `_texts`: one look-up.
-2. Otherwise its literals are lifted (`lexical`), and its shape is looked up in `_shapes`: the same statement serves.
-3. Otherwise it is parsed (`parse`), bound (`bind_statement`), optimised (`rules`), made into Python source (`codegen`), compiled.
-
-A shape keeps a variant for each combination of its pinned literals (those that decided something about the plan). Everything in the
-cache belongs to the tables that the database had then: DDL replaces that mapping, and the cache is emptied.
+A shape has one variant per combination of pinned literals, which are those that the plan depends on. The cache is valid
+for one mapping of tables. DDL replaces that mapping, which empties the cache.
 """
 
 from __future__ import annotations
@@ -91,10 +89,10 @@ class PreparedStatement:
         generic_converters: the same, but raise NeedsTypedPlan; see `parameter_types`.
         prepare_typed: plans a text with given parameter types, for the same definitions.
         read: the fast path of a small query.
-        write: the fast path of a change of one row that is a transaction of its own.
-        first_write: that of one which begins a transaction.
+        write: the fast path of a single-row change in autocommit mode.
+        first_write: the fast path of a single-row change that begins a transaction.
         bulk: the fast path of an INSERT, or an UPDATE by key, for many rows of parameters.
-        is_short: whether it surely ends soon, and waits for nothing.
+        is_short: whether it finishes quickly and never blocks.
     """
 
     kind: str
@@ -120,9 +118,9 @@ class PreparedStatement:
     is_short: Lazy[bool] = field(repr=False, default_factory=Lazy)
 
     def run(self, txn: Transaction, params: tuple[Any, ...]) -> list[tuple[Any, ...]] | int:
-        """Run it: the rows of a query (or of RETURNING), else the count of rows changed.
+        """Execute the statement and return its rows, or the count of changed rows if it has no result columns.
 
-        `params` comes from ``Bound.bind``. An error undoes what the statement did, and nothing else of the transaction.
+        `params` comes from ``Bound.bind``. An error rolls back only this statement.
         """
         if not self.writes:
             return self.call(txn, params)  # type: ignore[no-any-return]  # generated code
@@ -186,9 +184,9 @@ class _Shape:
 
 
 class Planner:
-    """Prepares statements for one catalog, and remembers them. Any number of threads may use one.
+    """Prepares and caches the statements of one catalog. It is thread-safe.
 
-    All that it remembers belongs to the definitions of a moment. A thread that was overtaken by DDL while it planned plans again.
+    The cache is valid for one version of the definitions. Planning restarts after concurrent DDL.
     """
 
     def __init__(self, catalog: Catalog, user_functions: UserFunctions | None = None) -> None:
@@ -219,7 +217,7 @@ class Planner:
                     return bound
 
     def find(self, sql: str) -> Bound | None:
-        """The statement of a text whose shape was prepared before; None where it was not. Nothing is planned here."""
+        """The cached statement for a text's shape, or None. This method never plans."""
         plans = self._plans
         return plans.find(sql) if plans.database is self._catalog.in_force else None
 
@@ -229,7 +227,7 @@ class Planner:
         return deeply(lambda: parse_statement(sql, plans.names(), plans.database.dictionary.types)).placeholders
 
     def forget(self) -> None:
-        """Plan everything anew: the functions are others."""
+        """Discard all plans after a change to the user-defined functions."""
         self._plans = self._none_yet()
 
 
@@ -238,7 +236,7 @@ class _Plans:
 
     Attributes:
         database: these definitions.
-        user_functions: the program's functions.
+        user_functions: the user-defined functions.
         catalog: whose definitions they were.
     """
 

@@ -1,13 +1,11 @@
-"""Statements that are planned again when their tables have another size than they were planned for.
+"""Replans a statement when the sizes of its tables change.
 
-A program prepares its joins when its tables are empty, and runs them when they are full: the order of joins that was best for nothing is
-kept for as long as the statement is. So a statement with a join looks, before it runs, whether each table's count of rows
-is still within a factor of four of what it was planned with (and some rows, so that small tables do not matter), and is
-planned anew where one is not. That costs a look at a few dictionaries' lengths; a table that grows from nothing to a million
-rows is planned for some ten times.
+A join order that was chosen for empty tables may be poor for full ones. Before each execution, the statement compares
+each table's row count with the count at planning time. It is replanned if they differ by more than a factor of four,
+plus a margin for small tables. A table that grows to a million rows causes about ten replans.
 
-Watched are statements where sizes decide something: joins, EXISTS, lists of values, which are looked up in an index or tried on each row, and
-the first rows of an order. In others it is whether there is an index that decides, not how many rows there are.
+Only plans that depend on sizes are checked: joins, EXISTS, value lists and ORDER BY with LIMIT. Other plans depend only
+on which indexes exist.
 """
 
 from __future__ import annotations
@@ -35,7 +33,7 @@ def depends_on_sizes(bound: BoundStatement) -> bool:
 
 
 class ReplanningFunction:
-    """A statement's function that has itself made again by `compile_again` when tables have outgrown the plan."""
+    """A statement's function that calls `compile_again` when table sizes no longer match its plan."""
 
     __slots__ = ("_bounds", "_catalog", "_compile_again", "_dictionary", "_run", "_tables")
 

@@ -1,7 +1,7 @@
-"""Which statements surely end soon, and wait for nothing: those that read or change a row by its key.
+"""Identifies statements that finish quickly and never block: reads and changes of a row by key.
 
-An event loop may run these in its own thread; anything else may look at a whole table, call a function of the program's, or wait for the
-cluster (a value of a sequence). As with the fast paths (:mod:`exdbsql.engine.query.codegen.fast_path_eligibility`) what is taken is named, and all else is not short.
+An event loop may run these in its own thread. Other statements may scan a table, call a user-defined function or wait
+for a sequence value from the cluster. As in `fast_path_eligibility`, only listed constructs are accepted.
 """
 
 from collections.abc import Iterable

@@ -1,14 +1,14 @@
-"""What the rules may ask of tables: how many rows, how many different values, and what share of the rows passes a filter.
+"""Table statistics for the optimizer: row counts, distinct values and selectivity.
 
-Nothing is gathered ahead, and there is no ANALYZE: a table in memory answers at the moment of planning. Counts are exact; the
-different values of an indexed column are its index's entries; all else comes from a sample, on which filters are simply run, as the
-same code that the statement will be. A statement that was planned for tables of another size is planned again (`replanning`).
+Statistics are computed during planning, so ANALYZE is not needed. Row counts are exact. An index supplies the number of
+distinct values of its column. All other figures come from a sample, on which the compiled filters are run. `replanning`
+handles tables that change in size.
 
-The sample is taken evenly from the rows of a scan that is still kept, else from both ends of the table; rows come in the
-order of their insertion, so for columns that grow with it the ends are the extremes, and a range is taken for about a half.
+The sample is spread evenly over a cached scan if there is one. Otherwise it comes from both ends of the table. Rows are
+in insertion order, so a range over an increasing column is then estimated at about one half.
 
-Values of user's parameters are not known when a statement is planned, and its literals are those of the first text of its shape: a
-plan is good for most values, not for each.
+Parameter values are unknown during planning, and literals are those of the first text of a shape. A plan therefore
+suits most values, but not all.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ class DatabaseStatistics:
         return len(self.database.tables[name].rows)
 
     def indexes(self, name: str) -> list[IndexDef]:
-        """The indexes of a table, unique constraints among them, the primary key not."""
+        """A table's indexes, including unique constraints and excluding the primary key."""
         dictionary = self.database.dictionary
         found = [i for i in dictionary.indexes.values() if i.table == name and i.is_plain]
         for key in dictionary.tables[name].uniques:
@@ -79,16 +79,16 @@ class DatabaseStatistics:
         return found
 
     def entries(self, name: str, index: str) -> float:
-        """About how many different keys an index has; in a small table no fewer than it may have some day."""
+        """Estimate the distinct keys of an index. The estimate for a small table allows for growth."""
         store = self.database.tables[name]
         return max(float(len(store.indexes[index].buckets)), 1.0 if len(store.rows) >= _FEW_ROWS else _FEW_ROWS / 10)
 
     def matcher(self, rel: int) -> Matcher:
-        """What compares expressions of the statement, over a relation, with those of indexes."""
+        """A matcher between the statement's expressions over a relation and index expressions."""
         return Matcher(self.context, rel)
 
     def distinct(self, name: str, position: int) -> float:
-        """About how many different values a column has."""
+        """Estimate the distinct values of a column."""
         found = self._distinct.get((name, position))
         if found is None:
             found = self._distinct[name, position] = max(1.0, self._count_distinct(name, position))
@@ -108,7 +108,7 @@ class DatabaseStatistics:
         return len(store.rows) * len(values) / max(1, len(sample))
 
     def distinct_together(self, name: str, positions: Sequence[int]) -> float:
-        """About how many different combinations of values some columns have; in a small table no fewer than it may have some day."""
+        """Estimate the distinct value combinations of several columns, allowing for growth of a small table."""
         store = self.database.tables[name]
         wanted = sorted(positions)
         if sorted(store.definition.key_positions) == wanted:
@@ -118,7 +118,7 @@ class DatabaseStatistics:
         return max(float(found), 1.0 if len(store.rows) >= _FEW_ROWS else _FEW_ROWS / 10)
 
     def share_of_range(self, scan: Scan, conditions: tuple[Expr, ...]) -> float:
-        """The share that passes bounds of one column, or a LIKE pattern."""
+        """The selectivity of bounds or a LIKE pattern on one column."""
         can_be_tried = all(self._is_testable(condition, scan.rel) for condition in conditions)
         if can_be_tried and len(self._sample(scan.table)) >= _SMALL_TABLE:
             return self.share(replace(scan, filters=conditions))
@@ -126,7 +126,7 @@ class DatabaseStatistics:
         return _SHARE_OF_NARROW_RANGE if is_narrow else _SHARE_OF_WIDE_RANGE
 
     def known_value(self, expr: Expr) -> Any:
-        """The value of a constant, or of a literal in the statement's first text; None of what is not known."""
+        """The value of a constant or of a literal in the statement's first text, or None if unknown."""
         if isinstance(expr, Call) and expr.name == "cast" and len(expr.args) == 1:
             return self.known_value(expr.args[0])
         if isinstance(expr, Const):
@@ -140,7 +140,7 @@ class DatabaseStatistics:
         return None
 
     def share(self, scan: Scan) -> float:
-        """The share of a table's rows that pass the filters of a scan."""
+        """The selectivity of a scan's filters."""
         if not scan.filters:
             return 1.0
         key = (scan.table, scan.filters)

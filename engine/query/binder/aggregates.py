@@ -1,4 +1,4 @@
-"""Binding of the aggregates of `GENERAL_AGGREGATES`, of ordered sets, and of those that a program made."""
+"""Binds calls of `GENERAL_AGGREGATES`, ordered-set aggregates and user-defined aggregates."""
 
 from __future__ import annotations
 
@@ -188,7 +188,7 @@ def hypothetical_call(
 def user_aggregate_call(
     context: StatementContext, inner: ExpressionBinder, node: exp.Anonymous, own: Any, condition: Expr | None
 ) -> AggregateCall:
-    """A call of an aggregate that the program made (`user_aggregates.UserAggregate`)."""
+    """A call of a user-defined aggregate (`user_aggregates.UserAggregate`)."""
     args, distinct, order = arguments(context, inner, node, own.name)
     if len(args) != len(own.args):
         raise _missing(context, node, own.name, args)

@@ -1,6 +1,6 @@
-"""Functions over the catalog: definitions as text, names of numbers, comments; and the casts to ``regclass`` and its kin.
+"""Binds catalog information functions and casts to object identifier types such as ``regclass``.
 
-A name cast to ``regclass`` becomes the object's number (a bigint here), a number becomes its name (a text).
+A name cast to ``regclass`` becomes the object's OID, as a bigint. An OID becomes the object's name, as text.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Binding of chains of operators that lean to the left, ``a + b - c + ...``, in a loop along the chain."""
+"""Binds left-associative operator chains such as ``a + b - c`` without recursion."""
 
 from __future__ import annotations
 

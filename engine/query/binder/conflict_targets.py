@@ -1,7 +1,7 @@
-"""What ON CONFLICT names: the unique constraints and indexes whose conflicts it is about (PostgreSQL's *arbiters*).
+"""Infers the arbiter constraints and indexes of ON CONFLICT.
 
-An index is inferred where its columns and its expressions are those of the list, in whatever order, and its condition is implied by
-the WHERE behind the list. Uniqueness that may be put off until the commit decides nothing while a row is written.
+An index is inferred if it has the listed columns and expressions in any order, and the target's WHERE clause implies
+its predicate. A deferrable constraint cannot be an arbiter.
 """
 
 from __future__ import annotations

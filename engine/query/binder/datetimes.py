@@ -1,4 +1,4 @@
-"""Binding of EXTRACT, of the clock, and of what gives another value each time."""
+"""Binds EXTRACT, the current date and time, and volatile functions."""
 
 from __future__ import annotations
 

@@ -263,8 +263,10 @@ class ChangeBinder:
         return tuple(target.column(i) for i in table.key_positions)
 
     def new_row(self, sets: Sequence[exp.Expr], table: Table, target: Source, binder: ExpressionBinder) -> list[Expr]:
-        """The columns after SET. Of several assignments to one column the last counts, as the SQL logic tests have it (in
-        MySQL and SQLite too; PostgreSQL refuses them)."""
+        """The column values after SET.
+
+        The last assignment to a column wins, as the SQL logic tests expect. PostgreSQL rejects repeated assignments.
+        """
         new: list[Expr] = [target.column(i) for i in range(len(table.columns))]
         for item in sets:
             for name, value in self._assignments(item, binder):
@@ -283,7 +285,7 @@ class ChangeBinder:
         return new
 
     def require_writable(self, node: exp.Expr, table: Table, position: int, *, inserting: bool) -> None:
-        """A generated column, and an identity column that is GENERATED ALWAYS, takes nothing but DEFAULT."""
+        """Reject a value other than DEFAULT for a generated column or a GENERATED ALWAYS identity column."""
         column = table.columns[position]
         if column.generated is None and column.identity is not Identity.ALWAYS:
             return

@@ -1,7 +1,8 @@
-"""Binding of expressions: from sqlglot's nodes to typed expressions.
+"""Binds sqlglot expression nodes to typed expressions.
 
-One method for each kind of node, found by its class; a kind without a method is refused by name. The typing rules are in
-`operators`, the functions in `functions`. Subqueries go back to the query binder, with this scope as their parent.
+Each node class has one method. A class without a method is reported as unsupported. The typing rules are in
+`semantics.operators`, and the functions are in `functions.scalar`. The query binder binds subqueries, with the current
+scope as their parent.
 """
 
 from __future__ import annotations
@@ -79,14 +80,14 @@ if TYPE_CHECKING:
 
 
 class SubqueryBinder(Protocol):
-    """What binds a query in an expression."""
+    """The interface for binding a subquery in an expression."""
 
     def bind(self, node: exp.Expr, parent: Scope | None) -> Plan:
         """The plan of a query that sees `parent`."""
 
 
 class ExpressionBinder:
-    """Binds the expressions of one clause; `grouping` is there where aggregates are allowed."""
+    """Binds the expressions of one clause. `grouping` is set if aggregates are allowed."""
 
     def __init__(
         self,
@@ -352,7 +353,7 @@ class ExpressionBinder:
         return InSubquery(BOOLEAN, nullable, args, plan)
 
     def one_column(self, plan: Plan, node: exp.Expr) -> Expr:
-        """A stand-in of the type of a subquery's only column."""
+        """A placeholder expression with the type of a subquery's only column."""
         columns = output_columns(plan)
         if len(columns) != 1:
             raise self.context.error(node, "subquery must return only one column", sqlstate.SYNTAX_ERROR)
@@ -404,7 +405,7 @@ class ExpressionBinder:
         return operators.cast(self.context, node, self.bind(node.this), target)
 
     def type_of(self, node: exp.Expr, place: exp.Expr) -> SqlType:
-        """The type that a type name means."""
+        """Resolve a type name."""
         for literal in node.find_all(exp.Literal):
             self.context.literal_value(literal)
         text = node.sql("postgres").replace(MARK, "")
@@ -464,7 +465,7 @@ class ExpressionBinder:
         return self.call(node, name, args)
 
     def overloads(self, node: exp.Expr, name: str) -> Sequence[Function]:
-        """The overloads of a function, the program's own included."""
+        """The overloads of a function, including user-defined ones."""
         found = [*self.context.functions.get(name, ()), *FUNCTIONS.get(name, ())]
         if not found:
             hint = did_you_mean(name, {*FUNCTIONS, *AGGREGATE_NAMES, *self.context.functions, "exists"})

@@ -1,8 +1,8 @@
-"""Grouping: aggregates and GROUP BY keys of one SELECT, and the check that nothing else of the input is used above them.
+"""Collects the aggregates and GROUP BY keys of a SELECT and rejects ungrouped columns.
 
-While the select list, HAVING and ORDER BY are bound, each aggregate becomes a column of a new relation, and afterwards each
-expression that equals a key does. A column of the input that is left over is an error, unless its table's primary key is among the
-keys (PostgreSQL's functional dependency): then it becomes one more key.
+Each aggregate in the select list, HAVING or ORDER BY becomes a column of a new relation. So does each expression that
+equals a key. A remaining input column is an error, unless the keys include its table's primary key. In that case the
+column is functionally dependent and becomes another key.
 """
 
 from __future__ import annotations
@@ -95,7 +95,7 @@ class Grouping:
         return aggregates.user_aggregate_call(self.context, inner, node, self.context.aggregates[name], condition)
 
     def grouping_mask(self, node: exp.Grouping, binder: ExpressionBinder) -> Expr:
-        """``GROUPING(a, b)``: bits for the keys that a row is not grouped by, the last argument's the lowest."""
+        """Bind ``GROUPING(a, b)``: a bit mask of the ungrouped keys. The last argument is the lowest bit."""
         self.mask_used = True
         args = [binder.bind(arg) for arg in node.expressions]
         return Call(INTEGER, False, "grouping", "0", tuple(args), strict=False)
@@ -213,7 +213,7 @@ class Grouping:
         )
 
     def numbered(self, expr: T) -> T:
-        """`expr` with the aggregates' columns after the keys, whose count is final now."""
+        """Renumber the aggregate columns in `expr` to follow the keys, once all keys are known."""
         count = len(self.keys)
 
         def change(part: Expr) -> Expr | None:

@@ -1,11 +1,12 @@
-"""Whether an expression is that of an index, and whether conditions imply the condition of a partial index.
+"""Matches expressions to index expressions and proves the predicates of partial indexes.
 
-The definition's text is bound like a statement of its own, with its literals lifted, so that it gets the form that the same text gets
-in a statement. Then the two are compared part by part. Literals are compared by value; where that decides something, the
-statement's literal is *pinned*: the plan holds for this value only. A user's parameter has no value yet, and so equals none.
+An index definition is bound with lifted literals, so that it has the same form as in a statement. The expressions are
+then compared node by node, and literals by value. A literal that decides the result is *pinned*: the plan is valid only
+for that value. A parameter has no value yet and matches no literal.
 
-What implies what is found out as PostgreSQL's `predtest.c` does it, in part: a condition implies itself, an AND implies its parts, a part
-implies its OR; what is true of a value implies that it IS NOT NULL; a comparison with a constant implies a wider one.
+Implication follows a subset of PostgreSQL's `predtest.c`. A condition implies itself. An AND implies its operands, and
+an operand implies its OR. A true condition on a value implies IS NOT NULL. A comparison with a constant implies a
+weaker comparison.
 """
 
 from __future__ import annotations
@@ -66,9 +67,9 @@ class BoundIndex:
     """The expressions of an index over a row as relation `REL`.
 
     Attributes:
-        parts: for each part of the key the expression, or None for a column.
-        where: the parts of the condition that AND joins.
-        contexts: in which each of `parts`, and at the end the condition, was bound: they know the values of its literals.
+        parts: the expression of each key part, or None for a column.
+        where: the conjuncts of the predicate.
+        contexts: the binding context of each part, then of the predicate. They hold the values of the literals.
         unique: whether no two stored rows share a key.
     """
 
@@ -119,11 +120,11 @@ def _bound(table: Table, text: str, dictionary: Dictionary) -> tuple[StatementCo
 
 
 class Matcher:
-    """Compares expressions of a statement, over a relation of it, with those of an index.
+    """Compares a statement's expressions over one relation with those of an index.
 
     Attributes:
-        pinned: slots of the statement's literals that comparisons have depended on.
-        decisive: those of them that were compared for equality: another value might decide otherwise.
+        pinned: the slots of the literals that were compared.
+        decisive: the subset that was compared for equality.
     """
 
     def __init__(self, context: StatementContext | None, rel: int) -> None:
@@ -133,14 +134,13 @@ class Matcher:
         self.decisive: set[int] = set()
 
     def pin(self, *, matched: bool) -> None:
-        """The plan depends on the literals that were compared; where nothing `matched`, on those only that another statement of the shape
-        is likely to have the wanted value of."""
+        """Pin the compared literals. If nothing `matched`, pin only the decisive ones."""
         if self.context is not None:
             for slot in self.pinned if matched else self.decisive:
                 self.context.slots[slot].pinned = True
 
     def same(self, mine: Any, other: Any, context: StatementContext | None) -> bool:
-        """Whether `mine` is what `other`, bound in `context`, is."""
+        """Whether `mine` equals `other`, which was bound in `context`."""
         if isinstance(mine, (Param, Const)):
             if not isinstance(other, (Param, Const)) or mine.type != other.type:
                 return False
@@ -159,7 +159,7 @@ class Matcher:
         return all(self.same(getattr(mine, name), getattr(other, name), context) for name in names)
 
     def implies(self, conditions: Sequence[Expr], wanted: Expr, context: StatementContext | None) -> bool:
-        """Whether rows for which all `conditions` are true fulfil `wanted`, a condition bound in `context`."""
+        """Whether `conditions` imply `wanted`, which was bound in `context`."""
         if isinstance(wanted, Logical):
             combine = all if wanted.op == "and" else any
             if combine(self.implies(conditions, part, context) for part in wanted.args):

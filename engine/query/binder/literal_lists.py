@@ -1,4 +1,4 @@
-"""Binding of long runs of literals (`runs`): extends the bound first item or sample rows to the whole run."""
+"""Binds long literal lists (`parser.literal_lists`) by extending the first item or the sample rows."""
 
 from __future__ import annotations
 

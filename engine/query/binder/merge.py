@@ -1,4 +1,4 @@
-"""Binding of MERGE (PostgreSQL's manual, MERGE): the join of source and target, and what each WHEN does with its rows."""
+"""Binds MERGE: the join of source and target, and the action of each WHEN clause."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from exdbsql.schema.model.table import Table
 
 @dataclass(slots=True)
 class MergeBinder:
-    """Binds one MERGE with the means of `changes`."""
+    """Binds one MERGE, using the DML binder `changes`."""
 
     changes: ChangeBinder
 

@@ -1,4 +1,7 @@
-"""ORDER BY and DISTINCT ON: keys by position, by output name, or by expression; the last become hidden output columns."""
+"""Binds the keys of ORDER BY and DISTINCT ON.
+
+A key is a position, an output name or an expression. Expressions become hidden output columns.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +34,7 @@ class OrderBinder:
         return [self._key(item, self._place(item, binder, outputs), True) for item in order.expressions]
 
     def numbered(self, keys: list[OrderColumn], outputs: Sequence[Output]) -> list[OrderColumn]:
-        """The keys with the nullability that the outputs have in the end; a key that comes again sorts nothing."""
+        """The keys with the final nullability of the outputs and without duplicates."""
         out: dict[int, OrderColumn] = {}
         for k in keys:
             nullable = outputs[k.index].expr.nullable
@@ -62,7 +65,7 @@ class OrderBinder:
     def distinct_on(
         self, distinct: exp.Distinct | None, binder: ExpressionBinder, outputs: list[Output]
     ) -> tuple[int, ...] | None:
-        """Places of the keys of DISTINCT ON; None where there is none."""
+        """The positions of the DISTINCT ON keys, or None without that clause."""
         if distinct is None:
             return None
         self.context.only(distinct, ("on",), "DISTINCT")

@@ -1,8 +1,7 @@
-"""Binding of queries: SELECT, VALUES, set operations, WITH; and of FROM.
+"""Binds queries: SELECT, VALUES, set operations and WITH.
 
-The order is SQL's logical one: FROM gives the scope, WHERE filters, GROUP BY and aggregates make groups, HAVING filters those,
-the select list projects, then DISTINCT, ORDER BY, LIMIT. The result is a plan that is right as it stands; the rules only
-make it faster.
+Clauses are bound in logical order: FROM, WHERE, GROUP BY and aggregates, HAVING, the select list, DISTINCT, ORDER BY,
+LIMIT. The resulting plan is correct without optimization.
 """
 
 from __future__ import annotations
@@ -63,19 +62,19 @@ _SELECT_PARTS = (
 
 @dataclass(frozen=True, slots=True)
 class CommonTable:
-    """A common table expression in sight."""
+    """A common table expression that is in scope."""
 
     number: int
     columns: tuple[OutputColumn, ...]
     table_rel: int | None = None
 
     def scan(self, rel: int, alias: str) -> Plan:
-        """A use of it in FROM."""
+        """The plan node for a reference in FROM."""
         return CteScan(rel, self.number, alias, len(self.columns), self.table_rel)
 
 
 class QueryBinder:
-    """Binds queries; `ctes` are the common table expressions in sight, by name."""
+    """Binds queries. `ctes` holds the common table expressions in scope, by name."""
 
     def __init__(self, context: StatementContext, ctes: dict[str, CommonTable] | None = None) -> None:
         self.context = context

@@ -1,19 +1,20 @@
-"""SELECT ... FOR UPDATE, where nobody waits for a lock: the rows that it gives count as changed by the transaction.
+"""Implements SELECT ... FOR UPDATE without blocking, by treating the selected rows as updated.
 
-So another transaction that changes one of them, or selects it FOR UPDATE, and commits first, makes this one lose with a ConflictError at its
-commit; and the other way round. That is what a program wants of the lock: what it has read is still so when it commits. The statement is
-bound as if it had been written as a query beside changes that leave the rows as they are::
+If two transactions update a row or select it FOR UPDATE, the first to commit wins and the other gets a ConflictError.
+The selected rows are therefore unchanged when a commit succeeds. The statement is rewritten to include an update that
+changes no value::
 
     WITH chosen AS (UPDATE t SET c = c WHERE key IN (SELECT key FROM the query)) the query
 
-SKIP LOCKED and NOWAIT ask in between for each row, in the order of the query and no further than its LIMIT, whether another
-transaction has it (:mod:`exdbsql.engine.txn.row_claims`); the query then gives the rows that were kept, whatever others do meanwhile::
+SKIP LOCKED and NOWAIT try to claim each row (:mod:`exdbsql.engine.txn.row_claims`), in the order of the query and up to
+its LIMIT. The query then returns the claimed rows, regardless of concurrent transactions::
 
     WITH chosen AS (UPDATE t SET c = c WHERE key IN (SELECT key FROM (the query) WHERE claimed(key) LIMIT n) RETURNING key)
     the query AND key IN (SELECT key FROM chosen)
 
-FOR NO KEY UPDATE asks for less than FOR UPDATE. FOR SHARE and FOR KEY SHARE are left out, as are DISTRIBUTED
-tables, whose unchanged rows would travel, and what PostgreSQL refuses: grouped queries, the nullable side of an outer join.
+FOR NO KEY UPDATE is weaker and is treated as FOR UPDATE. FOR SHARE and FOR KEY SHARE are not supported. Neither are
+DISTRIBUTED tables, because their unchanged rows would be sent to other nodes. As in PostgreSQL, grouped queries and the
+nullable side of an outer join are rejected.
 """
 
 from __future__ import annotations
@@ -253,7 +254,10 @@ def _column(name: str, table: str) -> exp.Column:
 
 
 class Claim(exp.Expression):
-    """Whether the transaction gets the row of a table (`this`) with a primary key (`expressions`); without `skips` an error where not."""
+    """A condition that claims the row of table `this` with the primary key `expressions`.
+
+    A failed claim is false with `skips`, and an error otherwise.
+    """
 
     arg_types: ClassVar = {"this": True, "expressions": True, "skips": True}
 

@@ -1,6 +1,6 @@
-"""Row values: ``(a, b) < (c, d)``, ``= (SELECT ...)``, IN, ANY, IS NULL, IS DISTINCT FROM (PostgreSQL's manual, section 9.24).
+"""Binds row comparisons: ``(a, b) < (c, d)``, ``= (SELECT ...)``, IN, ANY, IS NULL and IS DISTINCT FROM.
 
-A row never becomes a value of its own: what meets it takes it apart, column by column.
+There is no row type. Each operation is expanded column by column. See PostgreSQL's manual, section 9.24.
 """
 
 from __future__ import annotations

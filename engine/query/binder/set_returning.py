@@ -1,4 +1,4 @@
-"""Binding of set-returning functions: in select lists, where they repeat the row, and in FROM."""
+"""Binds set-returning functions in select lists and in FROM."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class SetCalls:
     calls: list[Expr] = field(default_factory=list)
 
     def add(self, node: exp.Expr, call: Call, found: Resolved) -> Expr:
-        """The column that one call becomes."""
+        """Register a call and return its result column."""
         if len(found.columns) != 1:
             raise self.context.unsupported(node, f"{call.name} outside of FROM")
         if any(isinstance(a, Column) and a.rel == self.rel for a in call.args):

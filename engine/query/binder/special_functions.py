@@ -1,4 +1,4 @@
-"""Functions whose arguments or results no signature describes: rows as arguments, named arguments, types as values, the clock."""
+"""Binds functions that no signature describes: those that use rows, named arguments, types or the clock."""
 
 from __future__ import annotations
 

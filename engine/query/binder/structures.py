@@ -1,4 +1,4 @@
-"""Binding of what has structure: arrays, subscripts, the operators of arrays and documents, ANY and ALL, periods, time zones."""
+"""Binds arrays, subscripts, array and JSON operators, ANY and ALL, OVERLAPS and AT TIME ZONE."""
 
 from __future__ import annotations
 

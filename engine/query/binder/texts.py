@@ -1,4 +1,4 @@
-"""Binding of what texts have a syntax of their own for: patterns, TRIM, padding, concatenation."""
+"""Binds string operations with special syntax: pattern matching, TRIM, padding and concatenation."""
 
 from __future__ import annotations
 

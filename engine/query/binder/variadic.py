@@ -1,4 +1,4 @@
-"""``f(a, VARIADIC array)``: the elements of an array as the last arguments of a function that takes any number of them."""
+"""Binds ``f(a, VARIADIC array)``, which passes an array's elements as the last arguments."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Whole rows of FROM, named by their table: ``t IS NULL``, ``count(t)``, ``(t).column``, ``row_to_json(t)``, ``json_agg(t)``.
+"""Binds whole-row references: ``t IS NULL``, ``count(t)``, ``(t).column``, ``row_to_json(t)``, ``json_agg(t)``.
 
-A row never becomes a value of its own (see `bind_rows`): it is taken apart into its columns, or made into a document at once. What
-would need it as a value, ``SELECT t FROM t``, is refused by name.
+There is no row type (see `rows`). A reference is expanded into columns or converted directly to JSON. Other uses, such
+as ``SELECT t FROM t``, are reported as unsupported.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""Binding of window functions: the function, its window (named or written out), its frame.
+"""Binds window function calls, window definitions and frames.
 
-Each call becomes a column of a new relation; what it is made of may use groups and aggregates, as windows come after them.
+Each call becomes a column of a new relation. Windows are evaluated after grouping, so they may use aggregates.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ class WindowCalls:
     calls: list[WindowCall] = field(default_factory=list)
 
     def define(self, windows: list[exp.Window]) -> None:
-        """Take the WINDOW clause."""
+        """Register the definitions of the WINDOW clause."""
         for window in windows:
             name = name_of(window.this)
             if name in self.named:
@@ -64,7 +64,7 @@ class WindowCalls:
             self.named[name] = window
 
     def add(self, outer: ExpressionBinder, node: exp.Window) -> Expr:
-        """The column that one call becomes."""
+        """Register a call and return its result column."""
         self.context.only(node, ("this", "partition_by", "order", "spec", "alias", "over"), "OVER")
         inner = ExpressionBinder(self.context, outer.scope, outer.queries, "window function arguments", self.grouping)
         spec = self._spec(inner, node, ())

@@ -1,7 +1,7 @@
-"""Binding of WITH: common tables, recursive ones, those that use columns of an outer query, and those that change tables.
+"""Binds common table expressions (CTEs), including recursive, correlated and data-modifying ones.
 
-A common table is computed once, whether MATERIALIZED is said or not; one that nothing uses is not computed, unless it changes
-a table. Left out: SEARCH and CYCLE, recursion through several tables.
+A CTE is computed once, with or without MATERIALIZED. An unreferenced CTE is computed only if it modifies data. SEARCH,
+CYCLE and mutual recursion are not supported.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ class BoundTable:
 
 @dataclass(slots=True)
 class CommonTables:
-    """Binds one WITH for the queries of `outer`; `changes` binds a statement that changes a table, where that is allowed."""
+    """Binds a WITH clause for `outer`. `changes` binds data-modifying statements if they are allowed."""
 
     outer: QueryBinder
     bind_change: Callable[[exp.Expr, QueryBinder], Any] | None = None
@@ -66,7 +66,7 @@ class CommonTables:
         )
 
     def tables(self, with_: exp.With, parent: Scope | None) -> QueryBinder:
-        """A binder of queries that see the tables; they are in `made`."""
+        """Bind the common table expressions into `made`, and return a query binder that has them in scope."""
         order = with_.args.get("search")
         if order is not None:
             kind = str(order.args["kind"])  # CYCLE; of SEARCH the order, DEPTH or BREADTH

@@ -1,7 +1,7 @@
-"""Numbers of objects (oid), as ``pg_catalog`` joins by them.
+"""Assigns the object identifiers (OIDs) of ``pg_catalog``.
 
-Built-in types have PostgreSQL's numbers. Everything else has one that follows from its kind and name alone, so that it is the same on all
-nodes and in each session, and stays as long as the name does.
+Built-in types have PostgreSQL's OIDs. Any other OID is derived from the object's kind and name. It is the same on all
+nodes and in all sessions until the object is renamed.
 """
 
 from __future__ import annotations

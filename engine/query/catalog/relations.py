@@ -1,6 +1,6 @@
-"""The relations of ``pg_catalog``: their rows, made from the dictionary.
+"""Builds the relations of ``pg_catalog`` from the dictionary.
 
-Those of things that exdbsql does not have (triggers, policies, partitions) are there and empty, as the queries of tools join them.
+Relations for unsupported features (triggers, policies, partitions) exist and are empty, because tools join them.
 """
 
 from __future__ import annotations

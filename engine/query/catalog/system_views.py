@@ -1,8 +1,7 @@
-"""What tools ask of the catalog: a part of ``information_schema`` and of ``pg_catalog``, made from the dictionary.
+"""Builds a subset of ``information_schema`` and ``pg_catalog`` from the dictionary.
 
-Each is a relation whose rows are written out when a statement is bound. A statement belongs to the dictionary that it was bound
-for, so the rows are never out of date. Columns that would say the same of everything, and of things that exdbsql does not have,
-are left out.
+The rows are computed when a statement is bound. A statement is valid for one dictionary only, so they are never stale.
+Constant columns and columns for unsupported features are omitted.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Source of grouping: the members of each group in a list, then each aggregate over the list by one call that loops in C."""
+"""Generates code for grouping. Each group is a list, and each aggregate is one call that loops over it in C."""
 
 from __future__ import annotations
 
@@ -140,7 +140,7 @@ class AggregateCompiler:
         return self.call(call, members, pattern, frame)
 
     def call(self, call: AggregateCall, members: str, pattern: str, frame: Frame) -> str:
-        """Source of one aggregate over `members`, of which `pattern` is one."""
+        """Source of one aggregate over `members`. `pattern` is the loop target."""
         compiler = self.streams.expressions(frame)
         if any(a.known_type.name == NUMERIC.name for a in call.args):
             self.module.numeric = True
@@ -212,7 +212,7 @@ class AggregateCompiler:
 
 
 class ColumnTotals:
-    """Source of aggregates over a whole table, each over the list of its column; a filter cuts the lists first."""
+    """Generates whole-table aggregates over column lists. Filters are applied to the lists first."""
 
     def __init__(self, aggregates: AggregateCompiler, found: ColumnScan, frame: Frame) -> None:
         self.aggregates = aggregates

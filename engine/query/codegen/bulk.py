@@ -1,4 +1,4 @@
-"""The fast paths of statements that run for many rows of parameters at once."""
+"""Selects the fast path for a statement that is executed with many parameter rows."""
 
 from __future__ import annotations
 

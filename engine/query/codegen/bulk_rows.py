@@ -1,12 +1,12 @@
-"""Source of what makes rows of a table from many rows of parameters: the first half of a bulk insert.
+"""Generates the function that converts parameter rows to table rows for a bulk INSERT.
 
     rows_of(literals, rows of parameters) -> rows of the table, or None
 
-Most programs hand over tuples that are rows already: of the right classes, in range, in the order of the columns. One loop finds that
-out, and then they are stored as they are. Otherwise each value goes through its conversion. None means, as in the other
-fast paths, that the general path has to be taken: it also makes the error messages, with the parameter's number.
+Usually the parameters are tuples with the right types, ranges and column order. One loop verifies this, and the tuples
+are stored unchanged. Otherwise each value is converted. None selects the general path, which also reports errors with
+the parameter's number.
 
-The rows then go to the transaction as one batch, whose checks (keys, uniqueness) are the engine's.
+The transaction receives the rows as one batch and checks keys and uniqueness.
 """
 
 from __future__ import annotations
@@ -46,11 +46,13 @@ class BulkInsert:
     store: TableStore
 
     def run(self, transaction: Transaction, literals: tuple[Any, ...], parameters: Sequence[Any]) -> int | None:
-        """Insert them as one statement; how many, or None where nothing was done and the general path has to be taken.
+        """Insert the rows as one statement and return their count.
+
+        None means that nothing was changed and the general path is required.
 
         Raises:
-            IntegrityError: the rows do not fit with those that are there; the statement is undone.
-            OperationalError: as a transaction's writes.
+            IntegrityError: a constraint is violated. The statement is rolled back.
+            OperationalError: as for any write of a transaction.
         """
         try:
             rows = self.rows_of(literals, parameters)

@@ -1,12 +1,12 @@
-"""Source of what makes new rows of a table from many rows of parameters: the first half of an UPDATE by key for each of them.
+"""Generates the function that computes the new rows of a bulk UPDATE by key.
 
     changes_of(literals, rows of parameters, find) -> {key: new row}, or None
 
-`find` gives the row of each of a list of keys, or None, as the transaction sees it. One statement after the other would do the same as all
-at once where no key comes twice and nobody looks in between: so the columns that are set belong to no unique index, no computed one and no
-foreign key. None means, as in the other fast paths, that the general path has to be taken, which also makes the error messages.
+`find` returns the visible row, or None, for each of a list of keys. A batch equals separate statements only if no key
+repeats and no intermediate state is observed. The updated columns must therefore not belong to a unique index, a
+computed index or a foreign key. None selects the general path, which also reports errors.
 
-The rows then go to the transaction as one batch.
+The transaction receives the rows as one batch.
 """
 
 from __future__ import annotations
@@ -52,10 +52,12 @@ class BulkUpdate:
     store: TableStore
 
     def run(self, transaction: Transaction, literals: tuple[Any, ...], parameters: Sequence[Any]) -> int | None:
-        """Change them as one statement; how many, or None where nothing was done and the general path has to be taken.
+        """Update the rows as one statement and return their count.
+
+        None means that nothing was changed and the general path is required.
 
         Raises:
-            OperationalError: as a transaction's writes.
+            OperationalError: as for any write of a transaction.
         """
         if len(parameters) < WORTH_IT:
             return None

@@ -1,7 +1,7 @@
-"""Source of INSERT, UPDATE and DELETE.
+"""Generates code for INSERT, UPDATE and DELETE.
 
-All rows are computed before the first is written, so that a statement never sees its own changes; then each new row is tested
-against NOT NULL and CHECK, then written; `end_statement` tests uniqueness.
+All rows are computed before the first is written, so a statement never sees its own changes. Each new row is checked
+against NOT NULL and CHECK before it is written. `end_statement` checks uniqueness.
 """
 
 from __future__ import annotations
@@ -49,9 +49,9 @@ class ChangeCompiler:
         self.writes: list[str] = []
 
     def compile(self, bound: BoundStatement) -> str:
-        """Adds the lines of the statement; gives source of its result.
+        """Add the statement's lines and return the source of its result.
 
-        What its parts read is read, and what they give computed, before anything is written.
+        All parts of the statement are evaluated before anything is written.
         """
         for number, part in bound.tables:
             if isinstance(part, Plan):

@@ -1,8 +1,7 @@
-"""A scan that reads only the columns that it needs: ``for price, grp in zip(prices, grps)`` in place of ``for item in items``.
+"""Generates columnar scans, such as ``for price, grp in zip(prices, grps)``.
 
-The lists of columns come from the transaction (:mod:`exdbsql.engine.mvcc.scan_cache`), made once and kept while the table does not change, and
-a loop over them touches the values alone. It pays where few columns are wanted of many rows: aggregates, DISTINCT,
-projections of a whole table. Where a row is wanted as a row, it is not for that.
+The column lists are cached until the table changes (:mod:`exdbsql.engine.mvcc.scan_cache`). A columnar scan suits
+aggregates, DISTINCT and projections that read few columns of many rows. It cannot supply whole rows.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Constant folding: what is the same for all rows of a statement is computed once, before the loops.
+"""Constant folding: evaluates row-independent expressions once, before the loops.
 
-Literals are parameters of a statement's function (`lexical`), so ``10 * 60`` cannot be computed when it is planned, but when it begins to run.
-An expression that fails, such as a division by zero, fails only where a row asks for it: so the error is kept back, and comes
-when the expression is computed again in its place.
+Literals are parameters of the generated function (`lexical`), so ``10 * 60`` is folded at the start of execution. An
+error such as division by zero must occur only if a row needs the value. Folding therefore suppresses the error, and the
+expression is evaluated again where it is used.
 """
 
 from __future__ import annotations

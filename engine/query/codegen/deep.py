@@ -1,8 +1,8 @@
-"""Source of expressions that are too deep or too long to be one expression of Python: functions of their own.
+"""Moves expressions that are too deep or too long for Python into separate functions.
 
-Python's parser takes 200 brackets within each other, and a level of SQL needs several. So where an expression is `MOST_LEVELS` deep, what is
-below goes into a function that is called in its place; it is evaluated when it would have been. A long chain of operators
-(`Fold`) becomes a function of one line for each operator.
+Python's parser allows 200 nested brackets, and one SQL level needs several. A subexpression at depth `MOST_LEVELS`
+becomes a function call, which preserves the order of evaluation. A `Fold` becomes a function with one line per
+operator.
 """
 
 from __future__ import annotations

@@ -1,11 +1,11 @@
-"""Source of expressions, in three modes, so that three-valued logic costs little.
+"""Generates code for expressions, in three modes that make three-valued logic cheap.
 
-``value`` gives SQL's value, None for NULL. ``true`` gives source that is truthy exactly where SQL says TRUE, ``false`` where it
-says FALSE: a filter needs only ``true``, NOT turns one into the other, and in both NULL needs no value of its own. Where an operand
-cannot be NULL, no test is made.
+``value`` produces the SQL value, with None for NULL. ``true`` produces code that is truthy exactly when the value is
+TRUE, and ``false`` when it is FALSE. A filter needs only ``true``, and NOT swaps the two modes. Operands that cannot be
+NULL are not tested.
 
-Assignment expressions name operands that are used twice. Python forbids them in the iterable of a comprehension; whoever
-puts source there moves it into a function first (`streams`).
+Assignment expressions name operands that are used twice. Python forbids them in the iterable of a comprehension, so
+`streams` moves such code into a function.
 """
 
 from __future__ import annotations

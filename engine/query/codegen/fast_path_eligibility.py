@@ -1,7 +1,7 @@
-"""What the fast paths may take: tables without constraints that they do not know, expressions that cannot fail, block or call back.
+"""Decides which tables and expressions the fast paths accept.
 
-A fast path replaces a general path that others extend. So it names what it knows, and refuses everything else: a new kind of
-constraint, a new field of a statement, a new expression makes a statement not plain until somebody has thought about it here.
+An accepted expression cannot fail, block or call user code. The checks are allowlists: a new kind of constraint,
+statement field or expression takes the general path until it is added here.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A function that counts the rows of a list for which conditions are true: the filters of a scan, tried on a sample."""
+"""Generates a function that counts the sample rows that pass a scan's filters."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Source of exact sums over a table whose numerics have a fixed number of decimals: they are added and multiplied as integers.
+"""Generates exact sums of fixed-scale numerics with integer arithmetic.
 
-``sum(price * (1 - discount))`` with two decimals each is a sum of integers in units of the fourth decimal, which becomes a numeric at the end:
-the same to the last digit, and several times faster. Whether the integers are there is known when the statement runs
-(:mod:`exdbsql.engine.mvcc.fixed_point`), so both ways are generated, and the other is that of any aggregate.
+With two decimals per column, ``sum(price * (1 - discount))`` is an integer sum in units of 0.0001. Converting it to
+numeric at the end gives the same digits and is faster. Whether integer columns are available is known only at run time
+(:mod:`exdbsql.engine.mvcc.fixed_point`), so the general path is generated too.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class _Bound(NamedTuple):
 
 
 class FixedPoint:
-    """An Aggregate over a whole table, whose calls are sums and means of such numerics, and counts."""
+    """Generates a whole-table Aggregate that consists of counts, and sums and averages of fixed-scale numerics."""
 
     def __init__(self, aggregates: AggregateCompiler, plan: Aggregate, found: ColumnScan, frame: Frame) -> None:
         self.aggregates = aggregates
@@ -85,7 +85,7 @@ class FixedPoint:
 
     @classmethod
     def of(cls, aggregates: AggregateCompiler, plan: Aggregate, frame: Frame) -> FixedPoint | None:
-        """What generates the aggregate in this way; None where it is not possible."""
+        """The generator for an aggregate, or None if fixed-point arithmetic does not apply."""
         found = column_scan(plan.child, (plan.keys, plan.calls), _MOST_COLUMNS)
         if found is None or not all(map(_is_fit, plan.calls)) or not any(call.args for call in plan.calls):
             return None

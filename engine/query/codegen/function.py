@@ -1,4 +1,4 @@
-"""The whole function: head (parameters, clock), lines, result; compiled, with a name that tracebacks show."""
+"""Assembles and compiles a generated function, and names it for tracebacks."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Source of pipelined rows nodes (see `pipelining`). Each gives an iterator that is read once."""
+"""Generates single-use iterators for pipelined rows nodes (see `rules.pipelining`)."""
 
 from __future__ import annotations
 

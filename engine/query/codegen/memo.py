@@ -1,11 +1,11 @@
-"""Subqueries with outer references remember what they gave: once for each combination of the outer values that they look at.
+"""Memoizes correlated subqueries by the outer values that they use.
 
-``(SELECT avg(b.x) FROM b WHERE b.g = a.g)`` looks at ``a.g`` alone. Where a hundred thousand rows of a share a hundred values of g, it is worked
-out a hundred times, as a join with the grouped table would, and without the cost of groups that nobody asks for.
+``(SELECT avg(b.x) FROM b WHERE b.g = a.g)`` is evaluated once per distinct ``a.g``. Unlike a join with the grouped
+table, this computes no unused groups.
 
-Left alone are subqueries with functions that need not give the same twice (random, nextval, functions of the program), and those
-that look at values which cannot be a key of a dictionary, or which are equal without being the same (1.0 and 1.00). What is
-remembered is let go at `MOST` entries, so that a large outer table whose values are all different costs no more than that.
+A subquery is not memoized if it calls volatile or user-defined functions. The same applies if its outer values are
+unhashable, or can be equal without being identical (1.0 and 1.00). The cache is cleared at `MOST` entries to bound its
+memory.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The function under construction: its globals, its lines, the names given so far, and frames for functions nested in it."""
+"""The state of a function being generated: globals, lines, identifiers and the frames of nested functions."""
 
 from __future__ import annotations
 
@@ -68,9 +68,9 @@ class Module(Namespace):
 
 @dataclass(slots=True)
 class Frame:
-    """A function: its lines, and the variables under which it has relations, or single columns (relation, position) of them.
+    """The lines of one function, and its variables for relations and for columns (relation, position).
 
-    `accumulator` is the variable of what a chain of operators has come to.
+    `accumulator` is the variable that holds the intermediate result of a `Fold`.
     """
 
     module: Module

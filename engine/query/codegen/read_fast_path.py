@@ -1,16 +1,15 @@
-"""Source of the fast path of small reads: one row by key, the rows of an index value, a narrow range.
+"""Generates the fast path for small reads: one row by key, one index value or a narrow range.
 
-Such a query costs about a microsecond, and most of that is the way there: binding, a transaction, its methods. The fast path
-is one function that does all of it for the plain case, and gives None where the case is not plain: then the statement runs
-the general path, which also makes every error message. It is
+Parameter binding and transaction setup dominate the cost of such a query. The fast path replaces them with one
+function. None selects the general path, which also reports all errors.
 
     read(literals, parameters, snapshot) -> rows or None
 
-and follows the protocol of :mod:`exdbsql.engine.mvcc.table`: read the newest rows with atomic calls, and look at `changed_at`
-*afterwards*. What it gives is what `snapshot` sees. The snapshot need not be registered: nothing older than the newest rows is
-ever asked for. Whoever calls it answers for the rest: no own writes, nobody who keeps account of reads.
+The function follows the protocol of :mod:`exdbsql.engine.mvcc.table`: it reads the newest rows with atomic calls and
+checks `changed_at` *afterwards*. It returns the rows visible to `snapshot`. The snapshot need not be registered,
+because older versions are never read. The caller must have no uncommitted writes and must not track reads.
 
-Only expressions that cannot fail and look at nothing but the row are taken: columns, parameters, comparisons, logic.
+Only columns, parameters, comparisons and logical operators are accepted, because they cannot fail.
 """
 
 from __future__ import annotations

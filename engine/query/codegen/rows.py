@@ -1,4 +1,4 @@
-"""Source of rows nodes: projections, sorting, limits, duplicates, set operations. Each gives source of a list of tuples."""
+"""Generates lists of tuples for rows nodes: projection, sorting, LIMIT, DISTINCT and set operations."""
 
 from __future__ import annotations
 

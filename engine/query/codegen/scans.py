@@ -1,4 +1,4 @@
-"""Source of scans: the loop over the rows that an access path finds, and the tests of what it leaves to be tested."""
+"""Generates code for scans: the loop over an access path and its residual filters."""
 
 from __future__ import annotations
 

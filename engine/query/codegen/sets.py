@@ -1,4 +1,4 @@
-"""Source of set-returning functions, in FROM and in select lists, and of grouping sets."""
+"""Generates code for set-returning functions and grouping sets."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 
 class SetCompiler:
-    """Compiles the nodes of one module that make rows of values, and groups of several kinds."""
+    """Compiles the set-returning functions and grouping sets of one module."""
 
     def __init__(self, module: Module, streams: StreamCompiler) -> None:
         self.module = module
@@ -59,7 +59,7 @@ class SetCompiler:
         return f"({code} or EMPTY)" if call.nullable else code
 
     def project(self, plan: ProjectSet, frame: Frame) -> list[str]:
-        """Clauses of set-returning functions in a select list: they advance side by side."""
+        """Clauses for the set-returning functions of a select list, which advance in lockstep."""
         clauses = self.streams.stream(plan.child, frame)
         code = self._rows(plan, (1,) * len(plan.calls), frame)
         rows = self.streams.iterable(code, plan.calls, frame)
@@ -95,7 +95,7 @@ class SetCompiler:
         return f"[({', '.join([*values, str(mask)])},) for group in {rows}]"
 
     def gathered_rows(self, plan: Gathered) -> list[str]:
-        """Clauses over rows that were gathered before."""
+        """Clauses over materialized rows."""
         return self.gathered[plan.child]
 
 

@@ -1,8 +1,8 @@
-"""Source of streams: the clauses of a comprehension that walk over the rows of scans, joins, filters and groups.
+"""Generates comprehension clauses for scans, joins, filters and groups.
 
-`stream` adds what must be there before the loops to the frame, gives variables to the relations of the node, and returns the clauses.
-A side of a join that does not depend on the other is gathered first (into a hash table by its keys, or a list); one that
-does (an index look-up, LATERAL) stands inside the loops.
+`stream` adds setup lines to the frame, assigns variables to the node's relations and returns the clauses. An
+independent join input is materialized first, as a hash table or a list. A dependent input (an index lookup or LATERAL)
+is evaluated inside the loops.
 """
 
 from __future__ import annotations

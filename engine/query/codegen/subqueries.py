@@ -1,7 +1,7 @@
-"""Source of subqueries in expressions.
+"""Generates code for subqueries in expressions.
 
-One without outer references is computed once, before the loops. One with outer references becomes a function of the rows that
-it refers to, defined before the loops; hash tables that it needs are built once, outside of it.
+An uncorrelated subquery is evaluated once, before the loops. A correlated subquery becomes a function of its outer
+rows. Its hash tables are built once, outside that function.
 """
 
 from __future__ import annotations

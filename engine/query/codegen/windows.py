@@ -1,6 +1,6 @@
-"""Source of window functions: one object for each partition and order (:mod:`exdbsql.engine.query.runtime.windows`), one list for each call.
+"""Generates code for window functions: one `Windowed` per partitioning and order, and one list per call.
 
-Over a table as it is, everything is lists of columns; over other streams the rows are gathered first.
+A plain table scan is processed as column lists. Other inputs are materialized first.
 """
 
 from __future__ import annotations
@@ -84,12 +84,12 @@ class WindowColumns:
     lists: dict[tuple[int, int], str]
 
     def bare(self, wanted: Sequence[Expr]) -> list[str] | None:
-        """The lists of `wanted`, where that is columns alone."""
+        """The column lists for `wanted`, if it consists only of columns."""
         columns = [e for e in wanted if isinstance(e, Column) and (e.rel, e.index) in self.lists]
         return [self.lists[e.rel, e.index] for e in columns] if len(columns) == len(wanted) else None
 
     def enter(self, frame: Frame) -> list[str]:
-        """The clause that walks over the rows; `frame` knows the variables from now on."""
+        """Return the loop clause and register its variables in `frame`."""
         variables = {key: frame.module.name("value") for key in self.lists}
         frame.columns.update(variables)
         return [f"for {', '.join(variables.values())}, in zip({', '.join(self.lists.values())})"]

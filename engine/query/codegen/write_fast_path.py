@@ -1,18 +1,18 @@
-"""Source of the fast path of a statement that changes one row by its key, and is a transaction of its own.
+"""Generates the fast path for a statement that changes one row by key.
 
-It is the counterpart of :mod:`exdbsql.engine.query.codegen.read_fast_path`, and works the same way: one function that does
-everything for the plain case, and gives None, before anything has changed, where the general path has to be taken. It is
+As in `read_fast_path`, one function does all the work. It returns None, before changing anything, to select the general
+path. In autocommit mode it has this form:
 
     write(literals, parameters, database) -> 0, 1 or None
 
-There is another form for a statement that begins a transaction, which goes on after it. It notes the change instead of committing it:
+For the first statement of a transaction, it records the change without committing it:
 
     write(literals, parameters, database) -> a SingleChange, its snapshot registered, or None
 
-The newest row is read under the commit lock, changed, and committed by :mod:`exdbsql.engine.txn.single_row`. Under a lock
-nothing may run that takes long or may call back, so only expressions are taken that look at the row and the parameters, and
-simple arithmetic. A table is plain where nothing but types, NOT NULL, CHECK, keys and indexes has a say in a change of its rows;
-a constraint that this module has never heard of makes it not plain.
+The newest row is read and changed under the commit lock, and :mod:`exdbsql.engine.txn.single_row` commits it. Code
+under that lock must be short and must not call user code. Expressions may therefore use only the row, parameters and
+simple arithmetic. The table may have only types, NOT NULL, CHECK, keys and indexes. Any other constraint selects the
+general path.
 """
 
 from __future__ import annotations

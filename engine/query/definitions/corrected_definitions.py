@@ -1,4 +1,4 @@
-"""Whether a definition depends on the version of the coercion rules (:mod:`exdbsql.schema.base.coercion_rules`)."""
+"""Detects DDL whose result depends on the version of :mod:`exdbsql.schema.base.coercion_rules`."""
 
 from exdbsql.engine.query.binder.definitions import binds_differently, is_corrected
 from exdbsql.schema.errors import Error

@@ -1,7 +1,7 @@
-"""The expressions of definitions, bound when they are made: what is wrong in one is said by CREATE and ALTER, not by the first INSERT.
+"""Validates the expressions of definitions, so that CREATE and ALTER report errors before the first INSERT.
 
-Defaults, CHECK constraints, generated columns, and the expressions and conditions of indexes. What is computed once and kept (a generated
-column, an index) must come out the same each time and on every node, so nothing volatile may be in it.
+This covers defaults, CHECK constraints, generated columns, and index expressions and predicates. Generated columns and
+indexes store their values, which must be the same on every node. They must not be volatile.
 """
 
 from __future__ import annotations

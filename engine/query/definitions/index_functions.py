@@ -1,6 +1,6 @@
-"""The functions of partial indexes and of indexes over expressions: from a row to its value in the index.
+"""Compiles the key functions of partial indexes and expression indexes.
 
-The engine asks for one when such an index is made (:mod:`exdbsql.engine.mvcc.computed_index`).
+:mod:`exdbsql.engine.mvcc.computed_index` requests one when it creates such an index.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""The expressions of a table's definition as Python functions of a row: constraints, generated columns, defaults, conversions.
+"""Compiles a table's constraints, generated columns, defaults and conversions to functions of a row.
 
-Statements have these compiled into their own functions. What changes rows without a statement of its own needs them alone: the
-actions of foreign keys, ALTER TABLE over the rows that are there, indexes over expressions.
+Statements inline these expressions. Foreign key actions, ALTER TABLE and expression indexes need them as separate
+functions.
 """
 
 from __future__ import annotations

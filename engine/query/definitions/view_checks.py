@@ -1,4 +1,4 @@
-"""Whether the queries of views can be bound: what CREATE VIEW asks, and every statement that may take something from under one."""
+"""Checks that views still bind after CREATE VIEW or a change to the objects that they use."""
 
 from exdbsql.engine.query.binder.definitions import check_view
 from exdbsql.schema.base.coercion_rules import bind_stored

@@ -1,6 +1,8 @@
-"""The table of aggregate functions: which result type for which argument, and the runtime function that computes it.
+"""Resolves built-in aggregates to their result types and code templates.
 
-Generated code collects a group's values in a list, without NULLs, and gives it to the function, so that the loop runs in C.
+Generated code collects a group's values in a list and passes it to a function, so that the loop runs in C. An
+`AggregateFunction` ignores NULLs. A `GeneralAggregate` also specifies argument types and NULL handling. It covers the
+array, JSON, bitwise, regression and ordered-set aggregates.
 """
 
 from collections.abc import Sequence
@@ -29,7 +31,7 @@ from exdbsql.schema.types.sql_types import (
 
 @dataclass(frozen=True, slots=True)
 class AggregateFunction:
-    """What a call of an aggregate with an argument of one type gives: its type, and the template over the list ``{0}``."""
+    """A resolved aggregate: its result type and its template over the list ``{0}``."""
 
     result: SqlType
     template: str
@@ -136,7 +138,7 @@ def _over_numbers(name: str, argument: SqlType) -> AggregateFunction | None:
 
 @dataclass(frozen=True, slots=True)
 class GeneralAggregate:
-    """What a call of one of these aggregates is; `args` are the types that its arguments become (None: as they are)."""
+    """A resolved aggregate with argument conversions and NULL handling. None in `args` means no conversion."""
 
     args: tuple[SqlType | None, ...]
     result: SqlType

@@ -1,4 +1,4 @@
-"""Functions that tools call beside the catalog, and that answer the same whatever the dictionary is."""
+"""System information functions whose results do not depend on the dictionary."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Which type results where types meet, and how a value gets from one type to another.
+"""Resolves common types and converts values between types.
 
-Numbers climb one ladder (smallint, integer, bigint, numeric, real, double precision), the types of characters become text,
-dates become timestamps. Everything else needs a cast. Explicit casts follow PostgreSQL's rounding (numeric half away from zero,
-floats half to even) and cut text to the length of a varchar(n).
+Numbers are promoted in the order smallint, integer, bigint, numeric, real, double precision. Character types become
+text, and dates become timestamps. Other conversions need a cast. As in PostgreSQL, explicit casts round numerics half
+away from zero, round floats half to even, and truncate text to the length of a varchar(n).
 """
 
 from collections.abc import Iterable

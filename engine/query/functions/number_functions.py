@@ -1,4 +1,4 @@
-"""Signatures of the functions of numbers that need more than a Python expression."""
+"""Signatures of the mathematical functions that `library` implements."""
 
 import math
 from typing import Any, Final

@@ -1,8 +1,8 @@
-"""The table of scalar functions and operators: signatures, result types, and the Python source of a call.
+"""The table of scalar functions and operators.
 
-A function is a row of data: its arguments' types, its result, and a template. To add one, add a row (and, where no Python
-expression says it, a function in `runtime`). Which overload a call means follows PostgreSQL's rule in short: the one whose
-types fit exactly, else the first that all arguments convert to implicitly; the order of the rows says which is preferred.
+Each entry has argument types, a result type and a Python template. To add a function, add an entry. If one Python
+expression is not enough, also add a function to `runtime`. `signatures` describes overload resolution, in which earlier
+entries are preferred.
 """
 
 from collections.abc import Iterator, Sequence

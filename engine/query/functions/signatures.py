@@ -1,8 +1,7 @@
-"""Signatures of functions: fixed types, polymorphic ones, any number of arguments; and which overload a call means.
+"""Function signatures (fixed, polymorphic and variadic) and overload resolution.
 
-The choice follows PostgreSQL's rule in short (manual, section 10.3): of the overloads that all arguments convert to implicitly,
-the one with the most exact matches; the order of the rows says which is preferred where that leaves several, as it does for
-literals of unknown type.
+Resolution is a simplified form of PostgreSQL's (manual, section 10.3). Among the overloads to which all arguments
+convert implicitly, the one with the most exact matches wins. Table order breaks ties, as for literals of unknown type.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ from exdbsql.schema.types.sql_types import DOUBLE, TEXT, SqlType, array_of
 
 
 class Poly(Enum):
-    """Polymorphic arguments and results, which stand for one type within a call; `ANY` for each its own."""
+    """Polymorphic types. Each resolves to one type per call, except `ANY`, which resolves per argument."""
 
     ELEMENT = "anyelement"
     ARRAY = "anyarray"

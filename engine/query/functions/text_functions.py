@@ -1,4 +1,4 @@
-"""Signatures of the functions of texts and bytes that need more than a Python expression."""
+"""Signatures of the string and binary string functions that `library` implements."""
 
 from typing import Any, Final
 

@@ -1,9 +1,9 @@
-"""Aggregates that a program made in Python: classes with ``step`` and ``finalize``, and for windows ``value`` and ``inverse``.
+"""Runs user-defined aggregates: classes with ``step`` and ``finalize``, and optionally ``value`` and ``inverse``.
 
-`finalize` ends an object: it is called once, and may change anything. So the frames of a window get an object each, and all
-rows of their frame, unless the class has the two methods that sqlite3's ``create_window_function`` knows: ``value()`` gives the result as it is
-now, and ``inverse(*arguments)`` takes the rows away that a frame leaves behind. Then one object goes through a partition,
-as long as no frame ends before the one before it did; without ``inverse``, as long as all of them begin at one row.
+``finalize`` is called once per instance and may destroy its state. By default each window frame therefore gets a new
+instance. As in sqlite3's ``create_window_function``, ``value()`` returns the current result and ``inverse(*arguments)``
+removes a row. With both, one instance serves a partition if the frame ends never move back. Without ``inverse``, all
+frames must also start at the same row.
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ from exdbsql.schema.types.sql_types import SqlType
 
 
 class Accumulator(Protocol):
-    """What an aggregate's class makes: takes the rows of a group one by one, then gives the result (as sqlite3 has it)."""
+    """The state of a user-defined aggregate for one group, with the interface of sqlite3."""
 
     def step(self, *values: Any) -> None:
-        """One row's arguments."""
+        """Add one row's arguments."""
 
     def finalize(self) -> Any:
         """The result of the group."""
@@ -32,16 +32,16 @@ Guard = Callable[[Callable[..., Any]], Callable[..., Any]]
 
 
 class UserAggregateRunner:
-    """Computes an aggregate of the program's from a list of a group's arguments.
+    """Computes a user-defined aggregate from the list of a group's arguments.
 
     Args:
-        make: the class, or what else makes objects.
-        width: how many arguments there are; of two and more, each row is a tuple.
-        guard: for whatever calls the program's code.
-        result: conversion of a result.
+        make: the class or factory of accumulators.
+        width: the number of arguments. With two or more, each row is a tuple.
+        guard: wraps calls of user code.
+        result: converts a result.
 
     Attributes:
-        moving: for windows.
+        moving: the incremental evaluator for windows.
     """
 
     def __init__(self, make: Callable[[], Accumulator], width: int, guard: Guard, result: Callable[[Any], Any]) -> None:
@@ -61,7 +61,7 @@ class UserAggregateRunner:
         return self._result(made.finalize())
 
     def made(self) -> Any:
-        """A new object."""
+        """Create an accumulator."""
         return self._make()
 
     def feed(self, call: Callable[..., None], rows: Iterable[Any]) -> None:
@@ -76,7 +76,7 @@ class UserAggregateRunner:
 
 
 class MovingState:
-    """One object that goes through the frames of a partition."""
+    """Evaluates all frames of a partition with one accumulator."""
 
     def __init__(self, run: UserAggregateRunner, guard: Guard) -> None:
         self._run = run
@@ -85,7 +85,7 @@ class MovingState:
     def over(
         self, mine: Sequence[Any], frames: Sequence[tuple[int, int]], function: Any, keeps_nulls: bool
     ) -> list[Any] | None:
-        """The aggregate over each frame; None where the class has not what that takes, or a frame goes back."""
+        """The aggregate of each frame, or None if the class lacks a required method or a frame moves back."""
         found: list[Any] | None = self._guarded(mine, frames)
         return found
 
@@ -121,7 +121,7 @@ def _move_forward(frames: Sequence[tuple[int, int]], may_leave: bool) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class UserAggregate:
-    """An aggregate of the program's."""
+    """A user-defined aggregate."""
 
     name: str
     args: tuple[SqlType, ...]

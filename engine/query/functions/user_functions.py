@@ -1,9 +1,9 @@
-"""Functions and aggregates that a program made in Python: what a database knows beside the built-in ones.
+"""The registry of a database's user-defined functions and aggregates.
 
-Types are declared, as everything in a statement has one before it runs; arguments arrive as stored values, and the result is
-converted like a value that is assigned to a column. A function sees NULL as None unless it is strict. What a function raises
-becomes DataError 38000 that names it; errors of ours pass as they are. They belong to the process, not to the dictionary: the
-definitions of tables cannot use them, as other nodes do not have them.
+Argument and result types are declared, because statements are typed before they run. Arguments arrive as stored values,
+and the result is converted by assignment. A function receives NULL as None unless it is strict. Its exceptions become
+DataError 38000, except that exdbsql errors pass unchanged. The functions are local to the process, so table definitions
+cannot use them.
 """
 
 from __future__ import annotations
@@ -26,14 +26,14 @@ EXTERNAL_ROUTINE_EXCEPTION: Final = "38000"
 
 @dataclass(slots=True)
 class UserFunctions:
-    """The functions and aggregates of one database; each change replaces a whole value, so that readers need no lock."""
+    """The user-defined functions and aggregates of a database. Changes copy on write, so readers need no lock."""
 
     functions: dict[str, tuple[Function, ...]] = field(default_factory=dict)
     aggregates: dict[str, UserAggregate] = field(default_factory=dict)
 
     @property
     def names(self) -> frozenset[str]:
-        """All names, as the parser must keep from knowing better."""
+        """All registered names. The parser must treat them as ordinary function calls."""
         return frozenset((*self.functions, *self.aggregates))
 
     def add_function(

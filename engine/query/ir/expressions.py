@@ -1,8 +1,7 @@
-"""Typed expressions: what the binder makes of the syntax tree, and code generation starts from.
+"""Typed expressions: the output of the binder and the input of code generation.
 
-An expression knows its type and whether it can be NULL; three-valued logic costs generated code nothing where it cannot.
-Names are gone: a column is (relation number, index). All nodes are immutable values, so that "the same expression as in
-GROUP BY" is ``==``.
+Each expression records its type and nullability, so that unnecessary NULL tests can be omitted. A column is identified
+by relation number and index. Nodes are immutable and compare by value, as GROUP BY matching requires.
 
 A type of None means *unknown*: a string literal, NULL or parameter whose context has not fixed it yet.
 """
@@ -48,7 +47,7 @@ class Param(Expr):
 
 @dataclass(frozen=True, slots=True)
 class ParamRange(Expr):
-    """Several parameters of one type that stand side by side, as items of a list."""
+    """Consecutive parameters of one type that are the items of a list."""
 
     slot: int
     count: int
@@ -86,14 +85,14 @@ class Call(Expr):
 
 @dataclass(frozen=True, slots=True)
 class Accumulator(Expr):
-    """What a `Fold` has come to so far."""
+    """The intermediate result of a `Fold`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Fold(Expr):
-    """A long chain of operators, ``first + a - b + ...``: each of `steps` has the value before it as its `Accumulator`.
+    """A long operator chain, ``first + a - b + ...``. Each step reads the previous result as its `Accumulator`.
 
-    The chain is flat, so that whatever works on it needs no calls within each other along it.
+    The chain is flat, so it can be processed without recursion.
     """
 
     first: Expr
@@ -183,9 +182,9 @@ class Coalesce(Expr):
 
 @dataclass(frozen=True, slots=True)
 class ScalarSubquery(Expr):
-    """The one value of a subquery of one column; NULL of none; error 21000 of more than one row.
+    """The value of a single-column subquery: NULL for no rows, and error 21000 for several.
 
-    `whole`: an array of all its values instead.
+    With `whole`, the result is an array of all values.
     """
 
     plan: Plan
@@ -194,7 +193,7 @@ class ScalarSubquery(Expr):
 
 @dataclass(frozen=True, slots=True)
 class RowSubquery(Expr):
-    """The one row of a subquery as a tuple; NULL of none. Only what takes it apart may hold it."""
+    """The single row of a subquery as a tuple, or NULL for no rows. The parent must unpack it."""
 
     plan: Plan
 
@@ -208,7 +207,7 @@ class Exists(Expr):
 
 @dataclass(frozen=True, slots=True)
 class HasMatch(Expr):
-    """Whether a row of `plan`, which depends on no other relation, has these values, and none of them is NULL; made of EXISTS by a rule."""
+    """A hashed EXISTS: whether the uncorrelated `plan` has a row with these values, none of which is NULL."""
 
     args: tuple[Expr, ...]
     plan: Plan
@@ -234,10 +233,10 @@ class Quantified(Expr):
 
 @dataclass(frozen=True, slots=True)
 class Clock(Expr):
-    """The time at which the transaction, or the statement, started; the same wherever it is used.
+    """The start time of the transaction or statement.
 
     Attributes:
-        variable: what generated functions have it in.
+        variable: its name in generated code.
     """
 
     variable: Literal["transaction_start", "statement_start"] = "transaction_start"

@@ -1,11 +1,10 @@
-"""Plan nodes: one tree from the binder to code generation, rewritten by the rules in between.
+"""Plan nodes, which the binder creates, the optimizer rewrites and code generation compiles.
 
-A node either *streams* (gives the rows of one or more relations, each under its relation number: Scan, Filter, Join, ...)
-or gives *rows* (a list of output tuples: Project, Distinct, Sort, Limit, SetOperation, Values). A rows node becomes a stream under
-one relation number by Derived. Access paths and join methods are attributes that the rules fill in, so that logical and
-physical plan are the same classes, and EXPLAIN prints either.
+A *stream* node (Scan, Filter, Join, ...) produces rows of one or more numbered relations. A *rows* node (Project,
+Distinct, Sort, Limit, SetOperation, Values) produces a list of tuples. Derived turns a rows node into a stream. Access
+paths and join methods are attributes that the optimizer sets, so logical and physical plans share their classes.
 
-A node of the first kind that stands for one relation is in `RELATIONS`; Window and ProjectSet add one to those of their child.
+`RELATIONS` lists the stream nodes that produce one relation. Window and ProjectSet add one to those of their child.
 """
 
 from __future__ import annotations
@@ -50,9 +49,9 @@ class SeekAccess:
 
 @dataclass(frozen=True, slots=True)
 class ListAccess:
-    """The rows whose whole key of an index (or primary key: `index` None) is one of several.
+    """Index lookups for several complete keys. `index` is None for the primary key.
 
-    `key` has an expression for each column: its value, or where `lists` says so the condition (IN, = ANY) that lists its values.
+    `key` has one expression per column. It is a value, or an IN or = ANY condition if flagged in `lists`.
     """
 
     index: str | None
@@ -62,11 +61,11 @@ class ListAccess:
 
 @dataclass(frozen=True, slots=True)
 class RangeAccess:
-    """The rows of a range of an index (or the primary key: `index` None), in its order, or against it.
+    """A forward or backward index range scan. `index` is None for the primary key.
 
-    The columns of `prefix` are equal to its values, the next column lies between the bounds, or begins as the LIKE pattern
-    `pattern` does. Where `lists` says so, a part of the prefix is a condition that lists values; then there is no order over all.
-    Without `nulls`, rows with NULL in the column behind the prefix are left out.
+    The leading columns equal `prefix`. The next column lies between the bounds or starts with the prefix of the LIKE
+    `pattern`. A prefix part flagged in `lists` is a value list, and the result then has no overall order. Without
+    `nulls`, rows with NULL in the next column are omitted.
     """
 
     index: str | None
@@ -94,9 +93,9 @@ Access = PointAccess | SeekAccess | ListAccess | RangeAccess | HashAccess
 
 @dataclass(frozen=True, slots=True)
 class Scan(Plan):
-    """Rows of a table as relation `rel`, by `access` (None: all), that fulfil `filters`.
+    """The rows of a table that pass `filters`, as relation `rel`. `access` is None for a full scan.
 
-    `keyed`: each row has its hidden key behind its columns, for UPDATE and DELETE of a table without a primary key.
+    With `keyed`, each row ends with its hidden key, for UPDATE and DELETE without a primary key.
     """
 
     rel: int
@@ -128,8 +127,8 @@ class Derived(Plan):
 class CteScan(Plan):
     """The rows of common table expression number `cte` as relation `rel`.
 
-    `table_rel` is the relation number of the rows as a whole, where they are not computed once for the statement: the working table
-    of a recursion, a common table that uses columns of an outer query. What contains the scan depends on it.
+    `table_rel` is set for a recursive working table or a correlated CTE, which are computed more than once. It is the
+    relation number of the whole row set, on which the enclosing nodes depend.
     """
 
     rel: int
@@ -141,9 +140,9 @@ class CteScan(Plan):
 
 @dataclass(frozen=True, slots=True)
 class FunctionScan(Plan):
-    """The rows of set-returning functions, side by side, as relation `rel`; with their numbers where `ordinality`.
+    """The zipped rows of set-returning functions as relation `rel`, numbered if `ordinality` is set.
 
-    Each of `calls` gives a list of tuples, `widths` says of how many columns. They may depend on the relations before it.
+    Each call returns a list of tuples whose width is in `widths`. Calls may refer to earlier relations.
     """
 
     rel: int
@@ -170,7 +169,7 @@ class ParamRows(Plan):
 
 @dataclass(frozen=True, slots=True)
 class ProjectSet(Plan):
-    """Set-returning functions in a select list: each row of `child` as often as the longest of them has rows, as relation `rel`."""
+    """Set-returning functions in a select list, as relation `rel`. Each input row repeats for the longest result."""
 
     rel: int
     child: Plan
@@ -187,11 +186,10 @@ class Filter(Plan):
 
 @dataclass(frozen=True, slots=True)
 class Join(Plan):
-    """A join; `kind` is inner, left or full (right joins are turned around by the binder).
+    """An inner, left or full join. The binder converts right joins to left joins.
 
-    `left_keys` and `right_keys` are filled in by the rules: equal expressions, for a hash join. `conditions` is the rest.
-    `right_unique`: no two rows of the right side have the same keys. `left_rows`: how many rows of the left side are wanted at most,
-    about, where a LIMIT says that; 0 is all.
+    The optimizer moves hash join equalities from `conditions` to `left_keys` and `right_keys`. `right_unique` means
+    that the right keys are unique. `left_rows` estimates the left rows that a LIMIT needs, with 0 for all.
     """
 
     kind: str
@@ -246,9 +244,9 @@ class Aggregate(Plan):
 
 @dataclass(frozen=True, slots=True)
 class GroupingSets(Plan):
-    """Groups by several sets of keys at once: relation `rel` with the keys, the calls, and a mask of the keys that are not grouped by.
+    """Grouping by several key sets. Relation `rel` has the keys, the calls and a mask of the ungrouped keys.
 
-    `sets` holds places of keys; a key that is not in a set is NULL in its groups. Bit i of the mask is set for key i.
+    `sets` holds key positions. If key i is not in a set, it is NULL and bit i of the mask is set.
     """
 
     rel: int
@@ -260,14 +258,14 @@ class GroupingSets(Plan):
 
 @dataclass(frozen=True, slots=True)
 class Gathered(Plan):
-    """The rows of a stream that code generation has put into a list, to be walked over several times."""
+    """A stream that code generation has materialized for repeated scans."""
 
     child: Plan
 
 
 @dataclass(frozen=True, slots=True)
 class FrameBound:
-    """One end of a frame; `kind` is ``unbounded``, ``offset`` or ``current``; `offset` is negative for PRECEDING by `before`."""
+    """A frame bound. `kind` is ``unbounded``, ``offset`` or ``current``. `before` means PRECEDING."""
 
     kind: str
     before: bool
@@ -276,7 +274,7 @@ class FrameBound:
 
 @dataclass(frozen=True, slots=True)
 class WindowFrame:
-    """The frame of a window: ROWS, RANGE or GROUPS between two ends, without what EXCLUDE says (``no others``, ``group`` ...)."""
+    """A window frame: its mode (ROWS, RANGE or GROUPS), its bounds and its EXCLUDE option."""
 
     mode: str
     start: FrameBound
@@ -315,7 +313,7 @@ class Window(Plan):
 
 @dataclass(frozen=True, slots=True)
 class Project(Plan):
-    """Output tuples of a stream; the first `visible` are the result, the rest are sort keys that go again."""
+    """The output tuples of a stream. The first `visible` columns are the result, and the rest are sort keys."""
 
     child: Plan
     exprs: tuple[Expr, ...]
@@ -325,7 +323,7 @@ class Project(Plan):
 
 @dataclass(frozen=True, slots=True)
 class Values(Plan):
-    """Rows written out."""
+    """A VALUES list."""
 
     rows: tuple[tuple[Expr, ...], ...]
     columns: tuple[OutputColumn, ...]
@@ -376,7 +374,7 @@ class Limit(Plan):
 
 @dataclass(frozen=True, slots=True)
 class LimitWithTies(Plan):
-    """As `Limit`, and the rows behind that are equal to the last one in the columns at `keys`, by which the child sorts."""
+    """Like `Limit`, but includes further rows that tie with the last row on the sort columns `keys`."""
 
     child: Plan
     limit: Expr
@@ -409,9 +407,9 @@ class With(Plan):
 
 @dataclass(frozen=True, slots=True)
 class Recursive(Plan):
-    """WITH RECURSIVE: the rows of `base`, then those of `step` over the rows that came last, until none come.
+    """WITH RECURSIVE: evaluates `base`, then repeats `step` until it produces no rows.
 
-    `step` sees the latter as relation `table_rel`; `distinct`: UNION, which keeps only rows that have not come before.
+    `step` reads the previous iteration as relation `table_rel`. `distinct` discards rows already seen (UNION).
     """
 
     cte: int

@@ -1,6 +1,6 @@
-"""Bound statements that change tables: what INSERT, UPDATE and DELETE are after binding.
+"""Bound INSERT, UPDATE, DELETE and MERGE statements.
 
-The new row of a table is a relation of its own (`row_rel`): constraints and RETURNING are expressions over it.
+The new row is a separate relation (`row_rel`). Constraints and RETURNING are expressions over it.
 """
 
 from __future__ import annotations
@@ -35,9 +35,9 @@ class Returning:
 
 @dataclass(frozen=True, slots=True)
 class OnConflict:
-    """ON CONFLICT: the keys looked at (empty: all), and for DO UPDATE the new row and its condition.
+    """ON CONFLICT: the arbiter keys (all if empty), and the new row and condition of DO UPDATE.
 
-    `old_rel` is the row that is there, `excluded_rel` the one that was to be inserted.
+    `old_rel` is the existing row, and `excluded_rel` is the proposed row.
     """
 
     arbiters: tuple[UniqueKey, ...]
@@ -109,9 +109,9 @@ Change = Insert | Update | Delete | Merge
 
 @dataclass(slots=True)
 class BoundStatement:
-    """A bound statement: a query (with its visible columns) or a change.
+    """A bound query or DML statement.
 
-    `tables` are the common tables of its WITH, by number, where it or one of them changes a table; a plain query has them in its plan.
+    `tables` holds the CTEs by number if any part modifies data. A read-only query has them in its plan.
     """
 
     kind: str

@@ -1,4 +1,7 @@
-"""Whether functions give the same for the same arguments: what does may be evaluated once, or remembered; what does not, exactly as often as SQL says."""
+"""Classifies expressions by volatility.
+
+A non-volatile result may be reused. A volatile function must be called exactly as often as SQL specifies.
+"""
 
 from __future__ import annotations
 

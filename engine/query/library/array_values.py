@@ -1,4 +1,4 @@
-"""Arrays: subscripts, searching, building, and what makes rows of them (PostgreSQL's manual, sections 8.15 and 9.19).
+"""Array subscripting, searching, construction and unnesting (PostgreSQL's manual, sections 8.15 and 9.19).
 
 Lower bounds are always 1. An element that is NULL is None.
 """

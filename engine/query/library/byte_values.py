@@ -1,4 +1,4 @@
-"""Bytes: encodings, digests, parts, bits (PostgreSQL's manual, section 9.5)."""
+"""Binary string functions: encodings, digests, substrings and bits (PostgreSQL's manual, section 9.5)."""
 
 from __future__ import annotations
 

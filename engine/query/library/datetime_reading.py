@@ -1,4 +1,4 @@
-"""``to_date`` and ``to_timestamp``: reading a text by a template (PostgreSQL's manual, section 9.8)."""
+"""Parses text by a template for ``to_date`` and ``to_timestamp`` (PostgreSQL's manual, section 9.8)."""
 
 import re
 from collections.abc import Sequence

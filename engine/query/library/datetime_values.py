@@ -1,4 +1,4 @@
-"""Dates, times and intervals: parts, spans, bins, series (PostgreSQL's manual, section 9.9). The session's time zone is UTC."""
+"""Date, time and interval functions (PostgreSQL's manual, section 9.9). The session time zone is UTC."""
 
 from __future__ import annotations
 

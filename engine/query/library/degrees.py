@@ -1,6 +1,6 @@
-"""Trigonometry in degrees, exact where the result is: PostgreSQL's method (utils/adt/float.c), digit for digit.
+"""Trigonometric functions in degrees, by PostgreSQL's method (utils/adt/float.c).
 
-Each function goes back to the first quadrant, and there scales so that 30, 45 and 60 degrees come out exactly.
+Each function reduces its argument to the first quadrant and scales so that 30, 45 and 60 degrees give exact results.
 """
 
 import math

@@ -1,7 +1,7 @@
 """``to_char`` and ``to_number``: templates for dates and numbers (PostgreSQL's manual, section 9.8).
 
-A template is cut into fields once, and kept. Known are the fields of everyday templates; one that is not known is refused by name
-rather than copied, as PostgreSQL would read it. Left out: locale-dependent ``TM``, ``EEEE``, ``V``.
+A template is parsed once and cached. A field that PostgreSQL interprets and exdbsql does not, such as the
+locale-dependent ``TM``, is reported as unsupported. `number_patterns` formats numbers.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""Aggregates over frames that all begin at the same row: what has been gathered up to the end of one frame goes on to the next.
+"""Incremental aggregates over window frames that all start at the same row.
 
-So each value is looked at once, however many frames there are. What a text, an array or a document costs by being as long as its
-frame remains. Generated code hands these to a window beside the function of a list (:mod:`exdbsql.engine.query.codegen.windows`).
+Each value is processed once. Building a text, array or JSON result still takes time proportional to its frame.
+:mod:`exdbsql.engine.query.codegen.windows` passes these to a window along with the ordinary aggregate function.
 """
 
 from __future__ import annotations
@@ -30,20 +30,20 @@ Growth = Callable[[list[Any], list[int]], Iterable[Any]]
 
 @dataclass(frozen=True, slots=True)
 class Growing:
-    """An aggregate that goes on from one frame to the next."""
+    """An aggregate that is computed incrementally over growing frames."""
 
     growth: Growth
 
     def over(
         self, mine: Sequence[Any], frames: Frames, function: Callable[[Sequence[Any]], Any], keeps_nulls: bool
     ) -> list[Any] | None:
-        """The aggregate over each frame; None where they do not begin at one row and end further and further.
+        """The aggregate of each frame, or None unless the frames share a start and their ends only advance.
 
         Args:
             mine: the values of a partition.
-            frames: where each begins, and what it ends before.
-            function: the aggregate of a list.
-            keeps_nulls: whether NULLs count.
+            frames: the start and exclusive end of each frame.
+            function: computes the aggregate of a list.
+            keeps_nulls: whether NULLs are included.
         """
         start = frames[0][0]
         if any(a != start for a, _ in frames) or any(before[1] > after[1] for before, after in pairwise(frames)):

@@ -1,4 +1,4 @@
-"""The type json, which is text: what is taken out of it keeps its spelling, blanks and all."""
+"""Functions of the type json. Extracted values keep their original text, including whitespace."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Documents made from SQL values: ``to_json``, ``json_build_object``, ``json_agg`` and their kin (PostgreSQL's manual, section 9.16)."""
+"""Builds JSON from SQL values: ``to_json``, ``json_agg`` and others (PostgreSQL's manual, section 9.16)."""
 
 from __future__ import annotations
 
@@ -20,19 +20,19 @@ _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 
 
 class RawJson(str):
-    """A value of type json on its way into another one: its text goes in as it is."""
+    """A json value whose text is embedded unchanged in another document."""
 
     __slots__ = ()
 
 
 class RowJson(RawJson):
-    """The same, of a row; an aggregate begins a line with each."""
+    """The JSON text of a row. An aggregate starts a new line for each."""
 
     __slots__ = ()
 
 
 class Record(tuple[Any, ...]):
-    """The row of a table on its way into a document."""
+    """A table row to be converted to JSON."""
 
     names: tuple[str, ...]
 

@@ -1,4 +1,7 @@
-"""Changed copies of jsonb: ``||``, ``-``, ``#-``, ``jsonb_set`` and their kin; documents are shared with the rows, so that none is changed itself."""
+"""Modifies jsonb values: ``||``, ``-``, ``#-``, ``jsonb_set`` and others.
+
+Stored rows share their documents, so these functions never change an argument in place.
+"""
 
 from __future__ import annotations
 

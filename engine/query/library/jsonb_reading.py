@@ -1,4 +1,4 @@
-"""Looking into jsonb: members, elements, paths, containment, rows of them (PostgreSQL's manual, section 9.16)."""
+"""Extraction, containment and expansion of jsonb values (PostgreSQL's manual, section 9.16)."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Evaluation of jsonpath over documents: ``jsonb_path_query`` and its kin, ``@?``, ``@@`` (PostgreSQL's manual, section 9.16.2).
+"""Evaluates jsonpath for ``jsonb_path_query``, ``@?``, ``@@`` and others (PostgreSQL's manual, section 9.16.2).
 
-An expression gives a sequence of items. In lax mode an accessor of objects looks into the elements of an array, one of arrays takes
-anything else for an array of one, and what is not there gives nothing; in strict mode these are errors. A predicate is true, false, or
-unknown (None), which any error in it makes it.
+An expression produces a sequence of items. In lax mode, an object accessor unwraps an array, an array accessor wraps a
+non-array, and a missing item produces nothing. In strict mode these cases are errors. A predicate is true, false or
+unknown (None). An error inside a predicate makes it unknown.
 """
 
 from __future__ import annotations

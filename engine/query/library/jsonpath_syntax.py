@@ -1,8 +1,7 @@
-"""The language jsonpath: from text to a tree (PostgreSQL's manual, section 9.16.2; ISO 9075-2, 6.43 to 6.45).
+"""Parses jsonpath (PostgreSQL's manual, section 9.16.2; ISO 9075-2, 6.43 to 6.45).
 
-Precedence from the loosest: ``||``, ``&&``, ``!`` and the predicates (comparisons, ``like_regex``, ``starts with``, ``exists``, ``is unknown``),
-``+ -``, ``* / %``, unary signs, accessors. Nodes are tuples whose first part is their kind, so that a parsed path is a plain value that
-caches keep; `jsonpath` evaluates it.
+Precedence, from lowest to highest: ``||``, ``&&``, ``!`` and predicates, ``+ -``, ``* / %``, unary signs, accessors. A
+node is a tuple that starts with its kind, so a parsed path can be cached. `jsonpath` evaluates it.
 """
 
 from __future__ import annotations

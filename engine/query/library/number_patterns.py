@@ -1,8 +1,7 @@
-"""``to_char`` of numbers: the templates of PostgreSQL (utils/adt/formatting.c, NUM_processor), place for place.
+"""Formats numbers for ``to_char`` as PostgreSQL does (utils/adt/formatting.c, NUM_processor).
 
-A template is parsed once into a `Pattern`: what its keywords say of the whole (how many places before and behind the point, where
-the sign goes), and its pieces in order. Writing a number then walks the pieces. The locale is C: the point is ``.``, groups are divided by ``,``,
-the currency is a blank.
+A template is parsed once into a `Pattern`, which holds the digit counts, the sign position and the tokens. The locale
+is C: the decimal point is ``.``, the group separator is ``,`` and the currency symbol is a space.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Numbers: what Python's `math` has not, or has otherwise (PostgreSQL's manual, section 9.3)."""
+"""Mathematical functions that Python's `math` lacks or defines differently (PostgreSQL's manual, section 9.3)."""
 
 from __future__ import annotations
 
@@ -193,7 +193,7 @@ class RegressionSums:
         self.n = self.sum_x = self.sum_y = self.sxx = self.syy = self.sxy = 0.0
 
     def add(self, pairs: Iterable[tuple[float, float]]) -> None:
-        """Take some more pairs (Y, X)."""
+        """Add (Y, X) pairs."""
         n, sum_x, sum_y, sxx, syy, sxy = self.n, self.sum_x, self.sum_y, self.sxx, self.syy, self.sxy
         for y, x in pairs:
             n += 1

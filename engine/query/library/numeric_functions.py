@@ -1,7 +1,7 @@
 """Exponentials, logarithms, powers and divisors of numerics, with the scales that PostgreSQL gives their results.
 
-The values come from `decimal` with digits to spare; what has to be like PostgreSQL's is how many of them are shown
-(utils/adt/numeric.c: at least 16 significant digits, by an estimate of the result's weight, and no fewer decimals than the arguments have).
+`decimal` computes each value with extra digits. The scale follows utils/adt/numeric.c: at least 16 significant digits
+by the estimated weight of the result, and at least the scale of the arguments.
 """
 
 import math

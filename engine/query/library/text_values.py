@@ -1,4 +1,4 @@
-"""Texts: formatting, quoting, normal forms, parts of names (PostgreSQL's manual, section 9.4)."""
+"""String formatting, quoting, normalization and identifier parsing (PostgreSQL's manual, section 9.4)."""
 
 from __future__ import annotations
 

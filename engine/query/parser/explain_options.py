@@ -1,7 +1,7 @@
-"""What may stand between EXPLAIN and the statement: ANALYZE, PYTHON, or options in parentheses.
+"""Parses the options of EXPLAIN: ANALYZE, PYTHON or a list in parentheses.
 
-PostgreSQL's options where they mean something here: ANALYZE, SUMMARY (the time that a run took), FORMAT text or json. Those that ask for
-less than there is (``COSTS off``, ``TIMING off``, ``BUFFERS off`` ...) hold as they are; those that ask for what is not measured are refused by name.
+The list supports ANALYZE, SUMMARY and FORMAT text or json. Options that disable output, such as ``COSTS off``, are
+accepted. Options that request unavailable measurements are reported as unsupported.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ _TRUTH: Final = {"true": True, "on": True, "1": True, "false": False, "off": Fal
 
 @dataclass(frozen=True, slots=True)
 class ExplainOptions:
-    """What is to be shown.
+    """The options of EXPLAIN.
 
     Attributes:
-        start: where the statement begins in the text.
-        analyze: run the statement, and say how many rows it gave.
+        start: the offset of the statement in the text.
+        analyze: run the statement and report its row count.
         python: show the generated function.
-        as_json: show the plan as a JSON document.
-        summary: say how long the run took.
+        as_json: show the plan as JSON.
+        summary: report the execution time.
     """
 
     start: int = 0

@@ -1,13 +1,12 @@
-"""Lifting literals out of a statement's text, so that statements which differ only in them share one plan.
+"""Lifts literals out of SQL text, so that statements that differ only in literals share a plan.
 
-``SELECT * FROM t WHERE id = 7`` and ``... id = 8`` have the same *shape*: the text around the literals, and the kind of
-each literal. One regular expression cuts the text; the pieces between the literals and the kinds are the key of the cache
-of prepared statements. Nothing is replaced in the text that the parser sees: on a miss the original is parsed, so that
-positions in errors are the user's, and a literal is found again in the syntax tree by its offset.
+The *shape* of a statement is the text between its literals and the kind of each literal. It is the key of the plan
+cache. On a cache miss the original text is parsed, so error positions stay correct. A literal is found in the syntax
+tree by its offset.
 
-A text that contains a construct in which quotes and digits mean something else (quoted identifiers, comments, dollar quotes,
-strings with a prefix such as ``E'..'``) is cut by a slower and complete expression; in both cases what is not
-surely a plain literal stays part of the key, which is always correct and only less often shared.
+One regular expression splits ordinary text. A slower one handles quoted identifiers, comments, dollar quotes and
+prefixed strings such as ``E'..'``. Anything that may not be a plain literal stays in the key, which is always correct
+and only reduces sharing.
 """
 
 import re

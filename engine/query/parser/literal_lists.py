@@ -1,4 +1,4 @@
-"""Long runs of literals: ``IN (1, 2, 3, ...)`` and ``VALUES (1, 'a'), (2, 'b'), ...`` of thousands, planned as one thing.
+"""Finds long runs of literals in IN and VALUES lists, so that each run is planned as a unit.
 
 Parsing and binding each literal of such a list is slow. The parser therefore gets only the first item of an IN list,
 or the sample rows of VALUES (`row_layout`). Spaces replace the rest, so that error positions stay correct.
@@ -36,18 +36,18 @@ class Run:
 
 
 class NotUsable(Exception):
-    """A run stands where the others of its literals would be lost: the text must be parsed as a whole."""
+    """The binder cannot expand a run, so the whole text must be parsed."""
 
 
 @dataclass(slots=True)
 class Runs:
-    """The runs of a statement by the offset of their first literal; `used`: those that the binder has dealt with."""
+    """A statement's runs by the offset of their first literal. `used` holds those that were bound."""
 
     by_offset: Mapping[int, Run] = field(default_factory=dict)
     used: set[int] = field(default_factory=set)
 
     def take(self, offset: int | None, *, is_list: bool) -> Run | None:
-        """The run that begins at an offset, and is dealt with from now on."""
+        """Return the run that starts at an offset and mark it as used."""
         run = self.by_offset.get(offset) if offset is not None else None
         if run is None:
             return None
@@ -58,7 +58,7 @@ class Runs:
         return run
 
     def check(self) -> None:
-        """Raise NotUsable where a run was not dealt with."""
+        """Raise NotUsable if a run was not used."""
         if len(self.used) < len(self.by_offset):
             raise NotUsable
 

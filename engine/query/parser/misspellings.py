@@ -1,7 +1,7 @@
-"""Hints for syntax errors: the keyword that a word near the error is probably meant to be, or the one that is missing.
+"""Suggests a misspelled or missing keyword for a syntax error.
 
-The parser stops where it can go on no more, which is often a word behind the mistake: ``SELECT 1 FORM t`` has an alias ``form``, and the
-error at ``t``. So the words around the place are compared with the keywords of queries and changes.
+The parser often fails one word after the mistake. In ``SELECT 1 FORM t``, it reads ``form`` as an alias and fails at
+``t``. The words around the error are therefore compared with the keywords of queries and DML.
 """
 
 from collections.abc import Sequence

@@ -1,4 +1,4 @@
-"""Names among sqlglot's tokens that are words of some dialect too, marked so that its parser takes them for names."""
+"""Marks identifiers that are keywords in other dialects, so that sqlglot parses them as identifiers."""
 
 from typing import Final
 

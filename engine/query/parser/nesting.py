@@ -1,9 +1,9 @@
 """Limits on the nesting of statements.
 
 The depth of a statement is checked on its tokens, before it is parsed. The parser, the binder and the rules then
-recurse in bounded stack segments (`exdbsql.schema.base.recursion`). If the caller has left too little stack even for that,
-the work is repeated in a new thread. DDL from the cluster's log always runs in a new thread, because its outcome must
-not depend on the stack depth of one node (R2).
+recurse in bounded stack segments (`exdbsql.schema.base.recursion`). If the caller has left too little stack, the work
+is repeated in a new thread. DDL from the cluster's log always runs in a new thread, because its outcome must not depend
+on one node's stack depth (deterministic certification, docs/safety-rules.md).
 """
 
 from __future__ import annotations

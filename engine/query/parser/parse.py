@@ -1,9 +1,8 @@
-"""From text to sqlglot's syntax tree, with errors that say where.
+"""Parses SQL text to a sqlglot syntax tree and reports syntax errors with positions.
 
-sqlglot's PostgreSQL parser is lenient: it is a transpiler's, and takes texts that PostgreSQL refuses. What that would make
-silently wrong is refused here on the token stream. The placeholders of the three styles (``?``, ``:name``, ``$1``) are
-numbered there too, so that one kind of node (``$n``) reaches the binder whatever the style. Nothing here subclasses
-sqlglot's parser, which its compiled form would not allow.
+sqlglot accepts some text that PostgreSQL rejects. Checks on the tokens reject the cases that would give wrong results.
+Placeholders of all styles (``?``, ``:name``, ``$1``) are rewritten to ``$n``. sqlglot's parser is not subclassed,
+because its compiled build does not allow that.
 """
 
 import logging

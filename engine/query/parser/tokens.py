@@ -1,16 +1,14 @@
-"""Rewriting of the token stream, so that sqlglot's parser keeps apart what PostgreSQL keeps apart.
+"""Rewrites tokens so that sqlglot preserves PostgreSQL's meaning.
 
-sqlglot translates between dialects, and on the way it changes some things for good: it has nodes of its own for hundreds of
-functions (``to_char`` loses its format, ``a[1]`` becomes ``a[0]``), parses ``->`` more tightly than ``||``, takes ``interval '1
-day'`` apart. What it does not know it leaves alone. So before it parses
+sqlglot normalizes the constructs that it knows. It changes the format of ``to_char``, turns ``a[1]`` into ``a[0]``,
+binds ``->`` more tightly than ``||`` and splits interval literals. These rewrites hide such constructs from it:
 
-- the name of a function of ours, before a parenthesis, gets a mark in front (`MARK`): a function that sqlglot does not know;
-- an operator that PostgreSQL treats like ``||`` becomes ``& mark-operator &``: parsed at the right precedence, and put together
-  again by the binder (`operator_name`);
-- a subscript ``[i]``, ``[i:j]`` holds a call (`SUBSCRIPTS`);
-- ``interval '...' [fields]`` becomes a call, ``interval fields`` where a type stands one name.
+- A function name gets the prefix `MARK`.
+- An operator with the precedence of ``||`` becomes ``& mark-operator &``. The binder restores it (`operator_name`).
+- A subscript or slice contains a call (`SUBSCRIPTS`).
+- ``interval '...' [fields]`` becomes a call, and the type ``interval fields`` becomes one name.
 
-`context.name_of` takes the mark off again wherever a name is a name.
+`context.name_of` removes the prefix from identifiers.
 """
 
 from collections.abc import Collection, Iterator
@@ -76,7 +74,7 @@ SPECIAL_FORMS: Final = frozenset(
         "to_regtype",
     ]
 )
-"""Functions that the binder deals with one by one (`bind_special`)."""
+"""Functions that the binder deals with one by one (`binder.special_functions`)."""
 SUBSCRIPT: Final = MARK + "subscript"
 SLICE: Final = MARK + "slice"
 LEFT_OUT: Final = MARK + "left_out"

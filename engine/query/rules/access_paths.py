@@ -1,10 +1,10 @@
-"""How a scan finds its rows: by key, by an index, over a range, by a hash table for a correlated subquery, or all of them.
+"""Chooses a scan's access path: key lookup, index lookup, range, hash table or full scan.
 
-Each index that may serve (`candidate_indexes`) is tried: its leading parts against equalities and lists of values (IN, = ANY), the part
-behind them against bounds and LIKE patterns. Of what is found the cheapest is taken. A condition that the access path itself
-ensures is dropped from the filters.
+The leading key parts of each candidate index are matched with equalities and value lists (IN, = ANY). The next part is
+matched with bounds and LIKE patterns. The cheapest path wins, and the conditions that it guarantees are removed from
+the filters. Hash tables serve correlated subqueries.
 
-An index is preferred to a scan of all rows unless it is known that it reads a good part of them: the plan serves other values, too.
+A plan is reused for other values, so an index is preferred unless it is known to read much of the table.
 """
 
 from __future__ import annotations
@@ -55,14 +55,14 @@ Rows: TypeAlias = dict[frozenset[int], float]
 
 @dataclass(frozen=True, slots=True)
 class Path:
-    """An access path by one index.
+    """A candidate access path.
 
     Attributes:
-        access: it.
-        ensured: the conditions that it makes true.
-        used: the conditions that it uses; more than `ensured` where it gives rows that must be looked at again.
-        rows: about how many rows it gives.
-        lookups: about how many places of the index it looks at.
+        access: the access method for the scan.
+        ensured: the conditions that it guarantees.
+        used: the conditions that it uses, including those that need a recheck.
+        rows: the estimated number of rows.
+        lookups: the estimated number of index lookups.
         candidate: the index.
     """
 
@@ -75,7 +75,7 @@ class Path:
 
     @property
     def has_lists(self) -> bool:
-        """Whether it looks for several values, of which there may be many."""
+        """Whether the path looks up a list of values."""
         return isinstance(self.access, (ListAccess, RangeAccess)) and bool(self.access.lists)
 
     @property

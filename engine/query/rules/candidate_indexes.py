@@ -1,7 +1,7 @@
-"""The indexes of a table as the rules see them: keys that are expressions over the scan's relation, in an order.
+"""Describes the indexes that a scan can use as ordered key expressions over its relation.
 
-An index that holds only some rows (`predicate`) serves a scan whose filters demand what it demands; `candidate_indexes` leaves the others out. So
-a rule that looks at candidates need not know how an index was defined.
+A partial index is a candidate only if the scan's filters imply its predicate. Other rules therefore need not know how
+an index was defined.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ _SHARE_OF_PARTIAL_INDEX: Final = 0.05
 
 @dataclass(frozen=True, slots=True)
 class KeyPart:
-    """One part of an index's key, and where it has its NULLs when the index is read forwards.
+    """One part of an index key, with its NULL position in a forward scan.
 
-    `matches` compares an expression with a part that is no column.
+    `matches` compares an expression with a part that is not a column.
     """
 
     expr: Expr
@@ -44,13 +44,13 @@ class KeyPart:
 
 @dataclass(frozen=True, slots=True)
 class Candidate:
-    """An index that may serve a scan; `name` None is the primary key.
+    """An index that a scan can use. `name` is None for the primary key.
 
     Attributes:
-        unique: no two rows have the same key, if none of its parts is NULL.
-        predicate: of the filters of the scan, those that all of its rows fulfil.
-        is_partial: whether it holds only some rows.
-        entries: about how many different keys it has, where its columns do not tell.
+        unique: whether keys without NULLs are unique.
+        predicate: the scan's filters that all indexed rows satisfy.
+        is_partial: whether the index is partial.
+        entries: the estimated number of distinct keys, if column statistics cannot supply it.
     """
 
     name: str | None

@@ -1,4 +1,4 @@
-"""What rules share: the walk over a plan, also through the subqueries in its expressions, and the facts they may ask for."""
+"""Helpers for optimizer rules: plan traversal, including subqueries, and the statistics interface."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from exdbsql.schema.model.table import IndexDef, Table
 
 
 class Statistics(Protocol):
-    """Facts about tables that rules decide by."""
+    """The table statistics that the optimizer uses."""
 
     def table(self, name: str) -> Table:
         """The definition of a table."""
@@ -23,31 +23,31 @@ class Statistics(Protocol):
         """How many rows a table has now."""
 
     def indexes(self, name: str) -> list[IndexDef]:
-        """The indexes of a table, unique constraints among them, the primary key not."""
+        """A table's indexes, including unique constraints and excluding the primary key."""
 
     def computed_indexes(self, name: str) -> list[tuple[IndexDef, BoundIndex]]:
         """The partial indexes of a table and those over expressions."""
 
     def entries(self, name: str, index: str) -> float:
-        """About how many different keys an index has; in a small table no fewer than it may have some day."""
+        """Estimate the distinct keys of an index. The estimate for a small table allows for growth."""
 
     def matcher(self, rel: int) -> Matcher:
-        """What compares expressions of the statement, over a relation, with those of indexes."""
+        """A matcher between the statement's expressions over a relation and index expressions."""
 
     def distinct(self, name: str, position: int) -> float:
-        """About how many different values a column has."""
+        """Estimate the distinct values of a column."""
 
     def distinct_together(self, name: str, positions: Sequence[int]) -> float:
-        """About how many different combinations of values some columns have."""
+        """Estimate the distinct value combinations of several columns."""
 
     def share(self, scan: Scan) -> float:
-        """The share of a table's rows that pass the filters of a scan."""
+        """The selectivity of a scan's filters."""
 
     def share_of_range(self, scan: Scan, conditions: tuple[Expr, ...]) -> float:
-        """The share that passes bounds of one column, or a LIKE pattern."""
+        """The selectivity of bounds or a LIKE pattern on one column."""
 
     def known_value(self, expr: Expr) -> Any:
-        """The value of a constant, or of a literal in the statement's first text; None of what is not known."""
+        """The value of a constant or of a literal in the statement's first text, or None if unknown."""
 
 
 Rule: TypeAlias = Callable[[Plan, Statistics], Plan]

@@ -1,9 +1,9 @@
-"""What all branches of an OR demand is demanded once; and what an OR demands of one relation alone filters that relation.
+"""Factors common conditions out of an OR and derives single-relation filters from it.
 
-``(a = b AND x) OR (a = b AND y)`` becomes ``a = b AND (x OR y)``: the equality can join, where the OR could not (TPC-H's Q19). And
-``(r.x = 1 AND s.y = 2) OR (r.x = 3 AND s.y = 4)`` keeps its place, but ``r.x = 1 OR r.x = 3`` goes before the join, and the like for s
-(Q7). Both hold in three-valued logic: AND and OR distribute over each other there, and where the whole is true so is what follows
-from it.
+``(a = b AND x) OR (a = b AND y)`` becomes ``a = b AND (x OR y)``, so the equality can be a join key (TPC-H Q19). ``(r.x
+= 1 AND s.y = 2) OR (r.x = 3 AND s.y = 4)`` is kept, and ``r.x = 1 OR r.x = 3`` is applied before the join, as is the
+filter for s (Q7). Both rewrites hold in three-valued logic: the first is distributivity, and the second adds only
+implied conditions.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Columns that the conditions of a tree of inner joins say are equal, and what follows for pairs that no condition names.
+"""Builds equivalence classes of columns from the conditions of inner joins.
 
-From ``a.x = b.x AND b.x = c.x`` follows ``a.x = c.x``: then a and c may be joined first. Of the equalities of such a class a join needs one
-only, for the columns of the class within each of its sides are equal already. That holds as long as no relation has two columns of the
-class, which joining it once would not compare; such classes are left as they are.
+``a.x = b.x AND b.x = c.x`` implies ``a.x = c.x``, so a and c can be joined first. A join needs only one equality per
+class, because the columns within each input are already equal. This does not hold if a relation has two columns in a
+class, so such classes are left unchanged.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ Place: TypeAlias = tuple[int, int]
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """A condition of a join. Of those with the same `group` (None: it stands for itself) a join needs one."""
+    """A join condition. A join needs one condition per `group`, and every condition whose group is None."""
 
     expr: Expr
     group: int | None = None

@@ -1,7 +1,8 @@
-"""How many rows a stream gives, about: what joins are ordered by.
+"""Estimates cardinalities for join ordering.
 
-The usual assumptions: filters of different tables know nothing of each other, and of two joined columns the values of the one with
-fewer are all among those of the other (Selinger et al., Access Path Selection in a Relational Database Management System, 1979).
+Filters on different tables are assumed to be independent. Of two joined columns, the one with more distinct values is
+assumed to contain all values of the other (Selinger et al., Access Path Selection in a Relational Database Management
+System, 1979).
 """
 
 from __future__ import annotations

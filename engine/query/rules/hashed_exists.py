@@ -1,11 +1,10 @@
-"""EXISTS whose subquery depends on outer rows by equalities alone becomes a look-up in the set of its keys, where the outer rows are many.
+"""Rewrites an EXISTS that is correlated only by equalities to a lookup in a set.
 
-``EXISTS (SELECT ... FROM b WHERE b.x = a.x AND b.y > 0)`` asks whether ``a.x`` is among the ``b.x`` of the rows with ``b.y > 0``: a set, made
-once. An index that is looked up in for each row of ``a`` is better where these are few, so the estimates decide. NULL is equal to
-nothing: the set has none, and NULL is not looked for. So it is never unknown, and NOT EXISTS stays its opposite (which NOT IN is not).
+For ``EXISTS (SELECT ... FROM b WHERE b.x = a.x AND b.y > 0)``, the set of qualifying ``b.x`` is built once. Index
+lookups are cheaper for few outer rows, so estimates decide. Rows under a LIMIT count as few. NULL is neither stored nor
+looked up. The result is therefore never unknown, and NOT EXISTS is its negation.
 
-Left alone are subqueries that call what need not give the same twice, and that depend on outer rows in another way. Rows of which a LIMIT
-wants the first ones only count as few.
+Subqueries with volatile functions or other outer references are left unchanged.
 """
 
 from __future__ import annotations

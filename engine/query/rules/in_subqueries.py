@@ -1,4 +1,4 @@
-"""A correlated ``x IN (SELECT y ...)`` that only filters becomes ``EXISTS (SELECT ... AND y = x)``, which look-ups can serve."""
+"""Rewrites a correlated filter ``x IN (SELECT y ...)`` to ``EXISTS (SELECT ... AND y = x)``, to allow lookups."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""The filters of a scan, sorted by what an index can do with them: equalities, lists of values, bounds, LIKE patterns.
+"""Classifies a scan's filters for index use: equalities, value lists, bounds and LIKE patterns.
 
-Each has a side that speaks of the scan's relation, which an index must have as a part of its key, and a value that does not: a constant,
-a parameter, or something of a relation outside.
+One operand refers to the scanned relation and must match a key part. The other is a constant, a parameter or an outer
+reference.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ class OneOf:
     condition: Expr
 
     def number(self, statistics: Statistics) -> float:
-        """How many values there are, about."""
+        """The estimated number of values."""
         match self.condition:
             case InList(items=items):
                 return float(sum(i.count if isinstance(i, ParamRange) else 1 for i in items))
@@ -58,7 +58,7 @@ class OneOf:
 
 @dataclass(slots=True)
 class Bounds:
-    """What limits one part of a key. `used`: the conditions; `ensured`: those that need not be tested any more."""
+    """The bounds of one key part. `used` holds their conditions, and `ensured` those that need no recheck."""
 
     low: Expr | None = None
     high: Expr | None = None
@@ -138,7 +138,7 @@ class Conditions:
         return self.rel not in used_rels(value) and not is_volatile(value)
 
     def by_column(self) -> dict[int, tuple[Expr, Expr]]:
-        """For a column that must equal something: the condition, and the something."""
+        """The equality condition and the compared value for each column that has one."""
         found: dict[int, tuple[Expr, Expr]] = {}
         for side, value, condition in self.equal:
             if isinstance(side, Column) and not is_null_value(value):

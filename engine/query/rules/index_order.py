@@ -1,11 +1,10 @@
-"""ORDER BY by the order of an index: with a LIMIT only the first rows are looked at, and without one nothing needs to be sorted.
+"""Satisfies ORDER BY with an index, which avoids a sort and lets LIMIT stop early.
 
-The rows that come first in the loops give the order: those of the table that a join streams. An index serves where its parts, behind
-those that an equality fixes, are the sort keys one after the other, all in its directions or all against them, with the NULLs at
-the same ends (or none). After a unique key, further sort keys of the same table do not matter.
-Sort keys of joined tables do.
+The outermost table of a join determines the order. After the key parts that equalities fix, the index must match the
+sort keys in sequence. Directions must all agree or all be reversed, and any NULLs must be at the same end. Sort keys of
+the same table after a unique key are ignored. Sort keys of joined tables are not.
 
-``min`` and ``max`` of a column are the first rows of such an order, too.
+``min`` and ``max`` of a column also read the first row of such an order.
 """
 
 from __future__ import annotations

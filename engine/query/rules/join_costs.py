@@ -1,7 +1,7 @@
-"""What joins and scans cost, in units of one turn of a comprehension's loop over rows, about 10 ns; measured on the generated code.
+"""The cost model of joins and scans. The unit is one loop iteration of generated code, about 10 ns.
 
-A hash table of lists costs more than one of bare rows, which serves where the key is unique; a look-up through the transaction, which has
-to know what the snapshot sees, costs more than one in a hash table, and an index gives its rows one by one.
+A hash table of lists costs more than one of single rows, which requires a unique key. An index lookup costs more than a
+hash lookup, because it checks visibility and returns rows one at a time.
 """
 
 from __future__ import annotations

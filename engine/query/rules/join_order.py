@@ -1,16 +1,14 @@
-"""The order of inner joins, and which side of each the hash table is made of: the cheapest tree, by rows that the joins are taken to give.
+"""Chooses the order of inner joins and the build side of each, by estimated cost.
 
-Up to eight relations, all trees without needless cross joins are weighed, bushy ones too, by dynamic programming over sets of relations (the
-cheapest tree for a set has the cheapest trees of two parts; Moerkotte and Neumann, 2006). Above that the order is greedy:
-the smallest relation first, then always the connected one that leaves the fewest rows.
+For up to eight relations, dynamic programming considers all trees without unnecessary cross joins, including bushy ones
+(Moerkotte and Neumann, 2006). Larger joins are ordered greedily: the smallest relation first, then the connected
+relation that gives the fewest rows.
 
-A join streams its left side and has a hash table of its right one, or looks up in an index there. So the best plan for a large table of facts
-with small ones around it is to stream the large one through hash tables of the small ones; that falls out of the costs.
+A join streams its left input and probes a hash table or index of its right input. In a star join, the costs therefore
+favor streaming the fact table. Implied equalities (`equal_columns`) count like explicit ones.
 
-An equality that follows from others joins as they do (`equal_columns`), so that the order does not depend on which of them were written.
-
-Only trees of inner joins are reordered, and only relations that do not depend on each other row by row. A filter with a
-correlated subquery costs more than a join: it waits until the joins have been made, if they leave fewer rows.
+Outer joins and laterally dependent relations are not reordered. A filter with a correlated subquery costs more than a
+join, so it is applied after the joins if they reduce the row count.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""Filters move down to the scans that they speak of; what joins two sides becomes a condition of their join.
+"""Pushes filters down to scans and join conditions.
 
-A filter above an outer join stays above where it speaks of a side that may be all NULL, and goes into the other side; a condition of a left
-join that speaks only of the right side goes there. A filter that no row of NULLs can pass turns a left join into an inner one.
+A filter above an outer join moves only into the non-nullable side. A left join condition that uses only the right side
+moves into that side. A filter that rejects null-extended rows turns a left join into an inner join.
 """
 
 from __future__ import annotations

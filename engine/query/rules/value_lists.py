@@ -1,7 +1,7 @@
-"""Conditions that a value is one of several, in the one form that access paths and generated code know: a list.
+"""Normalizes membership tests to the forms that access paths and code generation recognize.
 
-``a = 1 OR a = 2`` is ``a IN (1, 2)``; ``a = ANY (array)`` of an array that is the same for all rows looks its values up in a set;
-``a = ANY (SELECT ...)`` is ``a IN (SELECT ...)``, and ``a <> ALL (SELECT ...)`` is ``a NOT IN (SELECT ...)``. All the same in three-valued logic.
+``a = 1 OR a = 2`` becomes ``a IN (1, 2)``. ``a = ANY (array)`` with a row-independent array becomes a set lookup. With
+a subquery, ``= ANY`` becomes IN and ``<> ALL`` becomes NOT IN. All rewrites hold in three-valued logic.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""How far a regular expression can make Python's `re` go back and try again, and the same expression for `regex`.
+r"""Bounds the backtracking of a pattern in `re`, and translates the pattern for the package `regex`.
 
-Both walk the tree that `re` parses. The text for `regex` is written anew from the tree, because the two packages do not read all texts
-alike (``a{e<=1}`` is a fuzzy search there) and do not mean the same by ``\\w``, ``\\s`` and ``\\b`` of characters beyond ASCII.
+Both operations use the parse tree of `re`. Translation is needed because the packages differ: `regex` reads ``a{e<=1}``
+as a fuzzy match, and defines ``\w``, ``\s`` and ``\b`` differently outside ASCII.
 """
 
 import re
@@ -126,10 +126,10 @@ _EYES: Final = "iI\u0130\u0131"
 
 
 class Translator:
-    """Writes one tree as a text that means to `regex` what the tree means to `re`.
+    """Translates a parse tree of `re` to an equivalent pattern for `regex`.
 
     Attributes:
-        repeated: groups that stand in a repetition or a look ahead. `regex` may miss a match that refers back to such a group.
+        repeated: groups inside a repetition or lookahead. `regex` may miss matches with back references to them.
     """
 
     def __init__(self, flags: int) -> None:

@@ -1,4 +1,4 @@
-"""Helpers of statements that change tables: ON CONFLICT, and rows that a join gives more than once."""
+"""Runtime support for DML: ON CONFLICT, and target rows that a join produces more than once."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Dates and times: parts, truncation, the clock of a statement. The session's time zone is UTC."""
+"""Date and time field extraction, truncation and the statement clock. The session time zone is UTC."""
 
 import datetime
 from decimal import Decimal

@@ -1,7 +1,7 @@
-"""`table_digest('t')`: one text for all rows of a table, equal on nodes with equal rows.
+"""Implements ``table_digest('t')``, which is equal on nodes that have equal rows.
 
-The rows' hashes are added up, so their order plays no part, and a row that is there twice counts twice (with XOR it would
-vanish). 128 bits: two tables that differ have the same digest by accident once in 2^128.
+Row hashes are added, so order does not matter and duplicates do not cancel as they would with XOR. The digest has 128
+bits, so an accidental collision has probability 2^-128.
 """
 
 from hashlib import blake2b

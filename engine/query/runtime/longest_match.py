@@ -1,9 +1,10 @@
-"""Where a match ends, by POSIX's rule: as far away as it can, or as near (PostgreSQL's manual, section 9.7.3.5).
+"""Finds the end of a match by the POSIX rule (PostgreSQL's manual, section 9.7.3.5).
 
-Python's `re` takes the first way that leads to an end: ``fo|foob`` finds ``fo`` in ``foobar``. PostgreSQL takes the longest of all, ``foob``; or
-the shortest, if the first repetition in the expression is one that prefers few (``a*?b*``). Both begin at the same place. From there, this
-goes through the tree that `re` parses with the set of all places that may have been reached: in time that grows with text and pattern,
-whatever stands in them. Left out: that ``{1,1}`` makes an expression greedy, and the groups of a repetition, which stay those of `re`.
+For ``fo|foob`` in ``foobar``, `re` takes the first alternative, ``fo``. PostgreSQL takes the longest match, ``foob``,
+or the shortest if the first quantifier is non-greedy. Both start at the same position. From there, this module walks
+the parse tree of `re` with the set of reachable positions, which avoids backtracking.
+
+Two differences remain: ``{1,1}`` does not force greediness, and groups inside a repetition capture as in `re`.
 """
 
 import re

@@ -1,11 +1,10 @@
-"""ORDER BY: rows sorted by several keys, each with its direction and its place for NULLs, and the first rows of such an order.
+"""Sorting and top-N selection by several keys, each with a direction and a NULL position.
 
-Python's sort is stable, so several keys are several passes, the last key first. A pass over bare values of one class is
-what Python sorts fastest; tuples of keys are compared four times slower. Nothing is tested beforehand that hardly ever occurs:
-NULLs are noticed by the error that comparing them gives. NaN, which is equal to itself and above all numbers, compares without an
-error and wrongly, so floats are looked at once, by their sum.
+Python's sort is stable, so each key takes one pass, starting with the last. Comparing single values is about four times
+faster than comparing tuples. NULLs are detected by the error that their comparison raises. NaN must sort above all
+numbers but raises no error, so it is detected by summing the floats.
 
-For the first rows of many, the best values of pieces say which pieces cannot have one of them.
+Top-N selection uses the best value of each chunk to skip chunks that cannot contribute.
 """
 
 from collections.abc import Sequence

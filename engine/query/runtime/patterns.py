@@ -1,4 +1,4 @@
-"""LIKE patterns as ranges: the texts that begin as a pattern does lie side by side in an index, whose order is that of code points."""
+"""Converts the prefix of a LIKE pattern to an index range. Indexes order text by code point."""
 
 from __future__ import annotations
 

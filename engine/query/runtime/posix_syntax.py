@@ -1,8 +1,8 @@
-"""POSIX's advanced regular expressions as Python writes them (PostgreSQL's manual, section 9.7.3).
+r"""Translates POSIX advanced regular expressions to Python syntax (PostgreSQL's manual, section 9.7.3).
 
-The two read most of a pattern alike. What they do not is written anew: ``$`` is the end of the text and never the place before a final end of
-line, ``\\y \\m \\M`` are the bounds of words where Python has ``\\b``, which is a backspace here, a bracket holds ``[:classes:]``, and a brace
-without a number stands for itself. What Python would take and PostgreSQL refuses is refused, and so is what only PostgreSQL has.
+In PostgreSQL, ``$`` does not match before a final newline, ``\y \m \M`` are word boundaries and ``\b`` is a backspace.
+Brackets may contain ``[:classes:]``, and a brace without a number is literal. Other syntax that only Python or only
+PostgreSQL supports is rejected.
 """
 
 import re

@@ -1,4 +1,4 @@
-"""Ranges of an index behind several values of its leading columns, one after the other."""
+"""Scans one index range for each of several values of the leading columns."""
 
 from __future__ import annotations
 

@@ -1,11 +1,11 @@
-"""Regular expressions of SQL: POSIX's advanced ones, searched so that no pattern and no text can stop the process.
+"""Matches regular expressions without letting a pattern block the process.
 
-Python's `re` tries every way in which a pattern may match, and holds the interpreter meanwhile: ``'aaaa...' ~ '(a+)+$b'`` would take
-years, in which no other thread runs and no interrupt arrives. So `re`, which is the faster, gets only the texts that
-it gets through soon whatever stands in them (`backtracking`). All others are searched with the package `regex`, which lets other threads run and
-keeps a limit of time: a search gets a moment, and as long as it does not suffice, twice as much. In between an interrupt,
-or the end of `statement_timeout`, arrives; so it waits no longer than the search has already run. A single match for which
-`LONGEST_SEARCH_S` does not suffice is an error.
+`re` holds the GIL while it backtracks, which can take exponential time, as with ``(a+)+$b``. It is the faster engine,
+so it handles the texts for which `backtracking` proves a small bound. Other texts use `regex`, which releases the GIL
+and supports a timeout. The timeout starts small and doubles on each retry.
+
+Interrupts and `statement_timeout` take effect between retries, so they wait no longer than the search has already run.
+A match that exceeds `LONGEST_SEARCH_S` is an error.
 """
 
 import re
@@ -81,7 +81,7 @@ class Expression:
         return _in_slices(lambda seconds: fullmatch(text, timeout=seconds, concurrent=True))
 
     def matches(self, text: str, start: int = 0, limit: int | None = None) -> Iterable[Match]:
-        """The matches that begin at `start` or later, one behind the other; no more than `limit`."""
+        """Up to `limit` successive matches at or after `start`."""
         if self._ends is not None:
             return islice(self._whole_matches(self._ends, text, start), limit)
         if len(text) <= self._plain_length:

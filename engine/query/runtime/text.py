@@ -1,4 +1,4 @@
-"""Text functions: LIKE, substring and their kin, counting characters from 1."""
+"""String functions such as LIKE and substring. Character positions start at 1."""
 
 import hashlib
 import re

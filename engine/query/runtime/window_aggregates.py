@@ -1,7 +1,7 @@
-"""Aggregates over the frames of one partition: the usual frames by loops that run in C, the others by what any range can be read from.
+"""Computes aggregates over the frames of a partition. Common frames use C loops, and others use `window_ranges`.
 
-A list holds the partition's values in window order, with None or `SKIPPED` for rows that do not count. It is *full* where there
-are none of those.
+A list holds the partition's values in window order, with None or `SKIPPED` for ignored rows. It is *full* if it
+contains neither.
 """
 
 from __future__ import annotations
@@ -38,23 +38,23 @@ _NARROW: Final = 24
 
 
 class MovingAggregate(Protocol):
-    """An aggregate that can go on from one frame to the next one."""
+    """An aggregate that is updated incrementally between frames."""
 
     def over(
         self, mine: Sequence[Any], frames: Any, function: Callable[[Sequence[Any]], Any], keeps_nulls: bool
     ) -> list[Any] | None:
-        """The aggregate over each of some frames without holes; None where they do not allow it."""
+        """The aggregate of each contiguous frame, or None if the frames do not allow incremental evaluation."""
 
 
 class Aggregation(NamedTuple):
-    """An aggregate of a window.
+    """A window aggregate.
 
     Attributes:
-        kind: names aggregates with a quick way: ``count``, ``sum_bigint``, ``min_value`` ...
-        function: gives the aggregate of a list.
-        keeps_nulls: whether NULLs count.
-        has_holes: whether rows may be NULL or left out by FILTER.
-        moving: how to go on from one frame to the next; None where that is not known.
+        kind: selects a specialized implementation, such as ``count``, ``sum_bigint`` or ``min_value``.
+        function: computes the aggregate of a list.
+        keeps_nulls: whether NULLs are included.
+        has_holes: whether rows may be NULL or excluded by FILTER.
+        moving: the incremental evaluator, if there is one.
     """
 
     kind: str

@@ -1,6 +1,6 @@
-"""The frames of window functions: half-open ranges of places in a partition, with a hole where EXCLUDE says so.
+"""Computes window frames as half-open ranges of positions in a partition, with a gap for EXCLUDE.
 
-Both ends only ever move forward, or are found by bisection.
+Each bound either advances monotonically or is found by binary search.
 """
 
 from __future__ import annotations
@@ -19,13 +19,13 @@ Frames = Sequence[Any]
 
 
 class WindowFrame(NamedTuple):
-    """What a frame clause says.
+    """An evaluated frame clause.
 
     Attributes:
         mode: rows, range or groups.
-        start: distance of the start from the current row, None for UNBOUNDED. With distances in values: as `range_frames` takes it.
-        end: the same for the end.
-        exclude: what EXCLUDE says.
+        start: the offset from the current row, or None for UNBOUNDED. See `range_frames` for value offsets.
+        end: the same for the end of the frame.
+        exclude: the EXCLUDE option.
     """
 
     mode: str
@@ -40,12 +40,12 @@ class WindowFrame(NamedTuple):
 
     @property
     def is_running(self) -> bool:
-        """Whether every frame begins with the partition, and ends with the row or with the last row equal to it."""
+        """Whether every frame runs from the partition's start to the current row or its last peer."""
         return self.start is None and self.end == 0 and self.exclude == "no others"
 
     @property
     def has_values(self) -> bool:
-        """Whether its distances are between values."""
+        """Whether the offsets are differences between values."""
         return isinstance(self.start, tuple)
 
 

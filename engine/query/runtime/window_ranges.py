@@ -1,7 +1,7 @@
-"""Aggregates over any ranges of a list, each found without going over the range.
+"""Computes aggregates over arbitrary ranges of a list without scanning each range.
 
-Sums and counts of exact numbers come from prefix sums; what has no inverse (extremes, sums of floats) from a tree of partial
-results, or, where the ends of the ranges only move forward, from a queue.
+Counts and exact sums use prefix sums. Aggregates without an inverse (min, max, float sums) use a tree of partial
+results, or a queue if the bounds only advance.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from exdbsql.engine.query.runtime.real_sums import sum_real
 
 
 class Skipped:
-    """Stands where FILTER has left a row out."""
+    """Marks a row that FILTER excluded."""
 
 
 SKIPPED: Final = Skipped()

@@ -1,8 +1,7 @@
-"""Window functions: rows parted and put in order once, then one column of values for each call.
+"""Evaluates window functions. Rows are partitioned and sorted once, and each call produces one column.
 
-A partition is a list of row numbers in window order. A function works on the values of one partition in that order and gives as many
-results, which go back to the places of their rows; where there is one partition and the rows are in order already, nothing
-moves. All loops over rows run in C, except where results go to their places.
+A partition is a list of row numbers in window order. A function returns one result per row, and the results are
+restored to input order. That step is skipped for a single presorted partition. All other loops over rows run in C.
 """
 
 from __future__ import annotations
@@ -37,10 +36,10 @@ class Windowed:
     """The rows of one PARTITION BY and ORDER BY.
 
     Args:
-        size: how many rows there are.
-        partition: the values that they are parted by; None where they are not.
-        keys: what each partition is ordered by.
-        distinct: whether no two rows of a partition are equal in these, as far as is known beforehand.
+        size: the number of rows.
+        partition: the partition key of each row, or None without PARTITION BY.
+        keys: the sort keys.
+        distinct: whether the sort keys are known to be unique within a partition.
     """
 
     def __init__(
@@ -88,7 +87,7 @@ class Windowed:
 
     @cached_property
     def groups(self) -> list[Sequence[int]]:
-        """For each partition where its groups of equal rows begin, and its length at the end."""
+        """For each partition, the start of each peer group, followed by the partition's length."""
         return [self._groups_of(part) for part in self.parts]
 
     def _groups_of(self, part: Part) -> Sequence[int]:
@@ -257,7 +256,7 @@ class Windowed:
     # aggregates
 
     def aggregate(self, values: Sequence[Any], frame: WindowFrame, *of: Any) -> list[Any]:
-        """An aggregate over each frame; `of` is what an `Aggregation` is made of."""
+        """The aggregate of each frame. `of` holds the arguments of `Aggregation`."""
         aggregation = Aggregation(*of)
         if aggregation.kind in ("min_value", "max_value") and has_nan([v for v in values if v is not SKIPPED]):
             marked = [v if v is None or v is SKIPPED else (1, 0) if v != v else (0, v) for v in values]  # noqa: PLR0124  NaN alone

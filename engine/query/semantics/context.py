@@ -1,8 +1,7 @@
-"""What binding one statement gathers: literals and parameters with their types, relation numbers, tables, and error places.
+"""The state of binding a statement: literals, parameters, relation numbers, tables and error positions.
 
-The parameter tuple of a run holds the lifted literals first, in the order of the text, then the user's values. A literal
-whose value decided something about the plan (ORDER BY 1, numeric(10,2), a LIKE pattern made into a range) is *pinned*: it stays
-part of the cache's key.
+The parameter tuple holds the lifted literals in text order, followed by the user's values. A literal is *pinned* if the
+plan depends on its value, as in ORDER BY 1, numeric(10,2) or a LIKE range. Pinned literals are part of the cache key.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -123,7 +122,7 @@ class StatementContext:
         return Literal(0, node.this, None) if node.is_string else read_literal(node.this, 0)
 
     def literal_value(self, node: exp.Literal) -> Any:
-        """The value of a literal that decides something about the plan."""
+        """The value of a literal that the plan depends on."""
         slot = self.slot_of_offset.get(node.meta.get("start", -1))
         if slot is not None:
             self.slots[slot].pinned = True
@@ -136,7 +135,7 @@ class StatementContext:
         return Param(self.slots[slot].type, True, slot)
 
     def resolve(self, expr: Expr, target: SqlType, mode: str = STRICT) -> Expr:
-        """An expression of unknown type as one of `target`."""
+        """Give an expression of unknown type the type `target`."""
         if isinstance(expr, Const):
             if expr.value is None:
                 return Const(target, True, None)
@@ -165,14 +164,14 @@ class StatementContext:
         return Param(target, False, expr.slot)
 
     def take_over(self, inner: "StatementContext") -> None:
-        """Go on with the numbers and the tables of the context of a view."""
+        """Adopt the counters and tables of a view's context."""
         self.next_rel, self.next_cte = inner.next_rel, inner.next_cte
         self.tables.update(inner.tables)
 
     # names and errors
 
     def view(self, node: exp.Table) -> View | None:
-        """The view that a name means, or None."""
+        """Resolve a view name, or return None."""
         schema = node.args.get("db")
         view = self.dictionary.views.get(name_of(node.this))
         if schema is not None and view is not None:
@@ -187,7 +186,7 @@ class StatementContext:
         return view
 
     def table(self, node: exp.Table) -> Table:
-        """The table that a name means."""
+        """Resolve a table name."""
         name = name_of(node.this)
         schema = node.args.get("db")
         table = self.dictionary.tables.get(name)
@@ -218,21 +217,21 @@ class StatementContext:
         return table
 
     def error(self, node: exp.Expr | None, message: str, state: str, hint: str | None = None) -> ProgrammingError:
-        """A ProgrammingError at a node's place."""
+        """A ProgrammingError at a node's position."""
         return ProgrammingError(message, sqlstate=state, position=position_of(node), statement=self.text, hint=hint)
 
     def unsupported(self, node: exp.Expr | None, what: str) -> NotSupportedError:
-        """A NotSupportedError at a node's place."""
+        """A NotSupportedError at a node's position."""
         return NotSupportedError(f"{what} is not supported", position=position_of(node), statement=self.text)
 
     def located(self, error: DatabaseError, node: exp.Expr | None) -> NoReturn:
-        """Raise `error` with the node's place, if it has none."""
+        """Raise `error`, adding the node's position if it has none."""
         if error.position is None:
             error.position, error.statement = position_of(node), self.text
         raise error
 
     def only(self, node: exp.Expr, handled: Iterable[str], what: str | None = None) -> None:
-        """Refuse every argument of a node that its binder does not deal with, so that no clause is ever ignored."""
+        """Reject the node arguments that the binder does not handle, so that no clause is ignored."""
         for name, value in node.args.items():
             if value and name not in handled and name not in _HARMLESS_ARGUMENTS:
                 place = value[0] if isinstance(value, list) else value

@@ -1,4 +1,4 @@
-"""GROUPING SETS, ROLLUP and CUBE: which sets of keys a GROUP BY asks for (PostgreSQL's manual, section 7.2.4)."""
+"""Expands GROUPING SETS, ROLLUP and CUBE to sets of keys (PostgreSQL's manual, section 7.2.4)."""
 
 from __future__ import annotations
 
@@ -28,14 +28,14 @@ def is_grouping_set(item: exp.Expr) -> bool:
 
 @dataclass(slots=True)
 class SetsOfKeys:
-    """The keys of one GROUP BY, each once, and the sets of their places."""
+    """The distinct keys of a GROUP BY, and its grouping sets as key positions."""
 
     context: StatementContext
     bind: Callable[[exp.Expr], Expr]
     keys: list[Expr] = field(default_factory=list)
 
     def product(self, items: Sequence[exp.Expr]) -> list[Places]:
-        """The sets of all items, combined each with each."""
+        """The cross product of the grouping sets of all items."""
         alternatives = [self._sets(item) for item in items]
         count = 1
         for choices in alternatives:

@@ -1,8 +1,8 @@
-"""A literal at the left of ``IN (SELECT ...)`` that is no value of the subquery's type: it is in no set, so IN is decided.
+"""Handles ``literal IN (SELECT ...)`` when the literal is invalid for the subquery's type.
 
-PostgreSQL refuses ``'hello' IN (SELECT an_integer ...)`` when it reads 'hello' as an integer. The public SQL logic tests have such
-records (evidence_in1) and want SQLite's answer, which is the plain meaning: 'hello' equals no integer. Only literals are taken
-this way, where what is compared is plain to see; columns and expressions of types that do not compare stay errors.
+PostgreSQL rejects ``'hello' IN (SELECT an_integer ...)``. The SQL logic tests (evidence_in1) expect SQLite's result, in
+which the literal matches no value. This applies only to literals. Columns and expressions of incomparable types remain
+errors.
 """
 
 from sqlglot import exp

@@ -1,8 +1,7 @@
-"""Moments and intervals that are known when the statement is planned.
+"""Folds date and interval arithmetic on literals during planning.
 
-``date '1998-12-01' - interval '90 day'`` of literals is worked out once; the literals are part of the plan then. PostgreSQL
-makes a timestamp of it; compared with a date column, a timestamp at midnight is turned back into the date that it is, so that
-each row compares two dates, and an index on the column serves.
+``date '1998-12-01' - interval '90 day'`` is evaluated once, and its literals are pinned. The result is a timestamp. If
+it is at midnight and is compared with a date column, it is converted to a date, so an index on the column can be used.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Typing of operators: arithmetic, comparison, concatenation, casts. What the operands must be, and what comes out."""
+"""Operand and result types of arithmetic, comparison, concatenation and casts."""
 
 from collections.abc import Sequence
 from typing import Any, Final

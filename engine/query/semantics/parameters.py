@@ -1,4 +1,4 @@
-"""The values of a run: checking the user's parameters against the placeholders, and converting them to the types of their context."""
+"""Checks parameter values against the placeholders and converts them to the required types."""
 
 from __future__ import annotations
 

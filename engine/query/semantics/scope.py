@@ -1,7 +1,7 @@
-"""Scopes: which names a part of a query sees, and what they mean.
+"""Resolves table and column names.
 
-A scope holds the relations of one FROM clause; a subquery's scope has the enclosing one as its parent, where names are
-looked for that it does not have itself (correlation).
+A scope holds the relations of one FROM clause. A name that is not found in a subquery's scope is looked up in the
+enclosing scope, which makes the subquery correlated.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from exdbsql.schema.types.sql_types import SqlType
 
 @dataclass(slots=True)
 class Source:
-    """A relation under the name by which the query knows it; an outer join makes it `optional`, all its columns nullable."""
+    """A named relation in a query. An outer join makes it `optional`, which makes all its columns nullable."""
 
     alias: str
     rel: int
@@ -47,7 +47,7 @@ class Visible:
     merged: Expr | None = None
 
     def expr(self) -> Expr:
-        """The expression it means now."""
+        """The column's current expression."""
         if self.merged is not None:
             return self.merged
         assert self.source is not None
@@ -73,7 +73,7 @@ class Scope:
         self.visible += [Visible(name, source, i) for i, name in enumerate(source.names)]
 
     def make_nullable(self) -> None:
-        """From here on every column may be NULL."""
+        """Mark all columns as nullable."""
         for source in self.sources:
             source.nullable = [True] * len(source.nullable)
 
@@ -82,7 +82,7 @@ class Scope:
         return frozenset(source.rel for source in self.sources)
 
     def source(self, alias: str) -> Source | None:
-        """The relation of a name, here or further out."""
+        """Find a relation by name in this scope or an enclosing one."""
         scope: Scope | None = self
         while scope is not None:
             for source in scope.sources:
@@ -92,7 +92,7 @@ class Scope:
         return None
 
     def sees(self, name: str) -> bool:
-        """Whether an unqualified name is that of a column, here or further out."""
+        """Whether an unqualified name is a column of this scope or an enclosing one."""
         scope: Scope | None = self
         while scope is not None:
             if any(v.name == name for v in scope.visible):
@@ -101,7 +101,7 @@ class Scope:
         return False
 
     def resolve(self, node: exp.Column) -> Expr:
-        """What a column reference means."""
+        """Resolve a column reference."""
         name = name_of(node.this)
         self.context.only(node, ("this", "table", "db"), "a column name")
         if node.args.get("table") is None:

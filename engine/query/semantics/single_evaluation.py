@@ -1,9 +1,8 @@
-"""Operands that an expression needs more than once, and that are evaluated once.
+"""Ensures that an operand that is used several times is evaluated once.
 
-``NULLIF(x, y)`` is ``CASE WHEN x = y THEN NULL ELSE x END``, and ``CASE x WHEN ...`` compares x with each of its values. Where x is small, it simply
-stands there as often as it is needed: these are the forms that the rules and the generated code know best. Where it is large, or holds another
-such expression, that would double the work and the text at every level of nesting; and where it calls a function that need not give
-the same twice (nextval, random, one of the program's), the result would be wrong. Then the whole is a `Fold` of one step.
+``NULLIF(x, y)`` and ``CASE x WHEN ...`` expand to forms that repeat x. A small x is repeated, because those forms
+optimize best. Repeating a large or nested x would double the code at each level, and repeating a volatile x would give
+wrong results. In those cases the expression becomes a `Fold` of one step.
 """
 
 from __future__ import annotations
