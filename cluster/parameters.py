@@ -89,9 +89,9 @@ def split_address(addr: str, parameter: str = "addr") -> tuple[str, int]:
     if host.startswith("[") and host.endswith("]"):
         host = host[1:-1]
     elif ":" in host:
-        raise wrong(parameter, f"{addr!r} is no address", "an IPv6 host stands in brackets, as in [::1]:2010")
+        raise wrong(parameter, f"{addr!r} is not a valid address", "write an IPv6 host in brackets, as in [::1]:2010")
     if not colon or not host or not (port_text.isascii() and port_text.isdigit()):
-        raise wrong(parameter, f"{addr!r} is no address", "write host:port, as in 127.0.0.1:2010")
+        raise wrong(parameter, f"{addr!r} is not a valid address", "write host:port, as in 127.0.0.1:2010")
     port = int(port_text)
     if not 1 <= port <= 65_535:
         raise wrong(parameter, f"port {port} of {addr!r} is out of range", "1 to 65535")
@@ -328,7 +328,7 @@ class ClusterParams:
             if not self.nodes:
                 return  # all processes of the job: `mpi_job.settled` names them
         if self.nodeId >= len(self.nodes):
-            raise wrong("nodeId", f"{self.nodeId} has no place in nodes, which has {len(self.nodes)}")
+            raise wrong("nodeId", f"{self.nodeId} is not an index into nodes, which has length {len(self.nodes)}")
         if not self.nodes[self.nodeId].addr:
             raise wrong(f"nodes[{self.nodeId}]", "the node's own address must be known")
         self._check_addresses()
@@ -353,7 +353,7 @@ class ClusterParams:
         if addr.startswith("/") != (self.tcp.socketDomain == "local"):
             right = "the path of a socket, as in /run/exdb/0.sock" if self.tcp.socketDomain == "local" else "host:port"
             raise wrong(
-                f"nodes[{position}]", f'{addr!r} does not go with socketDomain="{self.tcp.socketDomain}"', right
+                f"nodes[{position}]", f'{addr!r} is not valid with socketDomain="{self.tcp.socketDomain}"', right
             )
 
     def _check_numbers(self) -> None:

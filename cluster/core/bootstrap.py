@@ -316,7 +316,10 @@ class Bootstrap:
         if others and not self._refusal_told:
             self._refusal_told = True
             names = ", ".join(str(i) for i in sorted(others))
-            text = f"this node belongs to cluster {c.cluster:016x} by its marker, and node {names} to {min(others.values()):016x}"
+            text = (
+                f"this node belongs to cluster {c.cluster:016x} according to its membership file, but node "
+                f"{names} belongs to {min(others.values()):016x}"
+            )
             c.events.append(Refused("cluster", text))
 
     # ---- founding ----

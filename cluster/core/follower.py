@@ -132,8 +132,8 @@ class Follower:
 
     def _halt(self, index: int, own_term: int | None, other_term: int) -> None:
         self.core.halt(
-            f"entry {index} is committed here with term {own_term}, the leader has it with term {other_term}:"
-            " another history; this node has stopped and keeps its data"
+            f"entry {index} is committed here with term {own_term}, but the leader has term {other_term}: the "
+            "logs have diverged; this node has stopped and keeps its data"
         )
 
     def _reply(self, sender: int, success: bool, match: int) -> None:
@@ -192,7 +192,9 @@ class Follower:
             configuration = configuration_from_wire(msgpack.unpackb(pieces[0]))
             self.core.restore(m.log_index, m.index_term, configuration, pieces[1:])
         except (Error, ValueError) as error:
-            self.core.events.append(Refused("snapshot", f"the state at {m.log_index} could not be taken: {error}"))
+            self.core.events.append(
+                Refused("snapshot", f"could not install the snapshot at index {m.log_index}: {error}")
+            )
             return REFUSED
         return TAKEN
 

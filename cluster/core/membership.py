@@ -147,7 +147,7 @@ class Membership:
                 c.send(sender, JoinRefused(c.cluster, m.incarnation, "duplicate", text))
                 return
         if listed is None and len(c.configuration.ids().union(self.joiners, (member.node_id,))) > messages.MAX_MEMBERS:
-            text = f"the cluster has {messages.MAX_MEMBERS} members, which is the most that it can have"
+            text = f"the cluster already has the maximum of {messages.MAX_MEMBERS} members"
             c.send(sender, JoinRefused(c.cluster, m.incarnation, "full", text))
             return
         self._note(sender, m)

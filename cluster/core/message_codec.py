@@ -50,7 +50,7 @@ def from_wire(wire: object) -> Message:
     if isinstance(wire, list) and (usual := _of_a_commit(wire)) is not None:
         return usual
     if not isinstance(wire, (list, tuple)) or not wire:
-        raise ProtocolError("a message is a list that starts with its kind")
+        raise ProtocolError("a message must be a list that starts with its kind")
     kind = wire[0]
     if type(kind) is not int or not 0 <= kind < len(MESSAGE_KINDS):
         raise ProtocolError(f"unknown kind of message: {kind!r:.40}")
@@ -167,7 +167,7 @@ def _sequence(value: object) -> Sequence[object]:
 def _member(value: object) -> Member:
     member: Member = _record(Member, value)
     if member.node_id < 0 or member.rank < 0:
-        raise ProtocolError(f"a member's id and rank are not negative: {member!r:.80}")
+        raise ProtocolError(f"a member's id and rank must not be negative: {member!r:.80}")
     return member
 
 

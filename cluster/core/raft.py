@@ -381,7 +381,7 @@ class Core:
         alone = self.me._replace(rank=max(1, self.me.rank))
         if self.phase not in IN_CLUSTER and self.phase != HALTED:
             self.bootstrap.found_alone(alone)
-            return "This node held no state: it begins an empty cluster of its own; all replicated rows are lost."
+            return "This node held no state and starts a new, empty cluster; all replicated rows are lost."
         old, held = self.cluster, self.log.last_index
         self.become_follower(None)
         self.cluster, self.lineage = self.bootstrap.new_id(), ()
@@ -392,8 +392,8 @@ class Core:
         self.append(Entry(self.term, CONFIG, self.id, self.incarnation, 0, 0, data))
         self.elections.lead()
         return (
-            f"Cluster {old:016x} goes on as {self.cluster:016x} with this node alone, from entry {held}: commits that did"
-            " not reach this node are lost, and some that were never confirmed to their writers may now count."
+            f"Cluster {old:016x} continues as {self.cluster:016x} with this node alone, from entry {held}: "
+            "commits that did not reach this node are lost, and unconfirmed commits may now take effect."
         )
 
     # ---- log and configuration ----

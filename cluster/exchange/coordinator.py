@@ -206,7 +206,7 @@ class ExchangeCoordinator:
                 f"node {_listed(missing)} cannot be reached, so nothing was shipped to or from any node",
                 hint=f"The members are {_listed(sorted(members))}."
                 if unknown
-                else "Only connected nodes take part; name these, or wait until all are there.",
+                else "Name only connected nodes, or wait until all nodes are connected.",
                 retryable=not unknown,
             )
         return others
@@ -239,7 +239,7 @@ class ExchangeCoordinator:
         except Error:
             raise
         except Exception as error:  # rows that no table can have, and the like
-            raise ProtocolError(f"an exchange frame makes no sense: {error!r:.200}") from error
+            raise ProtocolError(f"invalid exchange frame: {error!r:.200}") from error
 
     def peer_lost(self, node_id: int) -> None:
         """A node is gone, or frames to or from it may be lost: what waits for it is void."""
@@ -317,13 +317,13 @@ class ExchangeCoordinator:
         try:
             work()
         except ProtocolError:
-            operation.fail(ClusterError("a node answered out of protocol, so nothing was shipped"))
+            operation.fail(ClusterError("a node violated the exchange protocol, so nothing was shipped"))
             raise
         except Error as error:
             operation.fail(error)
         except Exception as error:
-            operation.fail(ClusterError("a node shipped what no table can have, so nothing was taken"))
-            raise ProtocolError(f"an exchange frame makes no sense: {error!r:.200}") from error
+            operation.fail(ClusterError("a node shipped invalid rows, so no rows were applied"))
+            raise ProtocolError(f"invalid exchange frame: {error!r:.200}") from error
 
     # ---- the other side of an operation ----
 
@@ -372,7 +372,7 @@ class ExchangeCoordinator:
             return
         reader, told = self._incoming.pop((sender, name), None), self._told.pop((sender, name), None)
         if reader is None or told is None:  # lost sight of the origin since, which may not know it
-            self._tell_failure(sender, name, ClusterError("what was shipped before is lost", retryable=True))
+            self._tell_failure(sender, name, ClusterError("an earlier part of the shipment was lost", retryable=True))
             return
         try:
             keep = frames.keep_from_wire(fields)

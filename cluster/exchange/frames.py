@@ -109,7 +109,7 @@ def counts_from_wire(wire: object) -> dict[str, int]:
     counts = {}
     for table, count in _pairs(wire):
         if type(count) is not int:
-            raise ProtocolError("a count is no number")
+            raise ProtocolError("a row count is not a valid number")
         counts[text(table)] = count
     return counts
 
@@ -123,7 +123,7 @@ def keep_from_wire(fields: Sequence[Any]) -> str | None:
     """Which side's row stays where both changed it: the only field of SHIPPED. Raises ProtocolError."""
     keep = fields[0] if fields else None
     if keep not in (None, "source", "target"):
-        raise ProtocolError("an exchange says something unknown of conflicts")
+        raise ProtocolError("unknown conflict option in an exchange frame")
     return None if keep is None else str(keep)
 
 

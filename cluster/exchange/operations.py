@@ -75,21 +75,19 @@ class Operation(ABC):
     def lost(self, node_id: int) -> None:
         """A node that takes part is gone."""
         self.fail(
-            ClusterError(
-                f"node {node_id} was lost while rows were shipped, so nothing was taken anywhere", retryable=True
-            )
+            ClusterError(f"node {node_id} was lost while rows were shipped, so no node applied them", retryable=True)
         )
 
     def give_up(self) -> None:
         """Nothing was heard for very long, although no connection is known to be lost."""
         nodes = ", ".join(map(str, self.nodes))
-        self.fail(ClusterError(f"not all of node {nodes} answered, so nothing was taken anywhere", retryable=True))
+        self.fail(ClusterError(f"not all nodes answered ({nodes}), so no rows were applied", retryable=True))
 
     def stop(self) -> None:
         """The node stops."""
         self.finish(
             ClusterError(
-                "this node stopped, or left its cluster, while rows were shipped, so nothing was taken anywhere",
+                "this node stopped or left its cluster while rows were shipped, so no node applied them",
                 retryable=True,
             )
         )
@@ -168,7 +166,7 @@ class Scatter(Operation):
         elif step == frames.FINISHED and sender in self._targets and fields == [False]:  # it had waited too long
             self.verdict(False)
         else:
-            raise ProtocolError(f"step {step} of an exchange came out of turn")
+            raise ProtocolError(f"unexpected exchange step {step}")
         self._go_on()
 
     def _ship(self, target: int, known: Mapping[str, Vector]) -> None:
@@ -225,7 +223,7 @@ class Scatter(Operation):
             self._cancel()  # for targets that prepare only after the verdict
             self.finish(
                 ClusterError(
-                    "the rows were taken nowhere: a node lost sight of this one and had the operation aborted",
+                    "no rows were applied: a node lost its connection to this node and aborted the operation",
                     retryable=True,
                 )
             )
@@ -245,8 +243,8 @@ class Scatter(Operation):
         elif self._deciding:
             self.finish(
                 ClusterError(
-                    "this node stopped, or left its cluster, before it heard whether the rows that it shipped were taken",
-                    hint="Run it again when the node is back: it ships what is missing, if anything is.",
+                    "this node stopped or left its cluster before it learned whether the shipped rows were applied",
+                    hint="Repeat the operation when the node is back. It ships only the missing rows.",
                     retryable=True,
                 )
             )
@@ -296,7 +294,7 @@ class Gather(Operation):
 
     def received(self, sender: int, step: int, fields: Sequence[Any]) -> None:
         if not self._left or sender != self._left[0]:
-            raise ProtocolError(f"step {step} of an exchange came out of turn")
+            raise ProtocolError(f"unexpected exchange step {step}")
         if step == frames.SHIPMENT:
             self._reader.take(fields)
         elif step == frames.FAILED and fields:
@@ -304,7 +302,7 @@ class Gather(Operation):
         elif step == frames.SHIPPED:
             self._take(sender)
         else:
-            raise ProtocolError(f"step {step} of an exchange came out of turn")
+            raise ProtocolError(f"unexpected exchange step {step}")
 
     def _take(self, source: int) -> None:
         shipments = self._reader.shipments()
@@ -362,7 +360,7 @@ class Sweep(Operation):
             self.finish(self._report)  # a table that is being made or dropped: another time
             return
         if step != frames.VECTORS or sender not in self._asked or not fields:
-            raise ProtocolError(f"step {step} of an exchange came out of turn")
+            raise ProtocolError(f"unexpected exchange step {step}")
         self._asked.discard(sender)
         told = frames.vectors_from_wire(fields[0])
         for table in self._told:
@@ -426,7 +424,7 @@ def check_complete(store: ExchangeStore, told: Mapping[str, Vector], shipments: 
     for shipment in shipments:
         if changes_behind(store.vectors([shipment.table])[shipment.table], told.get(shipment.table, {})):
             raise ClusterError(
-                f"table {shipment.table} was altered while rows were shipped, so nothing was taken anywhere",
+                f"table {shipment.table} was altered while rows were shipped, so no node applied them",
                 retryable=True,
             )
 

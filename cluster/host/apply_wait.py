@@ -64,11 +64,11 @@ class ApplyWait:
     def received(self, sender: int, frame: list[Any]) -> None:
         """A question or an answer. Raises ProtocolError for garbage."""
         if not all(type(field) is int for field in frame[1:]) or len(frame) != (3 if frame[0] == ASK_APPLIED else 2):
-            raise ProtocolError("a question about what is applied is malformed")
+            raise ProtocolError("malformed applied-index frame")
         if frame[0] == APPLIED:
             self._answered(sender, frame[1])
         elif len(self._asked) >= MANY:
-            raise ProtocolError("too many questions about what is applied")
+            raise ProtocolError("too many pending applied-index requests")
         else:
             self._asked[sender, frame[1]] = frame[2]
             self.advance()

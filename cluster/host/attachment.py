@@ -25,8 +25,8 @@ def refuse_another_cluster(another: bool) -> None:
     """Raise ClusterError if the cluster is another one than the node left."""
     if another:
         raise ClusterError(
-            "the cluster that answers is another one than this node left: its history would replace the rows here",
-            hint="Nobody else may have these rows. Save them before they are given up.",
+            "the responding cluster is not the one that this node left: joining it would replace the local rows",
+            hint="This node may have the only copy of these rows. Save them before discarding them.",
         )
 
 
@@ -119,7 +119,7 @@ class Attachment:
             if (runtime.addr, runtime.rank) != (former.addr, former.rank):
                 raise wrong(
                     f"nodes[{former.node_id}]",
-                    "this node left without a quorum that could write it down, so it comes back as it was",
+                    "this node detached without a quorum, so it must attach with the same address and rank",
                     f"{former.addr} and rank {former.rank}",
                 )
             self._machine.go_on()

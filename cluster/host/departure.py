@@ -52,7 +52,7 @@ class Departure:
         def refused(result: object) -> None:
             if self.detached:
                 why = f"node {runtime.node_id} was detached before all active nodes had called stop()"
-                call.settle(ClusterError(why, hint="Call it again to end this node alone."))
+                call.settle(ClusterError(why, hint="Call stop() again to stop only this node."))
             elif isinstance(result, Error) and not runtime.ready_loop.ended:
                 call.settle(result)
 

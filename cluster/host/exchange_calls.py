@@ -67,7 +67,7 @@ class ExchangeCalls:
         wait: Wait,
     ) -> ExchangeReport:
         if keep not in (None, "source", "target"):
-            raise wrong("keep", f"{keep!r} is neither side", '"source" or "target"')
+            raise wrong("keep", f"{keep!r} is not a valid side", '"source" or "target"')
 
         def begin(request: Request) -> None:
             coordinator = self._listener.runtime.coordinator

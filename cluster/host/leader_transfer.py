@@ -126,13 +126,15 @@ class ContentionTransfer:
         voters = [(m.node_id, m.rank) for m in status.members if m.node_id in others and m.rank]
         successor = self.contention.successor(voters, now)
         if successor is not None:
-            log.info("node %d waits for its interpreter: node %d is to lead", runtime.node_id, successor)
+            log.info(
+                "node %d is delayed by GIL contention: transferring leadership to node %d", runtime.node_id, successor
+            )
             runtime.replica.transfer_leadership(successor)
 
     def received(self, node_id: int, frame: Frame) -> None:
         """Another node tells how late it is. Raises ProtocolError for garbage."""
         if len(frame) != 2 or type(frame[1]) is not int or not 0 <= frame[1] <= 100:
-            raise ProtocolError("a share of late samples is a number from 0 to 100")
+            raise ProtocolError("GIL contention must be a percentage from 0 to 100")
         self.contention.hear(node_id, frame[1], time.monotonic())
 
 
@@ -168,7 +170,7 @@ class ReachabilityTransfer:
     def received(self, node_id: int, frame: Frame) -> None:
         """Another node tells whom it reaches. Raises ProtocolError for garbage."""
         if len(frame) != 2 or type(frame[1]) is not list or any(type(one) is not int for one in frame[1]):
-            raise ProtocolError("whom a node reaches is a list of node ids")
+            raise ProtocolError("a reachability report must be a list of node ids")
         leader, now = self._runtime.status.leader, time.monotonic()
         if leader == self._runtime.node_id:
             self._compare(node_id, frozenset(frame[1]), now)
@@ -183,5 +185,9 @@ class ReachabilityTransfer:
         if node_id not in voters & answering or len(reached) <= len(answering) or self._is_too_soon(now):
             return
         missed = ", ".join(f"node {i}" for i in sorted(reached - answering))
-        log.warning("%s cannot be reached from here, but from node %d: that is to lead", missed, node_id)
+        log.warning(
+            "%s cannot be reached from this node: transferring leadership to node %d, which can reach more members",
+            missed,
+            node_id,
+        )
         replica.transfer_leadership(node_id)

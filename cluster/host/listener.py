@@ -90,7 +90,7 @@ class Listener:
             raise ClusterStoppedError("the cluster runtime of this node has stopped", hint="Open the database again.")
         with self._changed:
             if self._thread is not None:
-                raise ClusterError("listen() runs already in another thread of this process")
+                raise ClusterError("listen() is already running in another thread of this process")
             self._thread = get_ident()
             self._changed.notify_all()
         switch_interval.lower(self, SWITCH_INTERVAL_S)
@@ -270,7 +270,7 @@ class Listener:
         max_wait = UNHEARD_S if timeout is None else min(timeout, UNHEARD_S)
         if not self.wait_until(lambda: self._thread is not None, max_wait):
             raise ClusterError(
-                f"{call} needs the node's listener: nobody has called listen() within {max_wait:g} s",
+                f"{call} needs the node's listener: listen() was not called within {max_wait:g} s",
                 hint="Call listen() in a thread of its own; it returns when the cluster stops.",
             )
 
@@ -337,7 +337,7 @@ class Listener:
         request = Request(action, detached_too)
         self._request_queue.put(request)
         if not request.wait(timeout):
-            raise ClusterError(f"{call} had no result within {timeout} s", retryable=True)
+            raise ClusterError(f"{call} did not finish within {timeout} s", retryable=True)
         if isinstance(request.result, ClusterStoppedError | InternalError):
             raise request.result
         return request.result

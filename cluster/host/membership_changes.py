@@ -25,7 +25,7 @@ def remove(replica: Replica, node_id: int) -> None:
     if node_id in replica.core.present:
         raise ClusterError(
             f"node {node_id} at {member.addr} is connected",
-            hint=f"ALTER CLUSTER DETACH at node {node_id} takes it out; or end its process first.",
+            hint=f"Run ALTER CLUSTER DETACH at node {node_id}, or stop its process first.",
         )
     _refuse_unbearable(replica, tuple(m for m in replica.core.configuration.members if m is not member))
     replica.remove_member(node_id)
@@ -54,11 +54,14 @@ def give_up(replica: Replica, node_id: int, waited_s: float) -> ClusterError:
     """Take back what was proposed for a member and is not decided; the error that says so."""
     replica.withdraw_change(node_id)
     if replica.core.is_changing:  # perhaps for others
-        message = f"a change of members is under way, and that of node {node_id} was not decided within {waited_s:g} s"
-        return ClusterError(message, hint="SHOW CLUSTER says what becomes of it.", retryable=True)
+        message = (
+            f"a membership change is in progress, and the change of node {node_id} was not decided within "
+            f"{waited_s:g} s"
+        )
+        return ClusterError(message, hint="SHOW CLUSTER reports its progress.", retryable=True)
     return ClusterError(
-        f"node {node_id} could not be changed within {waited_s:g} s, and that was taken back",
-        hint="The nodes that answer must be a quorum of the new list too: SHOW NODES tells who is silent.",
+        f"node {node_id} could not be changed within {waited_s:g} s, and the change was withdrawn",
+        hint="The responding nodes must also be a quorum of the new member list. SHOW NODES lists unresponsive nodes.",
         retryable=True,
     )
 
@@ -78,7 +81,7 @@ def _member(replica: Replica, node_id: int) -> Member:
     core = replica.core
     if core.phase != NORMAL or core.leader is None or not replica.has_quorum():
         waits_for = replica.status().waiting_for or "a leader"
-        raise NoQuorumError(f"members are changed with a quorum only; this node waits for {waits_for}")
+        raise NoQuorumError(f"a membership change requires a quorum; this node waits for {waits_for}")
     member = next((m for m in core.configuration.members if m.node_id == node_id), None)
     if member is None:
         members = ", ".join(str(m.node_id) for m in core.configuration.members)
@@ -97,6 +100,6 @@ def _refuse_unbearable(replica: Replica, members: tuple[Member, ...]) -> None:
     present, total = sum(m.rank for m in members if m.node_id in there), sum(m.rank for m in members)
     raise ClusterError(
         "this would leave no quorum",
-        detail=f"Of the new list's ranks {total}, {present} would be present; more than half is needed.",
+        detail=f"The ranks present would be {present} of {total}; more than half is needed.",
         hint="Start the nodes that are down, or change their ranks first.",
     )

@@ -387,8 +387,8 @@ class ClusterNode:
         if isinstance(result, CommitOutcomeUnknownError):
             ended_by = self._runtime.proposals.ended_by
             if ended_by:
-                raise ClusterStoppedError(f"{call} was given up: {ended_by}")
-            raise NoQuorumError(f"{call} was given up: the quorum was lost, or the node stopped")
+                raise ClusterStoppedError(f"{call} was abandoned: {ended_by}")
+            raise NoQuorumError(f"{call} was abandoned: the quorum was lost, or the node stopped")
         if isinstance(result, Error):
             raise result
 
@@ -430,9 +430,11 @@ class ClusterNode:
 
     def _stops_all_the_same(self) -> Error:
         return OperationalError(
-            f"nobody waits for it any more, but node {self.node_id} stops: it takes no more commits, and ends when all active nodes have called stop()",
+            f"stop() was cancelled, but node {self.node_id} is still shutting down: it takes no more commits, "
+            "and ends when all active nodes have called stop()",
             sqlstate=sqlstate.QUERY_CANCELED,
-            hint="SHOW CLUSTER says which have not. To have the node back, end its process and start it again.",
+            hint="SHOW CLUSTER lists the nodes that have not called stop(). To use this node again, restart its "
+            "process.",
         )
 
     def _stop(self, request: Request) -> None:
@@ -543,10 +545,10 @@ class ClusterNode:
         if self.is_detached and self._runtime.proposals.ended_by == TAKEN_OFF:
             return f"this node takes no more commits: {TAKEN_OFF}; ALTER CLUSTER ATTACH brings it back"
         if self._listener.is_over:
-            stays = "; it was detached, and what it changes stays here" if self.is_detached else ""
+            stays = "; it was detached, and its changes are not replicated" if self.is_detached else ""
             return f"the cluster runtime of this node has stopped{stays}"
         if self.is_detached:
-            return "this node is detached: what it changes stays here, until attach() brings it back"
+            return "this node is detached: its changes are not replicated; call attach() to rejoin the cluster"
         ended_by = self._runtime.proposals.ended_by
         return f"this node takes no more commits: {ended_by}" if ended_by else ""
 

@@ -40,7 +40,7 @@ class OperatorCalls:
             replica = self._listener.runtime.replica
             if replica.status().ready:
                 why = "this node is ready, with a quorum and a leader, so there is nothing to recover from"
-                request.settle(ClusterError(why, hint="SHOW QUORUM tells the sum."))
+                request.settle(ClusterError(why, hint="SHOW QUORUM shows the rank totals."))
                 return
             try:
                 answer = replica.force_go_on()

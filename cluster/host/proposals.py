@@ -17,7 +17,7 @@ from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
 Settle = Callable[[object], None]
 
 STOP, DETACH, CLOSE = "stop() was called", "detach() was called", "close() was called"
-TAKEN_OFF: Final = "the others have taken it off the list of members"
+TAKEN_OFF: Final = "it was removed from the list of members"
 
 
 def leaving_error(ended_by: str) -> ClusterStoppedError:
@@ -29,7 +29,7 @@ def leaving_error(ended_by: str) -> ClusterStoppedError:
         sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE,  # the usual one says that a node shuts down; this one goes on
         retryable=True,
         hint="Run the transaction again in a moment."
-        + (" Where that does not help, ALTER CLUSTER ATTACH brings the node back." if ended_by == TAKEN_OFF else ""),
+        + (" If the error persists, run ALTER CLUSTER ATTACH." if ended_by == TAKEN_OFF else ""),
     )
 
 
@@ -139,7 +139,7 @@ class Proposals:
             return
         self._waiting.pop(submission.number, None)
         if submission.number == 0:  # still gathered by the window, which leaves out what is settled
-            submission.settle(NoQuorumError(f"{why}; nothing of it was sent to any node"))
+            submission.settle(NoQuorumError(f"{why}; the transaction was not sent to any node"))
         else:
             submission.settle(self._last_word(submission.number, why, NoQuorumError))
 
@@ -152,10 +152,10 @@ class Proposals:
 
     def _last_word(self, number: int, why: str, definite: type[NoQuorumError] | type[ClusterStoppedError]) -> Error:
         if self._replica.withdraw(number):
-            return definite(f"{why}; nothing of it was sent to any node")
+            return definite(f"{why}; the transaction was not sent to any node")
         config = self._replica.config
         return CommitOutcomeUnknownError(
             f"whether the transaction was committed is not known: {why}",
             transaction_id=transaction_id(Origin(config.node_id, config.incarnation, number)),
-            hint="Ask transaction_status(transaction_id) when the cluster answers again.",
+            hint="Call transaction_status(transaction_id) when the cluster is available again.",
         )

@@ -156,8 +156,8 @@ class ReadyLoop:
                 submission.awake = submission.done
         except BaseException as problem:
             # A bug; or an exception that somebody set in this thread, and who knows what it hit.
-            log.exception("node %d failed in a thread that commits", self._node_id)
-            self._owner.finish(InternalError(f"node {self._node_id} failed in a thread that commits: {problem!r}"))
+            log.exception("node %d failed during an inline commit", self._node_id)
+            self._owner.finish(InternalError(f"node {self._node_id} failed during an inline commit: {problem!r}"))
             if not isinstance(problem, Exception):
                 raise
         finally:

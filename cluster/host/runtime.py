@@ -302,7 +302,7 @@ class Runtime:
         if failure is not None and self.failure is None and not self.ready_loop.ended:
             self.failure = failure
             if failure.sqlstate == DISK_FULL:  # the writer's own advice is for a commit
-                failure.hint = "Make room, and start the node again. The others go on, and have what it lacks then."
+                failure.hint = "Free disk space and restart the node. It then catches up from the other nodes."
             log.error("node %d stops: %s", self.node_id, failure)
         self.ready_loop.ended = True
         if self.ready_loop.io_lock.inline:
@@ -416,7 +416,8 @@ class Runtime:
         counted = next((member.rank for member in status.members if member.node_id == self.node_id), self.rank)
         if counted != self.rank:
             log.warning(
-                "node %d counts with rank %d, and not with %d as its configuration says: members get another rank by ALTER CLUSTER NODE %d RANK",
+                "node %d has rank %d in the cluster, but rank %d in its configuration: use ALTER CLUSTER NODE %d "
+                "RANK to change it",
                 *(self.node_id, counted, self.rank, self.node_id),
             )
 
@@ -448,7 +449,9 @@ class Runtime:
             case core_ready.Refused(reason, text):
                 self.finish(_refused(reason, text))
             case core_ready.Diverged(text):
-                self.finish(ClusterError(text, hint="This node keeps its data; its history is not the cluster's."))
+                self.finish(
+                    ClusterError(text, hint="This node keeps its data. Its log has diverged from the cluster's log.")
+                )
             case core_ready.Stopped():
                 self.finish()
             case core_ready.Left():
@@ -578,7 +581,7 @@ def carry_out(request: Request) -> None:
         request.action(request)
     except Exception as problem:
         log.exception("a request to this node failed")
-        request.settle(InternalError(f"a bug of exdbsql: {type(problem).__name__}: {problem}"))
+        request.settle(InternalError(f"internal error in exdbsql: {type(problem).__name__}: {problem}"))
 
 
 def _refused(reason: str, text: str) -> ClusterError:

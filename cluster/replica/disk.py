@@ -73,7 +73,8 @@ def replay(state: SnapshotData | None, saves: Iterable[Save]) -> Saved | None:
             raise OperationalError(
                 f"the saved log has a gap: entry {last.first_index} comes after entry {base + len(entries)}",
                 sqlstate=sqlstate.IO_ERROR,
-                hint="Start the node with an empty folder, not with an older copy: it gets its state from the others.",
+                hint="Start the node with an empty folder, not with an older copy. It then receives its state from "
+                "the other nodes.",
             )
         entries[place:] = last.entries[known:]
     if last is None:

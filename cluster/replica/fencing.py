@@ -62,6 +62,6 @@ class OwnIncarnation:
         if taken_off:
             core.end_membership()
             return
-        text = f"another process has started as node {core.id}, and takes part in its place"
+        text = f"another process has started as node {core.id} and has replaced this one"
         core.events.append(Refused("duplicate", text))
         core.enter(LEFT)

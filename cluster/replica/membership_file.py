@@ -62,9 +62,9 @@ class MembershipFile:
             content = json.loads(text)
             node_id, marker = _decode(content)
         except (ValueError, TypeError, KeyError) as error:
-            raise self._unusable(f"its content makes no sense ({error})") from error
+            raise self._unusable(f"its content is invalid ({error})") from error
         if node_id != self.node_id:
-            raise self._unusable(f"it belongs to node {node_id}, and this is node {self.node_id}")
+            raise self._unusable(f"it belongs to node {node_id}, not node {self.node_id}")
         return marker, content.get("left") is True
 
     def leave(self) -> None:
@@ -98,9 +98,7 @@ class MembershipFile:
             aside.replace(self.path)
             sync_folder(self.path.parent)
         except OSError as error:
-            hint = (
-                "The node keeps it in its state_dir, which has to be a folder that the user of this process may change."
-            )
+            hint = "The file is stored in state_dir, which must be a folder that this process can write to."
             raise self._unusable(str(error), hint) from error
 
     def remove(self) -> None:
@@ -115,10 +113,10 @@ class MembershipFile:
     def _unusable(
         self,
         why: str,
-        hint: str = "Restore the file, or remove it if this node's part in the cluster may be forgotten.",
+        hint: str = "Restore the file, or remove it to discard this node's record of its membership.",
     ) -> ClusterError:
         return ClusterError(
-            f"the cluster marker {self.path} cannot be used: {why}", sqlstate=sqlstate.IO_ERROR, hint=hint
+            f"the membership file {self.path} cannot be used: {why}", sqlstate=sqlstate.IO_ERROR, hint=hint
         )
 
 

@@ -234,7 +234,7 @@ class Replica:
 
     def _submit(self, kind: int, data: bytes) -> int:
         if self.core.phase in ENDED or self._detached:
-            why = f"it is {self.core.phase}" if self.core.phase in ENDED else "it leaves its cluster"
+            why = f"it is {self.core.phase}" if self.core.phase in ENDED else "it is leaving its cluster"
             raise ClusterStoppedError(f"this node takes no more proposals: {why}")
         if len(self._outbox.unsettled) >= self.config.max_outstanding:
             raise OperationalError(
@@ -322,7 +322,7 @@ class Replica:
         what this node has. Returns a sentence that says what may be lost. Members of the old list must join anew."""
         if self._detached and self.core.phase not in ENDED:
             raise ClusterStoppedError(
-                "this node was told to leave, and its state stands still: attach it, or start it again"
+                "this node was told to leave and no longer applies the log: attach it, or start it again"
             )
         self._dirty = True
         return self.core.fork()
@@ -602,11 +602,13 @@ class Replica:
             return None
         if status == "void":
             return OperationalError(
-                "the transaction was void; this node lagged, or came too late with it, and does not know why",
+                "the transaction was aborted; the reason is unknown because this node lagged or proposed it too late",
                 sqlstate=sqlstate.SERIALIZATION_FAILURE,
                 retryable=True,
             )
-        return CommitOutcomeUnknownError("settled while this node lagged, too long ago", transaction_id=name)
+        return CommitOutcomeUnknownError(
+            "the transaction ended while this node lagged, and its outcome is no longer recorded", transaction_id=name
+        )
 
 
 def _chain(head: bytes, rest: Iterator[bytes]) -> Iterator[bytes]:

@@ -158,4 +158,4 @@ def read_transaction_id(text: str) -> Origin:
         node_id, incarnation, number = text.split("-")
         return Origin(int(node_id), int(incarnation, 16), int(number))
     except ValueError:
-        raise ClusterError(f"{text!r} is no transaction id", hint="It looks like 0-1f3a-17.") from None
+        raise ClusterError(f"{text!r} is not a valid transaction id", hint="It looks like 0-1f3a-17.") from None

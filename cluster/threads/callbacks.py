@@ -42,7 +42,7 @@ def calling(callback: str) -> Iterator[None]:
         del _running[own]
     took = time.monotonic() - begun
     if took > SLOW_CALLBACK_S:
-        log.warning("%s took %.1f s, for which this node's listener stood still", callback, took)
+        log.warning("%s took %.1f s and blocked this node's listener", callback, took)
 
 
 def decide(callback: Callable[[list[int]], object], ids: Iterable[int]) -> bool:
@@ -51,7 +51,7 @@ def decide(callback: Callable[[list[int]], object], ids: Iterable[int]) -> bool:
         try:
             return bool(callback(sorted(ids)))
         except BaseException:  # also what would end the node: it would leave those behind for whom it was asked
-            log.exception("quorumCallback raised; that counts as False")
+            log.exception("quorumCallback raised an exception, which counts as False")
             return False
 
 

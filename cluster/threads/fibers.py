@@ -249,7 +249,7 @@ class Fibers:
                 try:
                     fiber.wake()
                 except Exception:
-                    log.exception("a fiber's end: a bug")
+                    log.exception("internal error while finishing a fiber")
 
     def _look_later(self) -> None:
         if self._look is None and self.waiting:

@@ -46,7 +46,7 @@ def ask_who_is_there(addr: str, timeout_ms: int = 2000, ssl_params: SslParameter
             return _read_members(_first_frame(sock, deadline, addr))
     except OSError as error:
         raise ClusterError(
-            f"no node answers at {addr}: {error.strerror or error or 'time is up'}",
+            f"no node answers at {addr}: {error.strerror or error or 'timed out'}",
             sqlstate=sqlstate.CANNOT_CONNECT,
             hint="Give the cluster address (not the SQL address) of a node that is running.",
         ) from error
@@ -74,7 +74,7 @@ def _first_frame(sock: socket.socket, deadline: float, addr: str) -> Frame:
     while True:
         left = deadline - time.monotonic()
         if left <= 0:
-            raise TimeoutError("time is up")
+            raise TimeoutError("timed out")
         sock.settimeout(left)
         data = sock.recv(65_536)
         if not data:
@@ -89,9 +89,9 @@ def _first_frame(sock: socket.socket, deadline: float, addr: str) -> Frame:
 
 def _no_cluster_port(addr: str, why: str) -> ProtocolError:
     return ProtocolError(
-        f"what answers at {addr} is no cluster port of exdbsql: {why}",
-        hint="Give the cluster address of a node (cluster.nodes in its configuration), not its SQL address; and where its cluster has "
-        "ssl_params, the same here, with a certificate that it takes.",
+        f"{addr} is not a cluster port of exdbsql: {why}",
+        hint="Give the cluster address of a node (cluster.nodes in its configuration), not its SQL address. "
+        "If the cluster uses ssl_params, pass them too, with a certificate that it accepts.",
     )
 
 
@@ -99,7 +99,7 @@ def _read_members(frame: Frame) -> Discovery:
     try:
         kind, node_id, cluster, entries = frame
         if kind != MEMBERS or type(node_id) is not int or type(cluster) is not int:
-            raise ValueError("not the answer to the question")
+            raise ValueError("unexpected reply to the discovery request")
         members = []
         for member_id, where, rank in entries:
             if type(member_id) is not int or type(where) is not str or type(rank) is not int:

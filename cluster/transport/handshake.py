@@ -55,7 +55,7 @@ LONGEST_DICTIONARY: Final = HANDSHAKE_LIMIT - 64 * 1024
 """Bytes of the dictionary that a node starts with; the rest of a hello is small."""
 
 ANOTHER_CLUSTER: Final = (
-    "Correct the addresses; or, if its former cluster is to be given up, start the node with an empty state folder."
+    "Correct the addresses. To abandon the node's former cluster, start the node with an empty state folder."
 )
 """What to do about a node that comes with another cluster's marker."""
 
@@ -146,8 +146,8 @@ class Refusal:
             return IncompatibleModeError(self.message, detail=detail)
         if self.reason == "dictionary":
             hint = (
-                "Give it the schema file that the cluster began with, or one that says what is in force now."
-                " To change that, run CREATE, ALTER or DROP at any node of the cluster: all get it."
+                "Use the schema file that the cluster began with, or one that matches the current schema. To "
+                "change the schema on all nodes, run CREATE, ALTER or DROP at any node."
             )
             error = SyncError(self.message, detail=detail, hint=hint)
             error.retryable = False
@@ -167,7 +167,7 @@ def check_size(dictionary: str) -> None:
     if size > LONGEST_DICTIONARY:
         raise InvalidParameterError(
             f"dictionary: it has {size} bytes of DDL, and nodes of a cluster can start with {LONGEST_DICTIONARY} at most",
-            hint="Start with a part of it, and make the rest by CREATE and COMMENT once the cluster runs.",
+            hint="Start with a smaller schema, and add the rest with CREATE and COMMENT once the cluster is running.",
         )
 
 
@@ -309,7 +309,7 @@ def refuse_another(hello: Hello, own: Hello) -> Refusal | None:
     """The refusal of a hello that is meant for another node, which was at this one's address, or None."""
     if hello.dials in (-1, own.node_id):
         return None
-    message = f"node {own.node_id} is at {own.addr}, and not node {hello.dials}"
+    message = f"{own.addr} is the address of node {own.node_id}, not node {hello.dials}"
     return Refusal("address", message, refused_by=own.node_id)
 
 
@@ -325,17 +325,17 @@ def _mode_lines(hello: Hello, own: Hello) -> list[str]:
 def _node_id(value: object) -> int:
     number = _int(value)
     if not 0 <= number <= MAX_NODE_ID:
-        raise ValueError(f"{number} is no node id: they are from 0 to {MAX_NODE_ID}")
+        raise ValueError(f"node id {number} is out of range (0 to {MAX_NODE_ID})")
     return number
 
 
 def _int(value: object) -> int:
     if type(value) is not int or not -1 <= value < 2**64:
-        raise ValueError(f"{value!r} is no number")
+        raise ValueError(f"{value!r} is not a valid number")
     return value
 
 
 def _str(value: object) -> str:
     if type(value) is not str:
-        raise ValueError(f"{value!r} is no text")
+        raise ValueError(f"{value!r} is not a valid string")
     return value

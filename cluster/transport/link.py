@@ -373,7 +373,7 @@ class Link(asyncio.Protocol):
             return
         self._transport.write(data)
         if self._transport.get_write_buffer_size() > UNSENT_LIMIT:
-            log.warning("closing the connection with %s: it does not take what is sent", self.peer_name)
+            log.warning("closing the connection with %s: the peer is not reading", self.peer_name)
             self.abort()
 
     def abort(self) -> None:

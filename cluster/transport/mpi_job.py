@@ -62,7 +62,8 @@ class MpiJob:
         except (ImportError, RuntimeError) as error:
             raise NotSupportedError(
                 f'nwtype="MPI" needs mpi4py and an MPI library: {error}',
-                hint="pip install 'exdbsql[mpi]' installs mpi4py; pip install mpich, or the system's packages, an MPI for it.",
+                hint="Install mpi4py with pip install 'exdbsql[mpi]'. Install an MPI library with pip install mpich "
+                "or a system package.",
             ) from error
         self._mpi = MPI
         self._world = MPI.COMM_WORLD
@@ -87,7 +88,8 @@ class MpiJob:
         mpi = self._mpi
         if mpi.Query_thread() < mpi.THREAD_SERIALIZED and not mpi.Is_thread_main():
             raise ClusterError(
-                "this MPI may be called by the thread only that initialised it (its thread level is below MPI_THREAD_SERIALIZED)",
+                "only the thread that initialised this MPI library may call it (its thread level is below "
+                "MPI_THREAD_SERIALIZED)",
                 hint="Call listen() in the main thread, or use an MPI that supports threads.",
             )
         if not self._in_use.acquire(blocking=False):

@@ -178,7 +178,7 @@ class MpiNetwork:
         """It carries nothing more: whoever still waits for the other end hears of it."""
         _, answer = self._dialled.pop(stream, (None, None))
         if answer is not None and not answer.done():
-            answer.set_exception(error or ConnectionResetError(f"rank {stream.rank} has ceased to listen"))
+            answer.set_exception(error or ConnectionResetError(f"rank {stream.rank} is no longer listening"))
 
     # ---- looking ----
 

@@ -36,7 +36,7 @@ PIECE_BYTES: Final = 128 * 1024
 def read_header(arrival: Arrival) -> tuple[int, int]:
     """A message's kind and stream. What somebody else has sent under our tag is of no kind."""
     if len(arrival.data) < HEADER.size:
-        log.warning("rank %d sent %d bytes that are no message of exdbsql", arrival.rank, len(arrival.data))
+        log.warning("rank %d sent %d bytes that are not an exdbsql message", arrival.rank, len(arrival.data))
         return -1, 0
     kind, number = HEADER.unpack_from(arrival.data)
     return kind, number
@@ -202,7 +202,7 @@ class MpiStream(asyncio.Transport):
         try:
             self._protocol.data_received(data)
         except Exception:
-            log.exception("what rank %d sent could not be taken: closing the connection", self.rank)
+            log.exception("could not process data from rank %d: closing the connection", self.rank)
             self.abort()
 
     def hear_end(self) -> None:

@@ -45,7 +45,7 @@ class Sockets:
         self._server_context = self._client_context = None
         if self._ssl is not None:
             if not self._ssl.cert_file_pem:
-                raise wrong("ssl_params.cert_file_pem", "is missing: a node that is dialled needs a certificate")
+                raise wrong("ssl_params.cert_file_pem", "is missing: a node needs a certificate to accept connections")
             self._server_context = context_of(self._ssl, server=True)
             self._client_context = context_of(self._ssl, server=False)
 
@@ -185,7 +185,7 @@ def refuse_chain(tls: ssl.SSLObject | ssl.SSLSocket | None, parameters: SslParam
         return f"its certificates are {size} bytes, more than max_cert_list={parameters.max_cert_list}"
     authorities = max(0, len(chain) - 1)
     if parameters.verify_depth and authorities > parameters.verify_depth:
-        return f"its certificate stands {authorities} deep, more than verify_depth={parameters.verify_depth}"
+        return f"its certificate chain has depth {authorities}, more than verify_depth={parameters.verify_depth}"
     return ""
 
 

@@ -393,7 +393,7 @@ class TcpTransport:
         if link not in self._strangers:
             self._owner.received(link.node_id, frame)
         elif link.deciding:
-            raise ProtocolError("a node spoke on before it was let in")
+            raise ProtocolError("a node sent a frame before its handshake was accepted")
         elif link.dialled:
             self._answered(link, frame)
         elif frame[0] == DISCOVER:
@@ -420,7 +420,7 @@ class TcpTransport:
             self._say(f"closing connections with {link.peer_host}: {problem.message}")
         elif peer is not None and self.parameters.ssl_params is not None:
             # Since TLS 1.3 the side that dialled has done its part by the time the other one looks at its certificate.
-            why = "it closed the connection at once; perhaps it does not take this node's certificate"
+            why = "it closed the connection immediately; it may have rejected this node's certificate"
             self._tell_why(peer, f"no TLS with node {peer.node_id} at {peer.addr}: {why}")
 
     # ---- handshake, the side that dialled ----
@@ -432,13 +432,13 @@ class TcpTransport:
             self._acceptor.refused(refusal)
             return
         if frame[0] != WELCOME:
-            raise ProtocolError("a hello was answered by something else than welcome or refusal")
+            raise ProtocolError("expected WELCOME or REFUSED in reply to HELLO")
         own = self._acceptor.own_hello(link.channel)
         refusal_by_us = refuse_version(version_of(frame), own)
         hello = read_hello(frame) if refusal_by_us is None else None
         if hello is None or hello.node_id != link.node_id:
             addr = self._peer(link.node_id).addr
-            self._say(f"at {addr} is another node than node {link.node_id}", link.node_id)
+            self._say(f"the node at {addr} is not node {link.node_id}", link.node_id)
             link.abort()
             return
         peer = self._peer(hello.node_id)
@@ -594,9 +594,9 @@ def _unusable_address(node_id: int, addr: str, error: OSError) -> ClusterError:
         return ClusterError(
             f"node {node_id} cannot listen on {addr}: the port is in use",
             sqlstate=sqlstate.OBJECT_IN_USE,
-            hint="Another process listens there: this node, started already, or something else.",
+            hint="Another process is listening on this port. Check whether this node is already running.",
         )
     return ClusterError(
         f"node {node_id} cannot listen on {addr}: {error.strerror or error}",
-        hint="The address of a node in its own list must be one of this machine.",
+        hint="A node's own address must belong to the machine that it runs on.",
     )

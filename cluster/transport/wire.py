@@ -86,7 +86,7 @@ class FrameReader:
             if length > self.limit:
                 if word >> 8 in _TLS:
                     raise ProtocolError(
-                        "it speaks TLS, and this node does not: ssl_params are for all nodes or for none"
+                        "the peer uses TLS, but this node does not: set ssl_params on all nodes or on none"
                     )
                 raise ProtocolError(f"a frame of {length} bytes is larger than the limit of {self.limit}")
             stop = start + 4 + length
@@ -112,7 +112,7 @@ class FrameReader:
         except (ValueError, TypeError, RecursionError, msgpack.UnpackException) as error:
             raise ProtocolError(f"a frame is not msgpack: {error}") from None
         if type(frame) is not list or not frame or type(frame[0]) is not int:
-            raise ProtocolError("a frame is no array that begins with its kind")
+            raise ProtocolError("a frame must be an array that begins with its kind")
         return frame
 
 
@@ -121,11 +121,11 @@ def _inflate(body: bytes, limit: int) -> bytes:
     try:
         plain = stream.decompress(body, limit)
     except zlib.error as error:
-        raise ProtocolError(f"a compressed frame is garbage: {error}") from None
+        raise ProtocolError(f"a compressed frame is corrupt: {error}") from None
     if not stream.eof or stream.unused_data:
-        raise ProtocolError(f"a compressed frame is cut short, or larger than the limit of {limit} bytes")
+        raise ProtocolError(f"a compressed frame is truncated or larger than the limit of {limit} bytes")
     return plain
 
 
 def _refuse_extension(code: int, data: bytes) -> object:
-    raise ProtocolError(f"a frame holds extension type {code}, which is not spoken here")
+    raise ProtocolError(f"a frame contains unsupported extension type {code}")

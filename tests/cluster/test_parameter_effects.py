@@ -128,11 +128,14 @@ def test_who_has_no_certificate_of_the_authority_is_left_out(
 ) -> None:
     ours, theirs = Authority(tmp_path / "ours"), Authority(tmp_path / "theirs")
     other: dict[str, Any] = {}
-    why = "it speaks TLS, and this node does not"
+    why = "the peer uses TLS, but this node does not"
     if stranger == "another authority":
         other, why = theirs.of("b"), "no TLS with node 0 .* certificate verify failed"
     elif stranger == "no certificate asked for":
-        other, why = theirs.of("b") | {"verify_mode": 0}, "no TLS with node 0 .* does not take this node's certificate"
+        other, why = (
+            theirs.of("b") | {"verify_mode": 0},
+            "no TLS with node 0 .* may have rejected this node's certificate",
+        )
     with cluster(tmp_path, (1, 1), start=False) as made:
         two_with(made, ours.of("a"), other)
         with pytest.raises(NoQuorumError) as caught:

@@ -36,7 +36,7 @@ def test_over_mpi_a_node_is_its_rank_whatever_address_it_has() -> None:
     ("message", "arguments"),
     [
         ("nwparams: keepAliveTime, ssl_params: for TCP only", {"nwparams": {"keepAliveTime": 1, "ssl_params": {}}}),
-        ("nodeId: 2 has no place", {"nodeId": 2, "nodes": [ClusterNodeParams("")] * 2}),
+        ("nodeId: 2 is not an index", {"nodeId": 2, "nodes": [ClusterNodeParams("")] * 2}),
         ("nodes\\[1\\]: 'rank 2' is another process", {"nodes": [ClusterNodeParams(""), ClusterNodeParams("rank 2")]}),
         ("nodes\\[0\\]: 'rank 0' is an address over MPI", {"nwtype": "TCP", "nodes": [ClusterNodeParams("rank 0")]}),
         ("nodes: every qrank is 0", {"nodes": [ClusterNodeParams("", 0)]}),

@@ -339,7 +339,7 @@ def test_a_target_that_lost_sight_of_the_origin_for_a_moment_says_so() -> None:
     net.coordinators[B].peer_lost(A)
     net.run()
     assert isinstance(results[0], ClusterError) and "node 1 was lost while rows were shipped" in str(results[0])
-    assert results[0].retryable, "nothing was taken anywhere"
+    assert results[0].retryable, "no node applied them"
 
 
 @pytest.mark.parametrize(("kind", "heard"), [*(("scatter", n) for n in (1, 3)), ("gather", 1)])
@@ -395,7 +395,7 @@ def test_the_rest_of_a_shipment_is_not_taken_for_all_of_it() -> None:
         net.frames.remove(frame)
     net.deliver()
     net.decide()
-    assert isinstance(results[0], ClusterError) and "what was shipped before is lost" in str(results[0])
+    assert isinstance(results[0], ClusterError) and "part of the shipment was lost" in str(results[0])
     assert net.stores[B].values("x") == {} and not net.stores[B].prepared
     net.frames.extend(told)
     net.run()
@@ -432,7 +432,7 @@ def test_an_origin_that_stops_after_its_verdict_says_what_that_was() -> None:
     assert [type(result) for result in results] == [ExchangeReport] and net.stores[B].values("x") == {"a": 1}
 
 
-@pytest.mark.parametrize(("steps", "says"), [(0, "nothing was taken anywhere"), (1, "before it heard whether")])
+@pytest.mark.parametrize(("steps", "says"), [(0, "no node applied them"), (1, "before it learned whether")])
 def test_an_origin_that_stops_before_its_verdict_says_what_it_knows(steps: int, says: str) -> None:
     net = Net()
     net.stores[A].put("x", "a", 1)
@@ -466,7 +466,7 @@ def test_a_target_that_waited_too_long_has_its_part_dropped_everywhere() -> None
     done(False)
     net.frames.extendleft(late)
     net.run()
-    assert isinstance(results[0], ClusterError) and "taken nowhere" in str(results[0])
+    assert isinstance(results[0], ClusterError) and "aborted the operation" in str(results[0])
     assert not any(store.prepared for store in net.stores)
 
 

@@ -713,7 +713,7 @@ def test_transaction_status_tells_what_became_of_one(tmp_path: Path) -> None:
         name = f"0-{status.incarnation:x}-1"
         assert node.transaction_status(name) == "committed"
         assert made.nodes[1].node.transaction_status(name) in ("committed", "unknown")
-        with pytest.raises(ClusterError, match="no transaction id"):
+        with pytest.raises(ClusterError, match="not a valid transaction id"):
             node.transaction_status("what")
 
 

@@ -144,7 +144,8 @@ def test_garbage_is_refused(frame: list[Any]) -> None:
 
 @pytest.mark.patches
 @pytest.mark.parametrize(
-    ("is_changing", "says"), [(False, "node {} could not be changed within"), (True, "that of node {} was not decided")]
+    ("is_changing", "says"),
+    [(False, "node {} could not be changed within"), (True, "the change of node {} was not decided")],
 )
 def test_a_rank_for_a_node_that_does_not_answer_holds_up_nobody_and_is_not_given_later(
     three: Cluster, cuts: set[frozenset[int]], monkeypatch: pytest.MonkeyPatch, is_changing: bool, says: str
@@ -178,5 +179,5 @@ def test_of_two_histories_one_stops_keeps_its_data_and_says_so(tmp_path: Path, c
             hosted.put("side", hosted.node.node_id)
         cuts.add(frozenset())  # the rule goes on to say yes
         cuts.remove(frozenset((0, 1)))
-        eventually(lambda: any("another history" in str(hosted.error) for hosted in nodes), "one that stops")
+        eventually(lambda: any("logs have diverged" in str(hosted.error) for hosted in nodes), "one that stops")
         assert [hosted.machine.values for hosted in nodes] == [{"side": 0}, {"side": 1}]

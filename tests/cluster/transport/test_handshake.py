@@ -131,7 +131,7 @@ def test_a_malformed_hello_is_a_protocol_error(position: int, value: Any) -> Non
 def test_a_node_id_that_cannot_be_is_a_protocol_error(node_id: int) -> None:
     frame = OWN.to_frame()
     frame[3] = node_id
-    with pytest.raises(ProtocolError, match="no node id"):
+    with pytest.raises(ProtocolError, match="node id .* is out of range"):
         read_hello(frame)
 
 

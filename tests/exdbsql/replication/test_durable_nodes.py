@@ -792,7 +792,7 @@ def test_rows_of_a_scatter_that_the_disk_refuses_are_taken_in_the_next_life(
                 full.setattr(redo, "rows", refuse)
                 con.execute("SCATTER x TO ALL")
                 eventually(lambda: 1 in made.errors, "the target ends")
-                assert "start the node again" in str(made.errors[1])
+                assert "restart the node" in str(made.errors[1])
         with made.connect(1) as con, pytest.raises(exdb.ConflictError):
             con.execute("INSERT INTO x VALUES ('a', 2)")
         made.crash(1)

@@ -27,12 +27,12 @@ def test_calls_say_that_nobody_listens(tmp_path: Path, monkeypatch: pytest.Monke
     params = exdb.ClusterParams(nodeId=0, nwtype="TCP", nodes=[exdb.ClusterNodeParams("127.0.0.1:1")])
     database = exdb.open_database("unheard", exdb.load_dictionary(""), params, state_dir=tmp_path)
     with database.connect() as con:
-        with pytest.raises(exdb.ClusterError, match=r"^stop\(\) .* nobody has called listen\(\)"):
+        with pytest.raises(exdb.ClusterError, match=r"^stop\(\) .* listen\(\) was not called"):
             con.stop()
-        with pytest.raises(exdb.ClusterError, match="nobody has called listen"):
+        with pytest.raises(exdb.ClusterError, match=r"listen\(\) was not called"):
             con.transaction_status("0-1f-1")
         con.detach()
-        with pytest.raises(exdb.ClusterError, match="nobody has called listen"):
+        with pytest.raises(exdb.ClusterError, match=r"listen\(\) was not called"):
             con.barrier()
     database.close()
 
@@ -94,7 +94,7 @@ def test_a_barrier_can_be_cancelled(tmp_path: Path) -> None:
         with pytest.raises(exdb.OperationalError) as caught:
             waiting.result(DEADLINE_S)
         assert caught.value.sqlstate == "57014"
-        with pytest.raises(exdb.ClusterError, match="no result within"):  # node 0 is not inside any more
+        with pytest.raises(exdb.ClusterError, match="did not finish within"):  # node 0 is not inside any more
             made.node(1).barrier(timeout=0.1)
 
 
@@ -115,7 +115,7 @@ def test_clients_in_a_barrier_hold_up_no_other_calls_and_leave_it_when_they_are_
                     session: Any = client.session
                     session._wire.close()
             eventually(lambda: not service.links)
-            with pytest.raises(exdb.ClusterError, match="no result within"):
+            with pytest.raises(exdb.ClusterError, match="did not finish within"):
                 made.node(1).barrier(timeout=0.1)
         finally:
             service.stop()
@@ -128,7 +128,7 @@ def test_whoever_waits_for_the_end_of_the_cluster_may_go(tmp_path: Path) -> None
         stopping = pool.submit(con.execute, "ALTER CLUSTER STOP")
         eventually(lambda: made.node(0).cluster_state().state == "stopping")
         con.cancel()
-        with pytest.raises(exdb.OperationalError, match="node 0 stops: .* ends when all") as caught:
+        with pytest.raises(exdb.OperationalError, match="node 0 is still shutting down: .* ends when all") as caught:
             stopping.result(DEADLINE_S)
         assert caught.value.sqlstate == "57014"
         assert made.node(0).cluster_state().state == "stopping"

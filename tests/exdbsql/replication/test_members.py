@@ -90,7 +90,7 @@ def test_a_new_node_at_the_address_of_a_dead_member_stays_connected(
         addresses = [made.addresses[0], made.addresses[1], "", made.addresses[2]]
         made.start(3, nodes=[exdb.ClusterNodeParams(address) for address in addresses])
         made.ready(3)
-        eventually(lambda: caplog.text.count("and not node 2") or len(lost) > 1)
+        eventually(lambda: caplog.text.count(", not node 2") or len(lost) > 1)
         assert lost == [2]
 
 
@@ -116,8 +116,8 @@ def test_a_node_that_was_taken_off_while_it_was_silent_says_so_and_how_it_comes_
         facts = dict(other.execute("SHOW CLUSTER").fetchall())
         assert facts["can write to replicated tables"] == "no"
         assert "ALTER CLUSTER ATTACH" in facts["why"]
-        assert "node 2 leaves: the others have taken it off the list of members; ALTER CLUSTER ATTACH" in caplog.text
-        with pytest.raises(exdb.ClusterStoppedError, match="taken it off") as caught:
+        assert "node 2 leaves: it was removed from the list of members; ALTER CLUSTER ATTACH" in caplog.text
+        with pytest.raises(exdb.ClusterStoppedError, match="removed from the list") as caught:
             other.execute("INSERT INTO t VALUES (1, 'x')")
         assert "ALTER CLUSTER ATTACH" in str(caught.value.hint)
         other.execute("ALTER CLUSTER ATTACH")
@@ -133,7 +133,7 @@ def test_a_rank_that_was_changed_in_the_configuration_alone_is_told(
         made.ranks[2] = 3
         made.start(2)
         made.ready(2)
-        eventually(lambda: "node 2 counts with rank 1, and not with 3" in caplog.text)
+        eventually(lambda: "node 2 has rank 1 in the cluster, but rank 3" in caplog.text)
 
 
 def test_a_rank_changes_while_others_write(tmp_path: Path) -> None:
@@ -194,7 +194,7 @@ def test_refusals_name_what_is_wrong(tmp_path: Path) -> None:
         eventually(lambda: listed(con)[2][1] == "offline")
         error = refused("ALTER CLUSTER NODE 2 RANK 3")
         assert error.message == "this would leave no quorum"
-        assert error.detail == "Of the new list's ranks 6, 3 would be present; more than half is needed."
+        assert error.detail == "The ranks present would be 3 of 6; more than half is needed."
         con.execute("ALTER CLUSTER NODE 2 RANK 1")  # the rank that it has
         made.crash(1)
         eventually(lambda: not con.execute("SHOW QUORUM").fetchall()[-1][4].startswith("quorum"))

@@ -194,7 +194,7 @@ def test_an_unknown_outcome_is_resolved_later(tmp_path: Path) -> None:
         other = made.connect(third)
         eventually(lambda: other.transaction_status(name) == "committed")
         assert con.execute(NAME).fetchall() == [("perhaps",)]
-        with pytest.raises(exdb.ClusterError, match="no transaction id"):
+        with pytest.raises(exdb.ClusterError, match="not a valid transaction id"):
             con.execute("SHOW TRANSACTION STATUS 'nonsense'")
 
 
