@@ -9,7 +9,8 @@ changes no value::
 SKIP LOCKED and NOWAIT try to claim each row (:mod:`exdbsql.engine.txn.row_claims`), in the order of the query and up to
 its LIMIT. The query then returns the claimed rows, regardless of concurrent transactions::
 
-    WITH chosen AS (UPDATE t SET c = c WHERE key IN (SELECT key FROM (the query) WHERE claimed(key) LIMIT n) RETURNING key)
+    WITH chosen AS (UPDATE t SET c = c
+                    WHERE key IN (SELECT key FROM (the query) WHERE claimed(key) LIMIT n) RETURNING key)
     the query AND key IN (SELECT key FROM chosen)
 
 FOR NO KEY UPDATE is weaker and is treated as FOR UPDATE. FOR SHARE and FOR KEY SHARE are not supported. Neither are

@@ -186,6 +186,3 @@ class _FastPathWriter:
             *self._changed(),
             f"return {self._many_rows()}",
         ]
-
-
-ReadShortcut = ReadFastPath

@@ -280,6 +280,3 @@ class _FirstWriter(_Writer):
 def _keeps_key(change: Update) -> bool:
     """Whether the new row takes over the key from the old one."""
     return all(is_column(change.new_row[i], change.target_rel, i) for i in change.row.table.key_positions)
-
-
-WriteShortcut = WriteFastPath

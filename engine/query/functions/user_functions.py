@@ -106,6 +106,3 @@ def _known_errors(name: str, function: Callable[..., Any]) -> Callable[..., Any]
             ) from problem
 
     return call
-
-
-OwnFunctions = UserFunctions
