@@ -293,7 +293,7 @@ def test_rows_of_a_cluster_that_is_no_more_are_not_given_up_silently(tmp_path: P
         made.crash(1)
         made.start(1)
         made.ready(1)
-        with pytest.raises(exdb.ClusterError, match="another one than this node left"):
+        with pytest.raises(exdb.ClusterError, match="not the one that this node left"):
             a.attach()
         assert rows(a, "SELECT * FROM t") == [(1, "kept")]
         (saved,) = a.attach(on_local_changes="discard")
@@ -313,7 +313,7 @@ def test_another_cluster_is_refused_and_costs_nothing(tmp_path: Path) -> None:
         strange = one.params(
             1, nodes=[exdb.ClusterNodeParams(two.addresses[0]), exdb.ClusterNodeParams(one.addresses[1])]
         )
-        with pytest.raises(exdb.ClusterError, match="another one than this node left"):
+        with pytest.raises(exdb.ClusterError, match="not the one that this node left"):
             stray.attach(strange)
         assert facts(stray)["state"] == "detached"
         assert rows(stray, "SELECT name FROM t") == [("first cluster",)]
