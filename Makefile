@@ -46,6 +46,7 @@ CHECK_TESTS := \
 	tests/engine/mvcc tests/engine/txn tests/engine/replication tests/engine/query/test_golden.py \
 	tests/differential/test_sql_cases.py tests/hostile tests/tpch \
 	tests/cluster/core tests/cluster/replica/test_replica.py tests/cluster/transport/test_wire.py \
+	tests/simulation/test_core_schedules.py tests/simulation/test_restart_schedules.py \
 	tests/exdbsql/protocol tests/exdbsql/server/test_service.py tests/exdbsql/dbapi/test_connection.py \
 	tests/exdbsql/session/test_transactions.py tests/exdbsql/session/test_read_committed.py \
 	tests/exdbsql/commands/test_control.py tests/exdbsql/daemon tests/exdbsql/replication/test_three_nodes.py \
