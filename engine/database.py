@@ -5,33 +5,20 @@ exchange of DISTRIBUTED tables brings, the state that a joining node receives. `
 replaced as one value, so that a snapshot knows which position of the log it saw. A database alone never moves the position.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 from exdbsql.engine.ddl.ddl_commits import apply_with_ddl, commit_with_ddl, prepare_with_ddl
 from exdbsql.engine.ddl.definitions import adopt, finish_definitions, put_in_force, work_out
 from exdbsql.engine.ddl.node_local_rows import own_part
-from exdbsql.engine.log.redo import Merge, Redo
-from exdbsql.engine.mvcc.catalog import Definitions, table_of
-from exdbsql.engine.mvcc.memory import refuse_growth
-from exdbsql.engine.mvcc.row_ids import RowIds
-from exdbsql.engine.mvcc.snapshots import SnapshotRegistry
+from exdbsql.engine.ddl.transactional import drop_temporary, execute_in_transaction
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import StoreDots, new_dots
 from exdbsql.engine.replication import replicated_state
 from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.engine.txn import commits, constraints
-from exdbsql.engine.txn.certification import WINDOW, CertificationMemory, certify, resolve
+from exdbsql.engine.txn.certification import WINDOW, certify, resolve
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
-from exdbsql.engine.txn.foreign_keys import NO_LINKS, Links
-from exdbsql.engine.txn.interruption import finish_publication
-from exdbsql.engine.txn.overlay import Overlay
-from exdbsql.engine.txn.read_set import ReadSet
-from exdbsql.engine.txn.row_claims import RowClaims
-from exdbsql.engine.txn.sequences import Detached, SequenceLog, SequenceValues
 from exdbsql.engine.txn.serializable import (
-    SERIALIZABLE,
-    RecentChanges,
     SerializableTransaction,
     check_pending,
     check_reads,
@@ -40,106 +27,27 @@ from exdbsql.engine.txn.serializable import (
 from exdbsql.engine.txn.serialized_read_set import guards_of
 from exdbsql.engine.txn.single_change import SingleChange
 from exdbsql.engine.txn.single_row import apply_from_log, commit_transaction
-from exdbsql.engine.txn.transaction import READ_COMMITTED, REPEATABLE_READ, Transaction
+from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet, write_set_of
-from exdbsql.schema.base.locks import new_lock
-from exdbsql.schema.errors import Error, InterfaceError, InternalError, NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import Error, InternalError, ProgrammingError
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.sqlstate import UNDEFINED_TABLE
 
 
-class Database:
-    """An in-memory database.
-
-    Attributes:
-        dictionary: the definitions in force.
-        tables: the tables by name; replaced, never changed, by DDL.
-        in_force: dictionary and tables as one value; None while DDL replaces them and the tables' indexes.
-        name: what current_database() gives.
-        links: the foreign keys between them; replaced with them.
-        sequences: where the sequences have got to.
-        sequence_log: in a cluster, what moves them on all nodes.
-        head: (version, log position) that a new snapshot sees.
-        snapshots: the open ones.
-        claims: rows that open transactions have claimed by SKIP LOCKED or NOWAIT.
-        unpruned: tables that hold something for older snapshots.
-        prune_wanted: a snapshot ended while a commit was running, which has to prune when it has given back the lock.
-        is_debug: whether each commit is followed by a check of what it touched.
-        commit_lock: held while a commit checks and publishes; readers never take it.
-        node_id: this node's id in its cluster, or 0.
-        memory_limit: rough bytes that rows may take, or None.
-        memory_used: rough bytes that they take; counted only where there is a limit.
-        state_replaced_at: version at which another node's state was last taken in; 0 for never.
-        rebuilt_at: version at which a table was last made anew; 0 for never.
-        exchange: the DISTRIBUTED tables, as the cluster sees them.
-        recent: what commits changed while a SERIALIZABLE transaction was open.
-        pending_reads: prepared SERIALIZABLE commits that have read LOCAL or DISTRIBUTED tables.
-        redo: writes changes before they are published; None in memory.
-    """
+class Database(EngineState):
+    """An in-memory database."""
 
     def __init__(
         self, dictionary: Dictionary, *, node_id: int = 0, memory_limit: int | None = None, debug: bool = False
     ) -> None:
-        self.dictionary = Dictionary(next_table_id=dictionary.next_table_id)
-        self.tables: dict[str, TableStore] = {}
-        self.in_force: Definitions | None = Definitions(self.dictionary, self.tables)
-        self.tables_by_id: dict[int, TableStore] = {}
-        self.name = ""
-        self.links: Links = NO_LINKS
-        self.sequences = SequenceValues()
-        self.sequence_log: SequenceLog | None = None
-        self.rebuilt_at = 0
-        self.head: tuple[int, int] = (0, 0)
-        self.snapshots = SnapshotRegistry()
-        self.claims = RowClaims(self.snapshots)
-        self.unpruned: dict[TableStore, None] = {}
-        self.recent = RecentChanges()
-        self.pending_reads: dict[PreparedCommit, ReadSet] = {}
-        self.commit_lock = new_lock()
-        self.node_id = node_id
-        self.memory_limit = memory_limit
-        self.memory_used = 0
-        self.row_ids = RowIds()
-        self.certification = CertificationMemory()
-        self.in_cluster = False
-        self.state_replaced_at = 0
-        self.is_debug = debug
-        self.prune_wanted = False
-        self.redo: Redo | None = None
-        self._closed = False
-        self.origin = node_id
+        super().__init__(dictionary, node_id, memory_limit, debug)
         self.exchange = Exchange(self)
         adopt(self, dictionary)
 
-    # Transactions
-
-    def begin(self, *, read_only: bool = False, isolation: str = REPEATABLE_READ) -> Transaction:
-        """Open a transaction on the newest version.
-
-        Raises:
-            InterfaceError: the database is closed.
-            NotSupportedError: the isolation level is none of "read committed", "repeatable read", "serializable".
-        """
-        if self._closed:
-            raise InterfaceError("the database is closed")
-        kind = Transaction
-        if isolation != REPEATABLE_READ and isolation != READ_COMMITTED:
-            if isolation != SERIALIZABLE:
-                raise NotSupportedError(f"isolation level {isolation} is not supported")
-            kind = Transaction if read_only else SerializableTransaction
-        transaction = kind(self, read_only, isolation)
-        transaction.open_snapshot()
-        return transaction
-
-    def table(self, name: str) -> TableStore:
-        """The table of that name; ProgrammingError 42P01 where there is none."""
-        return table_of(self.tables, name)
-
-    def close(self) -> None:
-        """Refuse new transactions; those that are open may end."""
-        self._closed = True
+    # Cluster membership
 
     def enter_cluster(self, node_id: int, incarnation: int) -> None:
         """From now on commits to replicated tables go through the log, and dots and row ids carry this node's identity.
@@ -161,11 +69,6 @@ class Database:
         """They go through the log again. The node lives on: its dots and row ids keep their identity."""
         with self.commit_lock:
             self.in_cluster = True
-
-    @property
-    def applied_position(self) -> int:
-        """Position of the last log entry that was applied here."""
-        return self.head[1]
 
     # Commits
 
@@ -302,13 +205,6 @@ class Database:
                 self.prune_locked()
         self._prune_if_wanted()
 
-    def close_prepared(self, prepared: PreparedCommit) -> None:
-        """The verdict is known: give back what is set aside; the caller holds the commit lock."""
-        if prepared.is_open:
-            prepared.is_open = False
-            self.pending_reads.pop(prepared, None)
-            commits.release(prepared.reserved_in, prepared)
-
     def apply_write_set(
         self, position: int, origin_node: int, write_set: WriteSet, prepared: PreparedCommit | None
     ) -> Error | None:
@@ -370,70 +266,6 @@ class Database:
         if position <= self.head[1]:
             raise InternalError(f"log position {position} was applied already, the database is at {self.head[1]}")
 
-    def publish(
-        self,
-        changes: Changes,
-        position: int,
-        dots: Sequence[StoreDots] | None = None,
-        merges: Sequence[Merge] = (),
-        *,
-        is_written: bool = False,
-    ) -> None:
-        """Install changes as a new version, under the commit lock; order of steps: :mod:`exdbsql.engine.mvcc.table`.
-
-        Args:
-            changes: by table.
-            position: that the version has in the replicated log.
-            dots: of changes that come from other nodes; changes made here get new ones.
-            merges: what follows for DISTRIBUTED tables, to be written with the changes; the caller does it.
-            is_written: whoever calls has written them where a durable database writes.
-
-        Raises:
-            OperationalError: 53100, 58030: a durable database cannot write them; nothing has changed.
-        """
-        version = self.head[0] + 1
-        if self.recent.entries is not None:
-            self.recent.note(version, changes)
-        if dots is None:
-            dots = new_dots(self.origin, changes)
-        is_written = is_written or self.redo is None
-        try:
-            is_written = is_written or self.redo.rows(changes, position, dots, merges)  # type: ignore[union-attr]
-            for store, _ in changes:
-                store.changed_at = version
-            for store, writes in changes:
-                self.unpruned[store] = None
-                self.memory_used += store.apply(version, writes)
-            for store, made in dots:
-                if store.distributed is not None:
-                    store.distributed.record(made)
-            self.head = (version, position)
-        except BaseException:
-            if is_written:
-                finish_publication(self, version, position, changes, dots)
-            raise
-        for store, _ in changes:
-            if store.deep:
-                store.thin(self.snapshots.all_open)
-            if self.is_debug:
-                store.check()
-
-    def check_memory(self, overlays: Iterable[Overlay], bound: int) -> None:
-        """Raise OperationalError 53200 where these writes, at most `bound` bytes, would pass the limit."""
-        self.check_growth([(overlay.store, overlay.writes) for overlay in overlays], bound)
-
-    def check_rewrite(self, before: Iterable[TableStore], after: Iterable[TableStore], changes: Changes) -> None:
-        """Raise OperationalError 53200 if replacing the tables `before` by `after`, with `changes`, would pass the limit."""
-        if self.memory_limit is None:
-            return
-        old, new = set(before), set(after)
-        growth = 0
-        for store in old ^ new:
-            if store.size_of is not None:
-                size = sum(map(store.size_of, store.rows.values()))
-                growth += size if store in new else -size
-        self.check_growth(changes, self.memory_limit + 1, growth)
-
     def check_ddl_growth(self, statement: DdlStatement) -> None:
         """Check the memory limit before DDL enters the cluster's log, where the verdict may not depend on it."""
         if self.memory_limit is None or not isinstance(statement, AlterTable):
@@ -445,62 +277,15 @@ class Database:
                 return  # this node may be behind, so the log decides
             self.check_rewrite(self.tables.values(), adoption.stores.values(), [])
 
-    def check_growth(self, changes: Changes, bound: int, growth: int = 0) -> None:
-        """Raise OperationalError 53200 if `changes` and `growth` more bytes, at most `bound` in all, would pass the limit."""
-        limit = self.memory_limit
-        if limit is None:
-            return
-        if self.memory_used + bound + self.scan_bytes > limit:
-            self.forget_scans()
-        if self.memory_used + bound <= limit:
-            return
-        for store, writes in changes:
-            assert store.size_of is not None
-            for key, row in writes.items():
-                before = store.rows.get(key)
-                growth += (store.size_of(row) if row is not None else 0) - (store.size_of(before) if before else 0)
-        if growth > 0 and self.memory_used + growth > limit:
-            raise refuse_growth(limit, self.memory_used, growth)
-
-    @property
-    def scan_bytes(self) -> int:
-        """Rough bytes of the lists that scans keep."""
-        return sum(scans.size() for store in list(self.tables.values()) if (scans := store.scans) is not None)
-
-    def room_for_scans(self) -> int:
-        """How many more bytes of lists may be kept; there is a memory limit."""
-        assert self.memory_limit is not None
-        return self.memory_limit - self.memory_used - self.scan_bytes
-
-    def forget_scans(self) -> None:
-        """Drop the lists that scans keep: they are made again when somebody asks, and there is room."""
-        for store in list(self.tables.values()):
-            store.scans = None
-
-    # Pruning
-
-    def prune(self) -> None:
-        """Drop what no open snapshot needs; leaves it to the commit that runs, where one does."""
-        self.prune_wanted = True
-        while self.prune_wanted and not self.commit_lock.locked():
-            with self.commit_lock:
-                self.prune_wanted = False
-                self.prune_locked()
-
-    def _prune_if_wanted(self) -> None:
-        """After giving back the commit lock: a reader that ended meanwhile left its pruning to us."""
-        if self.prune_wanted:
-            self.prune()
-
-    def prune_locked(self) -> None:
-        """Drop what no open snapshot needs; the caller holds the commit lock."""
-        if not self.unpruned:
-            return
-        floor = self.snapshots.oldest_floor()
-        kept = {store: None for store in self.unpruned if not store.prune(floor)}
-        self.unpruned = kept
-
     # Definitions
+
+    def execute_ddl_in(self, transaction: Transaction, statement: DdlStatement, text: str) -> None:
+        """Implement `Transaction.execute_ddl`."""
+        execute_in_transaction(self, transaction, statement, text)
+
+    def drop_temporary_in(self, transaction: Transaction) -> None:
+        """Implement `Transaction.drop_temporary`."""
+        drop_temporary(transaction)
 
     def execute_ddl(self, statement: DdlStatement, text: str = "") -> None:
         """Run one DDL statement here alone.
@@ -565,22 +350,6 @@ class Database:
         return verdict
 
     # Sequences
-
-    def set_sequence(self, sequence_id: int, upcoming: int) -> None:
-        """Have a sequence go on from `upcoming`, on all nodes."""
-        log = self.sequences_through
-        if log is None:
-            with self.commit_lock:
-                if self.redo is not None:
-                    self.redo.sequence(sequence_id, upcoming)
-                self.sequences.set(sequence_id, upcoming)
-        else:
-            log.set(sequence_id, upcoming)
-
-    @property
-    def sequences_through(self) -> SequenceLog | None:
-        """What values of sequences have to go through: None where the database is alone."""
-        return self.sequence_log if self.in_cluster or self.sequence_log is None else Detached()
 
     def apply_sequence_take(self, position: int, sequence_id: int, number: int) -> range | Error:
         """An entry of the log: a node takes values. These, or why there are none, the same on every node."""

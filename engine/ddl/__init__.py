@@ -1,4 +1,4 @@
 """Execution of DDL against stored tables.
 
-This package may import `schema`. Within `engine`, it may import `mvcc`, `txn`.
+This package may import `schema`. Within `engine`, it may import `mvcc`, `log`, `txn`.
 """

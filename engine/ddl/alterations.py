@@ -16,6 +16,7 @@ from functools import partial
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Definitions
+from exdbsql.engine.mvcc.definition_compiler import compiler
 from exdbsql.engine.mvcc.expression_errors import with_known_errors
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
@@ -64,11 +65,10 @@ def row_change(
 
 def _accepted(made: Dictionary, new: Table) -> RowChange:
     """The function that refuses rows which `new` does not allow, whenever they are asked about."""
-    from exdbsql.engine.query.definitions.expression_checks import check_is_volatile
-    from exdbsql.engine.query.definitions.row_functions import accepted_function
-
-    lasting = tuple(check for check in new.checks if check.is_valid and not check_is_volatile(made, new, check))
-    return accepted_function(replace(new, checks=lasting), Definitions(made, _NO_TABLES))
+    lasting = tuple(
+        check for check in new.checks if check.is_valid and not compiler().check_is_volatile(made, new, check)
+    )
+    return compiler().accepted_function(replace(new, checks=lasting), Definitions(made, _NO_TABLES))
 
 
 def check_now(old: Table, made: Dictionary, new: Table, rows: Callable[[], Iterable[Row]], transaction: object) -> None:
@@ -78,16 +78,13 @@ def check_now(old: Table, made: Dictionary, new: Table, rows: Callable[[], Itera
         IntegrityError: 23514.
         DataError: an expression fails.
     """
-    from exdbsql.engine.query.definitions.expression_checks import check_is_volatile
-    from exdbsql.engine.query.definitions.row_functions import accepted_function
-
     added = [
         check
         for check in new.checks
-        if check.is_valid and check not in old.checks and check_is_volatile(made, new, check)
+        if check.is_valid and check not in old.checks and compiler().check_is_volatile(made, new, check)
     ]
     if added:
-        asked = accepted_function(replace(new, checks=tuple(added)), Definitions(made, _NO_TABLES))
+        asked = compiler().accepted_function(replace(new, checks=tuple(added)), Definitions(made, _NO_TABLES))
         ask = with_known_errors(f"a constraint of table {new.name}", lambda row: asked(row, transaction))
         for row in rows():
             ask(row)
@@ -96,8 +93,6 @@ def check_now(old: Table, made: Dictionary, new: Table, rows: Callable[[], Itera
 def _row_change(
     statement: DdlStatement, before: Dictionary, old: Table, made: Dictionary, new: Table, transaction: object
 ) -> RowChange:
-    from exdbsql.engine.query.definitions.row_functions import change_function
-
     accepted = _accepted(made, new)
     if isinstance(statement, AlterType):
         action = statement.action
@@ -106,7 +101,7 @@ def _row_change(
     parts = _parts(statement, old, new)
     if parts is None:
         return accepted
-    change = change_function(old, Definitions(before, _NO_TABLES), parts, new.column_names)
+    change = compiler().change_function(old, Definitions(before, _NO_TABLES), parts, new.column_names)
 
     def changed(row: Row) -> Row:
         return accepted(change(row, transaction))
@@ -155,14 +150,12 @@ def with_types_of(new: Table, old: Table) -> Table:
 
 def change_by_names(before: Dictionary, old: Table, made: Dictionary, new: Table) -> RowChange:
     """The function that makes rows of `new` of rows of `old`, which keep the values of the columns that both have; as `row_change`."""
-    from exdbsql.engine.query.definitions.row_functions import change_function
-
     parts = [
         (old.column_index(c.name) if old.has_column(c.name) else _first_value(c.default), c.type) for c in new.columns
     ]
     typed = with_types_of(new, old)
     relabelled = _relabelling(old, typed, {})
-    change = change_function(typed, Definitions(before, _NO_TABLES), parts, new.column_names)
+    change = compiler().change_function(typed, Definitions(before, _NO_TABLES), parts, new.column_names)
     accepted = _accepted(made, new)
     return with_known_errors(
         f"an expression of table {new.name}", partial(ISO_ONLY.run, lambda row: accepted(change(relabelled(row))))
@@ -182,15 +175,13 @@ def check_first_values(before: Dictionary, old: Table, made: Dictionary, new: Ta
         IntegrityError: 23502, 23514.
         DataError: an expression fails.
     """
-    from exdbsql.engine.query.definitions.row_functions import change_function, row_functions
-
     if len(new.columns) <= len(old.columns):
         return
     added = tuple(column for column in new.columns if not old.has_column(column.name))
     parts: list[tuple[str | int, SqlType]] = [(_first_value(column.default), column.type) for column in added]
-    values = change_function(old, Definitions(before, _NO_TABLES), parts, [column.name for column in added])
+    values = compiler().change_function(old, Definitions(before, _NO_TABLES), parts, [column.name for column in added])
     alone = replace(new, columns=added, primary_key=None, uniques=(), checks=(), foreign_keys=())
-    accepted = row_functions(alone, Definitions(made, _NO_TABLES)).accepted
+    accepted = compiler().row_functions(alone, Definitions(made, _NO_TABLES)).accepted
 
     def first_row(row: Row) -> Row:
         return accepted(values(row))
@@ -208,10 +199,6 @@ def check_expressions(before: Dictionary, made: Dictionary) -> None:
         NotSupportedError: what exdbsql lacks.
     """
     if made.views:
-        from exdbsql.engine.query.definitions.view_checks import check_views
-
-        ISO_ONLY.run(check_views, before, made)
+        ISO_ONLY.run(compiler().check_views, before, made)
     if made.tables != before.tables or made.indexes != before.indexes:
-        from exdbsql.engine.query.definitions.expression_checks import check_definitions
-
-        ISO_ONLY.run(check_definitions, before, made)
+        ISO_ONLY.run(compiler().check_definitions, before, made)

@@ -15,11 +15,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.ddl.definitions import Adoption, finish_definitions, put_in_force, work_out
-from exdbsql.engine.ddl.private_catalog import PrivateCatalog
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import StoreDots, new_dots
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import commits, constraints
+from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.certification import CertificationMemory, certify, resolve
 from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
 from exdbsql.engine.txn.foreign_key_checks import links_to_recheck
@@ -37,7 +37,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
 
 if TYPE_CHECKING:
-    from exdbsql.engine.database import Database
+    from exdbsql.engine.txn.state import EngineState
 
 
 def fingerprint(dictionary: Dictionary) -> str:
@@ -47,7 +47,7 @@ def fingerprint(dictionary: Dictionary) -> str:
     return hashlib.sha256(repr((dictionary.digest(), dictionary.next_table_id, ids)).encode()).hexdigest()
 
 
-def commit_with_ddl(database: "Database", transaction: Transaction, catalog: PrivateCatalog) -> None:
+def commit_with_ddl(database: "EngineState", transaction: Transaction, catalog: PrivateCatalog) -> None:
     """Commit without the log; called under no lock.
 
     Raises:
@@ -74,7 +74,7 @@ def commit_with_ddl(database: "Database", transaction: Transaction, catalog: Pri
             raise
 
 
-def _finish(database: "Database", adoption: Adoption, placed: Changes, dots: list[StoreDots], version: int) -> None:
+def _finish(database: "EngineState", adoption: Adoption, placed: Changes, dots: list[StoreDots], version: int) -> None:
     """An interrupt came between what belongs together; `version` is that of the definitions, or -1 where they are not in force."""
     finish_definitions(database, adoption)
     while version in (-1, database.head[0]):
@@ -84,7 +84,7 @@ def _finish(database: "Database", adoption: Adoption, placed: Changes, dots: lis
 
 
 def prepare_with_ddl(
-    database: "Database",
+    database: "EngineState",
     transaction: Transaction,
     catalog: PrivateCatalog,
     announce: Callable[[PreparedCommit], None] | None,
@@ -115,7 +115,7 @@ def prepare_with_ddl(
 
 
 def prepare_with_ddl_again(
-    database: "Database", texts: Sequence[str], written: Mapping[int, Mapping[Key, Row | None]]
+    database: "EngineState", texts: Sequence[str], written: Mapping[int, Mapping[Key, Row | None]]
 ) -> PreparedCommit | None:
     """What `prepare_with_ddl` has set aside, in the next life of a durable node; called under the commit lock.
 
@@ -146,7 +146,7 @@ def prepare_with_ddl_again(
     return prepared
 
 
-def _without_rows(database: "Database", made: Dictionary, table: Table) -> TableStore:
+def _without_rows(database: "EngineState", made: Dictionary, table: Table) -> TableStore:
     """A table of the dictionary `made`: the database's own where it is the same."""
     store = database.tables_by_id.get(table.id)
     if store is None:
@@ -157,7 +157,7 @@ def _without_rows(database: "Database", made: Dictionary, table: Table) -> Table
 
 
 def _checked(
-    database: "Database", transaction: Transaction, catalog: PrivateCatalog, changes: Changes, holder: object
+    database: "EngineState", transaction: Transaction, catalog: PrivateCatalog, changes: Changes, holder: object
 ) -> Adoption:
     """What the commit would put into force, once all checks against the newest state are passed."""
     if (changes or catalog.moved_sequences) and database.dictionary is not catalog.base:
@@ -188,7 +188,7 @@ def _checked(
     return adoption
 
 
-def _put_in_force(database: "Database", adoption: Adoption, sequences: Mapping[int, int]) -> None:
+def _put_in_force(database: "EngineState", adoption: Adoption, sequences: Mapping[int, int]) -> None:
     adoption.restarted.update(sequences)
     put_in_force(database, adoption)
 
@@ -243,7 +243,7 @@ class _WorkedOut:
 
 
 def apply_with_ddl(
-    database: "Database",
+    database: "EngineState",
     position: int,
     origin_node: int,
     base: str,
@@ -273,7 +273,7 @@ def apply_with_ddl(
 
 
 def _verdict(
-    database: "Database", position: int, base: str, statements: Iterable[DdlStatement], write_set: WriteSet
+    database: "EngineState", position: int, base: str, statements: Iterable[DdlStatement], write_set: WriteSet
 ) -> tuple[Error | None, Adoption | None]:
     if base and fingerprint(database.dictionary) != base:
         return definitions_conflict(), None
@@ -298,7 +298,9 @@ def _verdict(
     return certify(worked_out, position, rows), adoption
 
 
-def _check_guards(database: "Database", guards: Sequence[TableGuard], snapshot_position: int) -> ConflictError | None:
+def _check_guards(
+    database: "EngineState", guards: Sequence[TableGuard], snapshot_position: int
+) -> ConflictError | None:
     """What was read, against the tables before the statements: as these were it was read."""
     for guard in guards:
         conflict = check_guard(guard, database.tables_by_id, database.certification, snapshot_position)

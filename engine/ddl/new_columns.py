@@ -12,6 +12,7 @@ import re
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from exdbsql.engine.mvcc.definition_compiler import compiler
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_key_actions import check_parents
@@ -24,7 +25,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Check, Table
 
 if TYPE_CHECKING:
-    from exdbsql.engine.ddl.private_catalog import PrivateCatalog
+    from exdbsql.engine.txn.catalogs import PrivateCatalog
     from exdbsql.engine.txn.transaction import Transaction
 
 
@@ -35,10 +36,8 @@ def volatile_column(statement: DdlStatement, made: Dictionary, new: Table) -> in
     action = statement.actions[0]
     if not isinstance(action, AddColumn) or not new.has_column(action.column.name):
         return None
-    from exdbsql.engine.query.definitions.expression_checks import default_is_volatile
-
     position = new.column_index(action.column.name)
-    return position if default_is_volatile(made, new, position) else None
+    return position if compiler().default_is_volatile(made, new, position) else None
 
 
 def computes_values(statement: DdlStatement, before: Dictionary, old: Table) -> bool:
@@ -48,9 +47,7 @@ def computes_values(statement: DdlStatement, before: Dictionary, old: Table) -> 
     action = statement.actions[0]
     if not isinstance(action, SetType) or action.using is None:
         return False
-    from exdbsql.engine.query.definitions.expression_checks import change_is_volatile
-
-    return old.column(action.name).type == action.type or change_is_volatile(before, old, action.using)
+    return old.column(action.name).type == action.type or compiler().change_is_volatile(before, old, action.using)
 
 
 def needs_transaction(statement: DdlStatement, dictionary: Dictionary) -> bool:
@@ -141,17 +138,14 @@ def fill(transaction: "Transaction", catalog: "PrivateCatalog", store: TableStor
     Raises:
         IntegrityError: the values do not fit.
     """
-    from exdbsql.engine.query.definitions.expression_checks import default_is_clock_alone
-    from exdbsql.engine.query.definitions.row_functions import accepted_function, default_function
-
     before, transaction.catalog = transaction.catalog, catalog
     try:
-        value = default_function(store.definition, catalog, position)
-        if default_is_clock_alone(catalog.dictionary, store.definition, position):
+        value = compiler().default_function(store.definition, catalog, position)
+        if compiler().default_is_clock_alone(catalog.dictionary, store.definition, position):
             moment = value(transaction)
             value = lambda _: moment  # one moment for all rows of the statement
         valid = tuple(check for check in store.definition.checks if check.is_valid)
-        accepted = accepted_function(replace(store.definition, checks=valid), catalog)
+        accepted = compiler().accepted_function(replace(store.definition, checks=valid), catalog)
         overlay: Overlay = transaction.by_table[store]
         for key, row in list(overlay.writes.items()):
             if row is not None:

@@ -13,7 +13,7 @@ mean another table.
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -27,15 +27,18 @@ from exdbsql.engine.ddl.new_columns import (
     volatile_column,
     without_value,
 )
-from exdbsql.engine.mvcc.catalog import table_of
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.catalogs import (
+    PrivateCatalog,
+    Step,
+)
 from exdbsql.engine.txn.foreign_key_actions import check_parents
-from exdbsql.engine.txn.foreign_keys import NO_LINKS, Links, links_of
+from exdbsql.engine.txn.foreign_keys import Links, links_of
 from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.engine.txn.rebuilds import RowChange, rebuilt, rekeyed, same_key
-from exdbsql.engine.txn.sequences import SequenceValues, restarted_by
+from exdbsql.engine.txn.sequences import restarted_by
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
@@ -43,54 +46,6 @@ from exdbsql.schema.model.table import Table
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
-
-
-@dataclass(frozen=True, slots=True)
-class Step:
-    """One statement, and the text that replicates it."""
-
-    statement: DdlStatement
-    text: str
-
-
-@dataclass(frozen=True, slots=True, eq=False)
-class PrivateCatalog:
-    """The catalog of one transaction; a :class:`~exdbsql.engine.mvcc.catalog.Catalog`.
-
-    Attributes:
-        base: the dictionary that the first statement was run over.
-        dictionary: what the statements made of it.
-        tables: by name; a table that the statements left alone is the database's own.
-        steps: the statements, in order.
-        copied: own tables and the tables of the database that they were made from.
-        links: the foreign keys between the tables.
-        own_sequences: ids of the sequences that the statements made or restarted: nobody else uses them as they are here.
-        sequence_values: where these have got to.
-    """
-
-    base: Dictionary
-    dictionary: Dictionary
-    tables: Mapping[str, TableStore]
-    steps: tuple[Step, ...] = ()
-    copied: Mapping[TableStore, TableStore] = field(default_factory=dict)
-    links: Links = NO_LINKS
-    own_sequences: frozenset[int] = frozenset()
-    sequence_values: SequenceValues = field(default_factory=SequenceValues)
-
-    @property
-    def moved_sequences(self) -> dict[int, int]:
-        """By id, where the own sequences go on after the commit."""
-        ids = {sequence.id for sequence in self.dictionary.sequences.values()} & self.own_sequences
-        return {one: upcoming for one, upcoming in self.sequence_values.upcoming.items() if one in ids}
-
-    def table(self, name: str) -> TableStore:
-        """The table of that name; ProgrammingError 42P01 where there is none."""
-        return table_of(self.tables, name)
-
-    @property
-    def in_force(self) -> "PrivateCatalog":
-        """This value, which never changes."""
-        return self
 
 
 def execute_privately(transaction: "Transaction", catalog: PrivateCatalog, step: Step) -> PrivateCatalog:

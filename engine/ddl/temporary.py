@@ -13,12 +13,19 @@ temporary tables are negative, so that they are never taken for another's.
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from types import MappingProxyType
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import TYPE_CHECKING, Final
 
-from exdbsql.engine.ddl.private_catalog import PrivateCatalog, Step, execute_privately
-from exdbsql.engine.mvcc.catalog import Catalog, Definitions, definitions_in_force, table_of
+from exdbsql.engine.ddl.private_catalog import execute_privately
+from exdbsql.engine.mvcc.definition_compiler import compiler
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.txn.foreign_keys import Links
+from exdbsql.engine.txn.catalogs import (
+    NO_DEFINITIONS,
+    PrivateCatalog,
+    Step,
+    merged_dictionary,
+    no_temporary_tables,
+    visible_indexes,
+)
 from exdbsql.schema.changes.object_changes import create_view
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
@@ -40,111 +47,13 @@ from exdbsql.schema.model.ddl_statements import (
 )
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.queries import read_relations
-from exdbsql.schema.model.table import IndexDef, OnCommit
+from exdbsql.schema.model.table import OnCommit
 from exdbsql.schema.sqlstate import DUPLICATE_TABLE, INVALID_TABLE_DEFINITION, UNDEFINED_TABLE
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
 
-_FIRST_ID: Final = -(2**62)
 _PREFIX: Final = f"{TEMPORARY_SCHEMA}."
-_NO_DEFINITIONS: Final = Dictionary(next_table_id=_FIRST_ID)
-
-
-class CatalogWithLinks(Catalog, Protocol):
-    """A catalog that knows its foreign keys."""
-
-    @property
-    def links(self) -> Links:
-        """The foreign keys between the tables."""
-        ...
-
-
-def no_temporary_tables() -> PrivateCatalog:
-    """What a session has to begin with."""
-    return PrivateCatalog(_NO_DEFINITIONS, _NO_DEFINITIONS, {})
-
-
-class SessionCatalog:
-    """What a session with temporary tables sees; follows the definitions below it.
-
-    Args:
-        below: the database, or a transaction's own definitions.
-        temporary: the temporary tables.
-    """
-
-    def __init__(self, below: CatalogWithLinks, temporary: PrivateCatalog) -> None:
-        self._below = below
-        self._temporary = temporary
-        self._seen: tuple[Catalog | None, Definitions] = None, Definitions(_NO_DEFINITIONS, {})
-
-    @property
-    def in_force(self) -> Definitions | None:
-        """Both together as one value; None while DDL replaces what is below."""
-        below = self._below.in_force
-        if below is None:
-            return None
-        seen, both = self._seen
-        if below is not seen:
-            tables = {**below.tables, **self._temporary.tables}
-            both = Definitions(_merged(below.dictionary, self._temporary.dictionary), tables)
-            self._seen = below, both
-        return both
-
-    @property
-    def dictionary(self) -> Dictionary:
-        """The definitions."""
-        return definitions_in_force(self).dictionary
-
-    @property
-    def tables(self) -> Mapping[str, TableStore]:
-        """The tables by name."""
-        return definitions_in_force(self).tables
-
-    @property
-    def links(self) -> Links:
-        """The foreign keys."""
-        return both_links(self._below.links, self._temporary.links)
-
-    def table(self, name: str) -> TableStore:
-        """The table of that name; ProgrammingError 42P01 where there is none."""
-        return table_of(self.tables, name)
-
-
-def _merged(below: Dictionary, temporary: Dictionary) -> Dictionary:
-    names = {*temporary.tables, *temporary.views}
-    hidden = frozenset(name for name in (*below.tables, *below.views) if name in names)
-    sequences = {
-        name: replace(made, owned_by=None) if made.owned_by is not None and made.owned_by[0] in hidden else made
-        for name, made in below.sequences.items()
-    }
-    return replace(
-        below,
-        tables=MappingProxyType(
-            {**{name: table for name, table in below.tables.items() if name not in hidden}, **temporary.tables}
-        ),
-        indexes=MappingProxyType({**_indexes_beside(below, names), **temporary.indexes}),
-        sequences=MappingProxyType({**sequences, **temporary.sequences}),
-        views=MappingProxyType(
-            {**{name: view for name, view in below.views.items() if name not in names}, **temporary.views}
-        ),
-        comments=MappingProxyType(
-            {**{key: text for key, text in below.comments.items() if key.name not in names}, **temporary.comments}
-        ),
-        hidden=hidden,
-    )
-
-
-def _indexes_beside(below: Dictionary, names: Iterable[str]) -> dict[str, IndexDef]:
-    """The indexes of permanent tables that no temporary one hides."""
-    return {name: index for name, index in below.indexes.items() if index.table not in names}
-
-
-def both_links(below: Links, temporary: Links) -> Links:
-    """The foreign keys of permanent and of temporary tables; none goes from the one to the other."""
-    if not temporary:
-        return below
-    return Links({**below.outgoing, **temporary.outgoing}, {**below.incoming, **temporary.incoming})
 
 
 # --- definitions -------------------------------------------------------------------------------------------------------
@@ -157,7 +66,7 @@ def for_temporary(statement: DdlStatement, temporary: PrivateCatalog | None, bel
         ProgrammingError: 42P01, there is no such temporary table; 42P16, a foreign key between the two sorts.
         NotSupportedError: a statement about both.
     """
-    known = _NO_DEFINITIONS if temporary is None else temporary.dictionary
+    known = NO_DEFINITIONS if temporary is None else temporary.dictionary
     match statement:
         case CreateTable():
             return _created(statement, known, below)
@@ -260,7 +169,7 @@ def execute_temporary(
     }
     beside = {
         name: index
-        for name, index in _indexes_beside(below, names).items()
+        for name, index in visible_indexes(below, names).items()
         if name not in names and name not in before.dictionary.indexes
     }
     # Sequences and indexes get names that permanent ones do not have: some are found by name alone.
@@ -284,7 +193,7 @@ def execute_temporary(
 def _with_view(before: PrivateCatalog, statement: CreateView, below: Dictionary) -> PrivateCatalog:
     """The temporary relations with one more view, which may read any relation that the session sees."""
     known, name = before.dictionary, statement.view.name
-    seen = _merged(below, known)
+    seen = merged_dictionary(below, known)
     if name in seen.views and name not in known.views:
         raise ProgrammingError(
             f'relation "{name}" already exists',
@@ -292,9 +201,7 @@ def _with_view(before: PrivateCatalog, statement: CreateView, below: Dictionary)
             hint="a temporary view needs a name that no permanent relation has",
         )
     made = create_view(seen, statement)
-    from exdbsql.engine.query.definitions.view_checks import check_view  # binding needs the engine's catalogs
-
-    check_view(statement.view, made)
+    compiler().check_view(statement.view, made)
     own = known.changed(views={**known.views, name: statement.view})
     return replace(before, base=own, dictionary=own)
 

@@ -1,4 +1,4 @@
 """Checkpoints and crash recovery.
 
-This package may import `schema`. Within `engine`, it may import `mvcc`, `txn`, `ddl`, `log`, `replication`, `database`.
+This package may import `schema`. Within `engine`, it may import `mvcc`, `log`, `txn`, `ddl`, `replication`, `database`.
 """

@@ -12,8 +12,9 @@ from typing import Self
 from exdbsql.engine.database import Database
 from exdbsql.engine.durability.checkpoints import Checkpoints, Content
 from exdbsql.engine.durability.image import image, load
+from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.durability.seed import Seed
-from exdbsql.engine.log.redo import Redo, Replay, read
+from exdbsql.engine.log.redo import Redo, read
 from exdbsql.engine.log.wal import WriteAheadLog
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary

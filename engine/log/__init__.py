@@ -1,4 +1,4 @@
 """The write-ahead log and its redo records.
 
-This package may import `schema`. Within `engine`, it may import `mvcc`, `txn`, `ddl`.
+This package may import `schema`. Within `engine`, it may import `mvcc`.
 """

@@ -14,6 +14,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, ClassVar, Final
 
+from exdbsql.engine.mvcc.definition_compiler import compiler
 from exdbsql.engine.mvcc.expression_errors import with_known_errors
 from exdbsql.engine.mvcc.index import Buckets, Index, add_to_bucket
 from exdbsql.engine.mvcc.keys import KeyPart
@@ -21,7 +22,7 @@ from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.base.coercion_rules import old_rules
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import IndexColumn, IndexDef, Table, UniqueKey
+from exdbsql.schema.model.table import IndexColumn, IndexDef, UniqueKey
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.table import TableStore
@@ -150,13 +151,13 @@ def make_index(store: "TableStore", definition: IndexDef, dictionary: Dictionary
     if definition.is_plain:
         nulls_equal = definition.nulls_not_distinct
         return Index(store, definition.name, definition.columns, definition.unique, nulls_equal=nulls_equal)
-    from exdbsql.engine.query.definitions.corrected_definitions import is_corrected
-
-    index = ComputedIndex(store, definition, index_function(store.definition, definition, dictionary))
-    if definition.unique and is_corrected(store.definition, definition, dictionary):
+    index = ComputedIndex(store, definition, compiler().index_function(store.definition, definition, dictionary))
+    if definition.unique and compiler().is_corrected(store.definition, definition, dictionary):
         index.is_corrected, index.one_key_each = True, False
         with old_rules(True), suppress(Error):  # another part of the key may bind under the current rules only
-            index.old_value_of = _without_errors(index_function(store.definition, definition, dictionary).value_of)
+            index.old_value_of = _without_errors(
+                compiler().index_function(store.definition, definition, dictionary).value_of
+            )
     return index
 
 
@@ -164,10 +165,3 @@ def make_unique_index(store: "TableStore", key: UniqueKey) -> Index:
     """The index of a UNIQUE constraint, with nothing in it yet."""
     columns = tuple(map(IndexColumn, key.columns))
     return Index(store, key.name, columns, True, nulls_equal=key.nulls_not_distinct)
-
-
-def index_function(table: Table, definition: IndexDef, dictionary: Dictionary) -> IndexFunction:
-    """The function of an index, compiled by the query layer, which stands on the engine and so is imported when it is wanted."""
-    from exdbsql.engine.query.definitions.index_functions import index_function as compiled
-
-    return compiled(table, definition, dictionary)

@@ -1,4 +1,4 @@
 """Snapshots of replicated tables and the exchange of DISTRIBUTED rows.
 
-This package may import `schema`. Within `engine`, it may import `mvcc`, `txn`, `ddl`, `log`.
+This package may import `schema`. Within `engine`, it may import `mvcc`, `log`, `txn`, `ddl`.
 """

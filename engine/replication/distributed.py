@@ -39,7 +39,7 @@ from exdbsql.schema.errors import ConflictError, IntegrityError, OperationalErro
 from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION, UNIQUE_VIOLATION, WRONG_OBJECT_TYPE
 
 if TYPE_CHECKING:
-    from exdbsql.engine.database import Database
+    from exdbsql.engine.txn.state import EngineState
 
 Change: TypeAlias = tuple[Any, Any, int, int]
 """(key, row or None for a tombstone, origin, counter)."""
@@ -96,7 +96,7 @@ KEEP_TARGET: Final = "target"
 class Exchange:
     """The DISTRIBUTED tables of one node. Any thread may call; each call is one step under the commit lock."""
 
-    def __init__(self, database: "Database") -> None:
+    def __init__(self, database: "EngineState") -> None:
         self._database = database
         self._pending: dict[str, PreparedExchange] = {}
 

@@ -33,7 +33,7 @@ from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.types.codec import pack, unpack, unpack_tuples
 
 if TYPE_CHECKING:
-    from exdbsql.engine.database import Database
+    from exdbsql.engine.txn.state import EngineState
 
 FORMAT: Final = 1
 ROWS_PER_CHUNK: Final = 10_000
@@ -42,7 +42,7 @@ KEYS_PER_ROW: Final = 10
 """So many keys of certification's memory count as one row where a chunk is bounded by its rows."""
 
 
-def export_replicated(database: "Database", max_rows: int = 0, max_bytes: int = 0) -> Iterator[bytes]:
+def export_replicated(database: "EngineState", max_rows: int = 0, max_bytes: int = 0) -> Iterator[bytes]:
     """The replicated state at the position applied when this is called, as chunks.
 
     Args:
@@ -159,7 +159,9 @@ def position_of(first_chunk: bytes) -> int | None:
     return None
 
 
-def import_replicated(database: "Database", chunks: Iterable[bytes], committed: Iterable[PreparedCommit] = ()) -> None:
+def import_replicated(
+    database: "EngineState", chunks: Iterable[bytes], committed: Iterable[PreparedCommit] = ()
+) -> None:
     """Replace the replicated state by a snapshot's, atomically.
 
     Args:
@@ -179,7 +181,7 @@ def import_replicated(database: "Database", chunks: Iterable[bytes], committed: 
     database.prune()
 
 
-def _publish_rows(database: "Database", arrived: _Arrived, committed: Iterable[PreparedCommit]) -> None:
+def _publish_rows(database: "EngineState", arrived: _Arrived, committed: Iterable[PreparedCommit]) -> None:
     changes = _own_parts(database, committed)
     for store in database.tables.values():
         if store.kind is TableKind.REPLICATED:
@@ -189,7 +191,7 @@ def _publish_rows(database: "Database", arrived: _Arrived, committed: Iterable[P
     database.publish(changes, arrived.position)
 
 
-def _own_parts(database: "Database", committed: Iterable[PreparedCommit]) -> Changes:
+def _own_parts(database: "EngineState", committed: Iterable[PreparedCommit]) -> Changes:
     """What these commits have changed of LOCAL and DISTRIBUTED tables; they are not pending any more."""
     by_store: dict[TableStore, dict[Key, Row | None]] = {}
     for prepared in committed:
@@ -273,7 +275,7 @@ def _difference(there: Mapping[Key, Row], wanted: dict[Key, Row]) -> dict[Key, R
     return writes
 
 
-def _adopt_memory(database: "Database", memory: list[tuple[int, int, int, list[Key]]]) -> None:
+def _adopt_memory(database: "EngineState", memory: list[tuple[int, int, int, list[Key]]]) -> None:
     """Make the certification memory of this node that of the snapshot."""
     for store in database.tables.values():
         store.touched = {}

@@ -23,7 +23,7 @@ from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT
 
 if TYPE_CHECKING:
-    from exdbsql.engine.database import Database
+    from exdbsql.engine.txn.state import EngineState
 
 
 _FIRST_PIECE: Final = 16
@@ -41,7 +41,7 @@ class Reads:
 
     __slots__ = ("_database", "by_table", "position", "snapshot")
 
-    _database: "Database"
+    _database: "EngineState"
     by_table: dict[TableStore, Overlay]
     snapshot: int
     position: int

@@ -5,21 +5,15 @@ The query layer stands on the engine, and compiles these functions for it; so it
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.mvcc.definition_compiler import RowFunctions, compiler
 from exdbsql.engine.mvcc.table import TableStore
-
-if TYPE_CHECKING:
-    from exdbsql.engine.query.definitions.row_functions import RowFunctions
 
 
 def row_rules(store: TableStore, catalog: Catalog) -> RowFunctions:
     """The functions for rows of a table."""
     definition, kept = store.definition, store.row_functions
     if kept is None or kept[0] is not definition:  # ALTER TABLE may have come while they were compiled
-        from exdbsql.engine.query.definitions.row_functions import row_functions
-
-        kept = store.row_functions = definition, row_functions(definition, catalog)
+        kept = store.row_functions = definition, compiler().row_functions(definition, catalog)
     found: RowFunctions = kept[1]
     return found

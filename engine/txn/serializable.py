@@ -26,7 +26,7 @@ from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.model.table import TableKind
 
 if TYPE_CHECKING:
-    from exdbsql.engine.database import Database
+    from exdbsql.engine.txn.state import EngineState
 
 SERIALIZABLE: Final = "serializable"
 
@@ -96,7 +96,7 @@ class SerializableTransaction(Transaction):
 
     __slots__ = ("reads",)
 
-    def __init__(self, database: "Database", read_only: bool, isolation: str) -> None:
+    def __init__(self, database: "EngineState", read_only: bool, isolation: str) -> None:
         self.reads: ReadSet = {}
         self.snapshot = -1  # others may look before it is taken
         super().__init__(database, read_only, isolation)
@@ -254,7 +254,7 @@ class SerializableTransaction(Transaction):
             raise
 
 
-def check_reads(database: "Database", transaction: SerializableTransaction) -> None:
+def check_reads(database: "EngineState", transaction: SerializableTransaction) -> None:
     """What a transaction has read must not have changed since its snapshot; call it under the commit lock.
 
     Raises:

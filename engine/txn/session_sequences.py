@@ -20,7 +20,7 @@ from exdbsql.schema.sqlstate import (
 )
 
 if TYPE_CHECKING:
-    from exdbsql.engine.database import Database
+    from exdbsql.engine.txn.state import EngineState
     from exdbsql.engine.txn.transaction import Transaction
 
 
@@ -119,7 +119,7 @@ class Sequences:
 
     __slots__ = ("_database", "_transaction")
 
-    def __init__(self, database: "Database", transaction: "Transaction") -> None:
+    def __init__(self, database: "EngineState", transaction: "Transaction") -> None:
         self._database = database
         self._transaction = transaction
 

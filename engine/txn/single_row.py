@@ -19,9 +19,9 @@ from exdbsql.schema.errors import Error
 from exdbsql.schema.model.table import REPLICATED
 
 if TYPE_CHECKING:
-    from exdbsql.engine.database import Database
     from exdbsql.engine.mvcc.index import Index
     from exdbsql.engine.mvcc.table import TableStore
+    from exdbsql.engine.txn.state import EngineState
     from exdbsql.engine.txn.transaction import Transaction
     from exdbsql.engine.txn.write_set import TableWrites
 
@@ -38,7 +38,7 @@ Gives 1, or None where nothing was done and the general way has to be taken.
 """
 
 
-def row_committer(database: "Database", store: "TableStore", indexes: "tuple[Index, ...]") -> Committer:
+def row_committer(database: "EngineState", store: "TableStore", indexes: "tuple[Index, ...]") -> Committer:
     """The function that commits a row of one table; what never changes is looked up once.
 
     Args:
@@ -112,7 +112,7 @@ def row_committer(database: "Database", store: "TableStore", indexes: "tuple[Ind
 
 
 def apply_from_log(
-    database: "Database", position: int, origin_node: int, snapshot_position: int, writes: "TableWrites"
+    database: "EngineState", position: int, origin_node: int, snapshot_position: int, writes: "TableWrites"
 ) -> bool:
     """Certify and apply an entry of the log that changed one row, under the commit lock, where it is to be committed and has no
     other checks than those made here; whether it was done. The rules are those of :mod:`exdbsql.engine.txn.certification`.
@@ -143,7 +143,7 @@ def apply_from_log(
 
 
 def commit_transaction(
-    database: "Database", transaction: "Transaction", store: "TableStore", writes: Mapping[Key, Row | None]
+    database: "EngineState", transaction: "Transaction", store: "TableStore", writes: Mapping[Key, Row | None]
 ) -> bool:
     """Commit a transaction that has changed one row, where nobody has changed the table since its snapshot; whether it was done."""
     if len(writes) != 1 or database.memory_limit is not None or database.links or store.distributed is not None:
@@ -161,7 +161,7 @@ def commit_transaction(
         return commit(key, before, after, transaction) is not None
 
 
-def _keep_for_snapshots(database: "Database", store: "TableStore", key: Key) -> None:
+def _keep_for_snapshots(database: "EngineState", store: "TableStore", key: Key) -> None:
     store.credit += 1
     database.unpruned[store] = None
     if wants_thinning(store.chains[key]):

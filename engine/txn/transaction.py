@@ -11,19 +11,17 @@ from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from exdbsql.engine.ddl.private_catalog import PrivateCatalog, Step, execute_privately
-from exdbsql.engine.ddl.temporary import (
-    CatalogWithLinks,
-    SessionCatalog,
-    execute_temporary,
-    for_temporary,
-    without_objects,
-)
+from exdbsql.engine.mvcc.definition_compiler import RowFunctions
 from exdbsql.engine.mvcc.gc_tuning import BULK, untrack_rows
 from exdbsql.engine.mvcc.keys import same
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.catalogs import (
+    CatalogWithLinks,
+    PrivateCatalog,
+    SessionCatalog,
+)
 from exdbsql.engine.txn.deferral import AS_DEFINED, Deferral, named_constraints
 from exdbsql.engine.txn.foreign_key_actions import check_all, settle_statement
 from exdbsql.engine.txn.foreign_keys import Links
@@ -32,15 +30,13 @@ from exdbsql.engine.txn.reads import Reads
 from exdbsql.engine.txn.row_rules import row_rules
 from exdbsql.engine.txn.session_sequences import NOTHING_GIVEN, GivenValues, Sequences
 from exdbsql.schema.errors import IntegrityError, InterfaceError, OperationalError
-from exdbsql.schema.model.ddl_statements import DdlStatement, DropTable
+from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.sqlstate import NO_ACTIVE_SQL_TRANSACTION, READ_ONLY_SQL_TRANSACTION
 
 if TYPE_CHECKING:
-    from exdbsql.engine.database import Database
-    from exdbsql.engine.query.definitions.row_functions import RowFunctions
-
+    from exdbsql.engine.txn.state import EngineState
 READ_COMMITTED: Final = "read committed"
 REPEATABLE_READ: Final = "repeatable read"
 
@@ -95,7 +91,7 @@ class Transaction(Reads):
         "temporary_before",
     )
 
-    def __init__(self, database: "Database", read_only: bool, isolation: str) -> None:
+    def __init__(self, database: "EngineState", read_only: bool, isolation: str) -> None:
         self._database = database
         self.is_read_only = read_only
         self.isolation = isolation
@@ -310,11 +306,11 @@ class Transaction(Reads):
         self._undo_to(mark.length)
         self.deferral = mark.deferral
         if self.catalog is not mark.catalog:
-            self._forget_tables_beside(mark.catalog)
+            self.discard_writes_outside(mark.catalog)
         self.catalog = mark.catalog
         self.temporary = mark.temporary
 
-    def _forget_tables_beside(self, catalog: PrivateCatalog | None) -> None:
+    def discard_writes_outside(self, catalog: PrivateCatalog | None) -> None:
         """Drop what was written to tables that nobody else has ever seen and that are not in `catalog`: their DDL is undone."""
         kept = set() if catalog is None else set(catalog.tables.values())
         self.by_table = {
@@ -432,40 +428,11 @@ class Transaction(Reads):
             raise OperationalError(
                 "cannot change definitions in a read-only transaction", sqlstate=READ_ONLY_SQL_TRANSACTION
             )
-        database = self._database
-        catalog = self.catalog
-        temporary = for_temporary(statement, self.temporary, self.below)
-        if temporary is not None:
-            self.temporary = execute_temporary(self, self.temporary, temporary, self.below)
-            return
-        if catalog is None:
-            with database.commit_lock:  # dictionary and tables that belong together
-                self._check_written_tables()
-                catalog = PrivateCatalog(
-                    database.dictionary, database.dictionary, database.tables, links=database.links
-                )
-        try:
-            made = execute_privately(self, catalog, Step(statement, text))
-        except BaseException:
-            self._forget_tables_beside(self.catalog)
-            raise
-        if made.steps:
-            self.catalog = made
-
-    def _check_written_tables(self) -> None:
-        """From its first DDL on, a table that is not among the transaction's own counts as dropped by itself, and what it wrote there with it."""
-        for overlay in self.overlays:
-            if overlay.store.dropped and not overlay.store.definition.is_temporary:
-                raise constraints.missing_table_conflict(overlay.store.name)
+        self._database.execute_ddl_in(self, statement, text)
 
     def drop_temporary(self) -> None:
         """Drop all temporary tables."""
-        if self.temporary is None:
-            return
-        if self.temporary.tables:
-            statement = DropTable(tuple(self.temporary.tables), cascade=True)
-            self.temporary = execute_temporary(self, self.temporary, statement, self.below)
-        self.temporary = without_objects(self.temporary)
+        self._database.drop_temporary_in(self)
 
     # The end, and what it needs
 

@@ -15,7 +15,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from exdbsql.engine.database import Database
-from exdbsql.engine.log.redo import Replay, read
+from exdbsql.engine.durability.replay import Replay
+from exdbsql.engine.log.redo import read
 from exdbsql.engine.mvcc.version_vectors import merged
 from exdbsql.engine.replication.distributed import KEEP_SOURCE, KEEP_TARGET
 from exdbsql.schema.ddl.parser import parse_ddl

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from exdbsql.engine.database import Database
-from exdbsql.engine.log.redo import Replay
+from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError, ProtocolError

@@ -1,0 +1,49 @@
+"""Executes DDL inside an open transaction."""
+
+from exdbsql.engine.ddl.private_catalog import execute_privately
+from exdbsql.engine.ddl.temporary import execute_temporary, for_temporary, without_objects
+from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.catalogs import (
+    PrivateCatalog,
+    Step,
+)
+from exdbsql.engine.txn.state import EngineState
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.model.ddl_statements import DdlStatement, DropTable
+
+
+def execute_in_transaction(database: EngineState, transaction: Transaction, statement: DdlStatement, text: str) -> None:
+    """Apply a statement to the private catalog of a transaction, or to its temporary tables."""
+    catalog = transaction.catalog
+    temporary = for_temporary(statement, transaction.temporary, transaction.below)
+    if temporary is not None:
+        transaction.temporary = execute_temporary(transaction, transaction.temporary, temporary, transaction.below)
+        return
+    if catalog is None:
+        with database.commit_lock:  # dictionary and tables that belong together
+            _check_written_tables(transaction)
+            catalog = PrivateCatalog(database.dictionary, database.dictionary, database.tables, links=database.links)
+    try:
+        made = execute_privately(transaction, catalog, Step(statement, text))
+    except BaseException:
+        transaction.discard_writes_outside(transaction.catalog)
+        raise
+    if made.steps:
+        transaction.catalog = made
+
+
+def _check_written_tables(transaction: Transaction) -> None:
+    """From its first DDL on, a table that is not among the transaction's own counts as dropped by itself, and what it wrote there with it."""
+    for overlay in transaction.overlays:
+        if overlay.store.dropped and not overlay.store.definition.is_temporary:
+            raise constraints.missing_table_conflict(overlay.store.name)
+
+
+def drop_temporary(transaction: Transaction) -> None:
+    """Drop all temporary tables."""
+    if transaction.temporary is None:
+        return
+    if transaction.temporary.tables:
+        statement = DropTable(tuple(transaction.temporary.tables), cascade=True)
+        transaction.temporary = execute_temporary(transaction, transaction.temporary, statement, transaction.below)
+    transaction.temporary = without_objects(transaction.temporary)

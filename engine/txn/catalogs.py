@@ -1,0 +1,163 @@
+"""The catalogs that a transaction sees: its uncommitted DDL and the temporary tables of its session."""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, replace
+from types import MappingProxyType
+from typing import Final, Protocol
+
+from exdbsql.engine.mvcc.catalog import Catalog, Definitions, definitions_in_force, table_of
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.txn.foreign_keys import NO_LINKS, Links
+from exdbsql.engine.txn.sequences import SequenceValues
+from exdbsql.schema.model.ddl_statements import (
+    DdlStatement,
+)
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import IndexDef
+
+_FIRST_ID: Final = -(2**62)
+NO_DEFINITIONS: Final = Dictionary(next_table_id=_FIRST_ID)
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """One statement, and the text that replicates it."""
+
+    statement: DdlStatement
+    text: str
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class PrivateCatalog:
+    """The catalog of one transaction; a :class:`~exdbsql.engine.mvcc.catalog.Catalog`.
+
+    Attributes:
+        base: the dictionary that the first statement was run over.
+        dictionary: what the statements made of it.
+        tables: by name; a table that the statements left alone is the database's own.
+        steps: the statements, in order.
+        copied: own tables and the tables of the database that they were made from.
+        links: the foreign keys between the tables.
+        own_sequences: ids of the sequences that the statements made or restarted: nobody else uses them as they are here.
+        sequence_values: where these have got to.
+    """
+
+    base: Dictionary
+    dictionary: Dictionary
+    tables: Mapping[str, TableStore]
+    steps: tuple[Step, ...] = ()
+    copied: Mapping[TableStore, TableStore] = field(default_factory=dict)
+    links: Links = NO_LINKS
+    own_sequences: frozenset[int] = frozenset()
+    sequence_values: SequenceValues = field(default_factory=SequenceValues)
+
+    @property
+    def moved_sequences(self) -> dict[int, int]:
+        """By id, where the own sequences go on after the commit."""
+        ids = {sequence.id for sequence in self.dictionary.sequences.values()} & self.own_sequences
+        return {one: upcoming for one, upcoming in self.sequence_values.upcoming.items() if one in ids}
+
+    def table(self, name: str) -> TableStore:
+        """The table of that name; ProgrammingError 42P01 where there is none."""
+        return table_of(self.tables, name)
+
+    @property
+    def in_force(self) -> "PrivateCatalog":
+        """This value, which never changes."""
+        return self
+
+
+class CatalogWithLinks(Catalog, Protocol):
+    """A catalog that knows its foreign keys."""
+
+    @property
+    def links(self) -> Links:
+        """The foreign keys between the tables."""
+        ...
+
+
+def no_temporary_tables() -> PrivateCatalog:
+    """What a session has to begin with."""
+    return PrivateCatalog(NO_DEFINITIONS, NO_DEFINITIONS, {})
+
+
+class SessionCatalog:
+    """What a session with temporary tables sees; follows the definitions below it.
+
+    Args:
+        below: the database, or a transaction's own definitions.
+        temporary: the temporary tables.
+    """
+
+    def __init__(self, below: CatalogWithLinks, temporary: PrivateCatalog) -> None:
+        self._below = below
+        self._temporary = temporary
+        self._seen: tuple[Catalog | None, Definitions] = None, Definitions(NO_DEFINITIONS, {})
+
+    @property
+    def in_force(self) -> Definitions | None:
+        """Both together as one value; None while DDL replaces what is below."""
+        below = self._below.in_force
+        if below is None:
+            return None
+        seen, both = self._seen
+        if below is not seen:
+            tables = {**below.tables, **self._temporary.tables}
+            both = Definitions(merged_dictionary(below.dictionary, self._temporary.dictionary), tables)
+            self._seen = below, both
+        return both
+
+    @property
+    def dictionary(self) -> Dictionary:
+        """The definitions."""
+        return definitions_in_force(self).dictionary
+
+    @property
+    def tables(self) -> Mapping[str, TableStore]:
+        """The tables by name."""
+        return definitions_in_force(self).tables
+
+    @property
+    def links(self) -> Links:
+        """The foreign keys."""
+        return both_links(self._below.links, self._temporary.links)
+
+    def table(self, name: str) -> TableStore:
+        """The table of that name; ProgrammingError 42P01 where there is none."""
+        return table_of(self.tables, name)
+
+
+def merged_dictionary(below: Dictionary, temporary: Dictionary) -> Dictionary:
+    names = {*temporary.tables, *temporary.views}
+    hidden = frozenset(name for name in (*below.tables, *below.views) if name in names)
+    sequences = {
+        name: replace(made, owned_by=None) if made.owned_by is not None and made.owned_by[0] in hidden else made
+        for name, made in below.sequences.items()
+    }
+    return replace(
+        below,
+        tables=MappingProxyType(
+            {**{name: table for name, table in below.tables.items() if name not in hidden}, **temporary.tables}
+        ),
+        indexes=MappingProxyType({**visible_indexes(below, names), **temporary.indexes}),
+        sequences=MappingProxyType({**sequences, **temporary.sequences}),
+        views=MappingProxyType(
+            {**{name: view for name, view in below.views.items() if name not in names}, **temporary.views}
+        ),
+        comments=MappingProxyType(
+            {**{key: text for key, text in below.comments.items() if key.name not in names}, **temporary.comments}
+        ),
+        hidden=hidden,
+    )
+
+
+def visible_indexes(below: Dictionary, names: Iterable[str]) -> dict[str, IndexDef]:
+    """The indexes of permanent tables that no temporary one hides."""
+    return {name: index for name, index in below.indexes.items() if index.table not in names}
+
+
+def both_links(below: Links, temporary: Links) -> Links:
+    """The foreign keys of permanent and of temporary tables; none goes from the one to the other."""
+    if not temporary:
+        return below
+    return Links({**below.outgoing, **temporary.outgoing}, {**below.incoming, **temporary.incoming})
