@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 from exdbsql.engine.ddl.ddl_commits import apply_with_ddl, commit_with_ddl, prepare_with_ddl
-from exdbsql.engine.ddl.definitions import adopt, finish_definitions, put_in_force, work_out
-from exdbsql.engine.ddl.node_local_rows import own_part
+from exdbsql.engine.ddl.definitions import adopt, finish_definitions, install_schema_change, prepare_schema_change
+from exdbsql.engine.ddl.node_local_rows import node_local_writes
 from exdbsql.engine.ddl.transactional import drop_temporary, execute_in_transaction
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.replication import replicated_state
@@ -24,7 +24,7 @@ from exdbsql.engine.txn.serializable import (
     check_reads,
     local_part,
 )
-from exdbsql.engine.txn.serialized_read_set import guards_of
+from exdbsql.engine.txn.serialized_read_set import serialize_reads
 from exdbsql.engine.txn.single_change import SingleChange
 from exdbsql.engine.txn.single_row import apply_from_log, commit_transaction
 from exdbsql.engine.txn.state import EngineState
@@ -115,7 +115,7 @@ class Database(EngineState):
     ) -> PreparedCommit:
         """The first of two steps of a commit through the log; the transaction ends, the commit is pending.
 
-        A verdict has to follow: ``apply_write_set`` with what this returns, or ``abort_prepared``.
+        An outcome has to follow: ``apply_write_set`` with what this returns, or ``abort_prepared``.
 
         Args:
             transaction: what to commit.
@@ -136,7 +136,7 @@ class Database(EngineState):
         changes = commits.changes_of(transaction)
         replicated, local = commits.split_by_kind(changes)
         if isinstance(transaction, SerializableTransaction):
-            guarded = write_set_of(replicated, transaction.position, guards_of(transaction.reads))
+            guarded = write_set_of(replicated, transaction.position, serialize_reads(transaction.reads))
             prepared = PreparedCommit(guarded, local, local_part(transaction.reads))
         else:
             prepared = PreparedCommit(write_set_of(replicated, transaction.position), local)
@@ -151,7 +151,7 @@ class Database(EngineState):
                     check_pending(self.pending_reads.values(), changes, prepared.local_reads, prepared)
                 commits.check_commit(changes, transaction.snapshot, prepared, self.links, transaction.isolation)
                 self.check_growth(changes, transaction.bytes_bound)
-                prepared.reserved_in = commits.set_aside(local, prepared, self.links)
+                prepared.reserved_in = commits.reserve(local, prepared, self.links)
                 if prepared.local_reads:
                     self.pending_reads[prepared] = prepared.local_reads
         finally:
@@ -187,7 +187,7 @@ class Database(EngineState):
         return prepared
 
     def abort_prepared(self, prepared: PreparedCommit) -> None:
-        """The pending commit is surely not committed: give back what it has set aside. Harmless after a verdict."""
+        """The pending commit is surely not committed: give back what it has set aside. Harmless after an outcome."""
         with self.commit_lock:
             self.close_prepared(prepared)
         self._prune_if_wanted()
@@ -195,11 +195,11 @@ class Database(EngineState):
     def commit_prepared_locally(self, prepared: PreparedCommit) -> None:
         """The pending commit is committed, and its replicated part is here already: publish the rest of it.
 
-        For a node that learns the verdict not from the entry but from another node's state, which it took over.
+        For a node that learns the outcome not from the entry but from another node's state, which it took over.
         """
         with self.commit_lock:
             if prepared.is_open:
-                changes = own_part(prepared, self.dictionary, self.tables_by_id)
+                changes = node_local_writes(prepared, self.dictionary, self.tables_by_id)
                 self.close_prepared(prepared)
                 self.publish(changes, self.head[1])
                 self.prune_locked()
@@ -208,7 +208,7 @@ class Database(EngineState):
     def apply_write_set(
         self, position: int, origin_node: int, write_set: WriteSet, prepared: PreparedCommit | None
     ) -> Error | None:
-        """Certify and apply one entry of the log; the verdict depends on the entry and the log before it alone (R2).
+        """Certify and apply one entry of the log; the outcome depends on the entry and the log before it alone (R2).
 
         Args:
             position: of the entry; above every position applied before.
@@ -223,19 +223,19 @@ class Database(EngineState):
             self._require_later(position)
             self.certification.advance(position)
             if self._apply_one_row(position, origin_node, write_set, prepared):
-                verdict = None
+                outcome = None
             else:
-                verdict = self._apply_in_general(position, origin_node, write_set, prepared)
+                outcome = self._apply_in_general(position, origin_node, write_set, prepared)
         if self.prune_wanted:
             self.prune()
-        return verdict
+        return outcome
 
     def _apply_one_row(
         self, position: int, origin_node: int, write_set: WriteSet, prepared: PreparedCommit | None
     ) -> bool:
         """The short form, where it may be taken; whether it was."""
         snapshot_position, tables = write_set.snapshot_position, write_set.tables
-        if len(tables) != 1 or write_set.guards or not position - WINDOW <= snapshot_position < position:
+        if len(tables) != 1 or write_set.read_set or not position - WINDOW <= snapshot_position < position:
             return False
         if prepared is None:
             return apply_from_log(self, position, origin_node, snapshot_position, tables[0])
@@ -249,9 +249,9 @@ class Database(EngineState):
     def _apply_in_general(
         self, position: int, origin_node: int, write_set: WriteSet, prepared: PreparedCommit | None
     ) -> Error | None:
-        verdict = certify(self, position, write_set)
+        outcome = certify(self, position, write_set)
         changes: Changes = []
-        if verdict is None:
+        if outcome is None:
             changes = resolve(self, write_set)
             self.certification.remember(position, origin_node, changes)
             if prepared is not None and prepared.is_open:
@@ -260,22 +260,22 @@ class Database(EngineState):
             self.close_prepared(prepared)
         self.publish(changes, position)
         self.prune_locked()
-        return verdict
+        return outcome
 
     def _require_later(self, position: int) -> None:
         if position <= self.head[1]:
             raise InternalError(f"log position {position} was applied already, the database is at {self.head[1]}")
 
     def check_ddl_growth(self, statement: DdlStatement) -> None:
-        """Check the memory limit before DDL enters the cluster's log, where the verdict may not depend on it."""
+        """Check the memory limit before DDL enters the cluster's log, where the outcome may not depend on it."""
         if self.memory_limit is None or not isinstance(statement, AlterTable):
             return
         with self.commit_lock:
             try:
-                adoption = work_out(self, [statement], in_log=True)
+                schema_change = prepare_schema_change(self, [statement], in_log=True)
             except Error:
                 return  # this node may be behind, so the log decides
-            self.check_rewrite(self.tables.values(), adoption.stores.values(), [])
+            self.check_rewrite(self.tables.values(), schema_change.stores.values(), [])
 
     # Definitions
 
@@ -300,16 +300,16 @@ class Database(EngineState):
             OperationalError: as `publish`.
         """
         with self.commit_lock:
-            adoption = work_out(self, [statement])
-            self.check_rewrite(self.tables.values(), adoption.stores.values(), [])
-            if adoption.made is not self.dictionary:
+            schema_change = prepare_schema_change(self, [statement])
+            self.check_rewrite(self.tables.values(), schema_change.stores.values(), [])
+            if schema_change.made is not self.dictionary:
                 is_written = self.redo is None
                 try:
                     is_written = is_written or self.redo.definitions([text], {}, [], [])  # type: ignore[union-attr]
-                    put_in_force(self, adoption)
+                    install_schema_change(self, schema_change)
                 except BaseException:
                     if is_written:
-                        finish_definitions(self, adoption)
+                        finish_definitions(self, schema_change)
                     raise
         self._prune_if_wanted()
 
@@ -318,14 +318,14 @@ class Database(EngineState):
         with self.commit_lock:
             self._require_later(position)
             self.certification.advance(position)
-            verdict: Error | None = None
+            outcome: Error | None = None
             try:
-                put_in_force(self, work_out(self, statements, in_log=True))
+                install_schema_change(self, prepare_schema_change(self, statements, in_log=True))
             except Error as error:
-                verdict = error
+                outcome = error
             self.head = (self.head[0], position)
         self._prune_if_wanted()
-        return verdict
+        return outcome
 
     def apply_ddl_and_rows(
         self,
@@ -344,10 +344,10 @@ class Database(EngineState):
         with self.commit_lock:
             self._require_later(position)
             self.certification.advance(position)
-            verdict = apply_with_ddl(self, position, origin_node, base, statements, sequences, write_set, prepared)
+            outcome = apply_with_ddl(self, position, origin_node, base, statements, sequences, write_set, prepared)
             self.prune_locked()
         self._prune_if_wanted()
-        return verdict
+        return outcome
 
     # Sequences
 

@@ -169,7 +169,7 @@ def _first_value(default: str | None) -> str:
 def check_first_values(before: Dictionary, old: Table, made: Dictionary, new: Table) -> None:
     """Find out whether the defaults of added columns can be computed and fit, although there may be no row that gets them.
 
-    Where each node has other rows, the verdict must not depend on whether it has any (R2).
+    Where each node has other rows, the outcome must not depend on whether it has any (R2).
 
     Raises:
         IntegrityError: 23502, 23514.

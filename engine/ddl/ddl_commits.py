@@ -14,20 +14,25 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from exdbsql.engine.ddl.definitions import Adoption, finish_definitions, put_in_force, work_out
+from exdbsql.engine.ddl.definitions import (
+    SchemaChange,
+    finish_definitions,
+    install_schema_change,
+    prepare_schema_change,
+)
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import StoreDots, new_dots
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import commits, constraints
 from exdbsql.engine.txn.catalogs import PrivateCatalog
-from exdbsql.engine.txn.certification import CertificationMemory, certify, resolve
+from exdbsql.engine.txn.certification import CertificationHistory, certify, resolve
 from exdbsql.engine.txn.commits import Changes, DefinitionChange, PreparedCommit
 from exdbsql.engine.txn.foreign_key_checks import links_to_recheck
-from exdbsql.engine.txn.foreign_keys import NO_LINKS, Links, links_of
+from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph, foreign_key_graph
 from exdbsql.engine.txn.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.rebuilds import rebuilt, same_key
 from exdbsql.engine.txn.serializable import SerializableTransaction, check_pending, check_reads, local_part
-from exdbsql.engine.txn.serialized_read_set import TableGuard, check_guard, guards_of
+from exdbsql.engine.txn.serialized_read_set import SerializedReads, certify_reads, serialize_reads
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import WriteSet, write_set_of
 from exdbsql.schema.ddl.parser import parse_ddl
@@ -56,27 +61,29 @@ def commit_with_ddl(database: "EngineState", transaction: Transaction, catalog: 
     """
     changes = commits.changes_of(transaction)
     with database.commit_lock:
-        adoption = _checked(database, transaction, catalog, changes, transaction)
-        placed = _placed(changes, adoption)
+        schema_change = _checked(database, transaction, catalog, changes, transaction)
+        placed = _placed(changes, schema_change)
         dots = new_dots(database.origin, placed)
-        adoption.restarted.update(catalog.moved_sequences)
+        schema_change.restarted.update(catalog.moved_sequences)
         texts = [step.text for step in catalog.steps]
         redo, version = database.redo, -1
         is_written = redo is None
         try:
             is_written = is_written or redo.definitions(texts, catalog.moved_sequences, placed, dots)  # type: ignore[union-attr]
-            put_in_force(database, adoption)
+            install_schema_change(database, schema_change)
             version = database.head[0]
             database.publish(placed, database.head[1], dots, is_written=True)
         except BaseException:
             if is_written:
-                _finish(database, adoption, placed, dots, version)
+                _finish(database, schema_change, placed, dots, version)
             raise
 
 
-def _finish(database: "EngineState", adoption: Adoption, placed: Changes, dots: list[StoreDots], version: int) -> None:
+def _finish(
+    database: "EngineState", schema_change: SchemaChange, placed: Changes, dots: list[StoreDots], version: int
+) -> None:
     """An interrupt came between what belongs together; `version` is that of the definitions, or -1 where they are not in force."""
-    finish_definitions(database, adoption)
+    finish_definitions(database, schema_change)
     while version in (-1, database.head[0]):
         version = database.head[0]
         with contextlib.suppress(KeyboardInterrupt, SystemExit):  # further ones only start this again
@@ -95,7 +102,7 @@ def prepare_with_ddl(
     reads = public_reads(catalog, transaction.reads) if isinstance(transaction, SerializableTransaction) else {}
     base = fingerprint(catalog.base) if changes or catalog.moved_sequences else ""
     prepared = PreparedCommit(
-        write_set_of(replicated, transaction.position, guards_of(reads)),
+        write_set_of(replicated, transaction.position, serialize_reads(reads)),
         local,
         local_part(reads) or None,
         definitions=DefinitionChange(
@@ -108,7 +115,7 @@ def prepare_with_ddl(
         if transaction.snapshot < database.state_replaced_at:
             raise constraints.replaced_state_conflict()
         _checked(database, transaction, catalog, changes, prepared)
-        prepared.reserved_in = commits.set_aside(local, prepared, catalog.links)
+        prepared.reserved_in = commits.reserve(local, prepared, catalog.links)
         if prepared.local_reads:
             database.pending_reads[prepared] = prepared.local_reads
     return prepared
@@ -123,7 +130,7 @@ def prepare_with_ddl_again(
     as the place for those that the transaction has written.
 
     Args:
-        database: where the verdict is still to come.
+        database: where the outcome is still to come.
         texts: the statements.
         written: by the id of a table, what the transaction has changed of own tables.
 
@@ -142,7 +149,7 @@ def prepare_with_ddl_again(
     by_id = {store.definition.id: store for store in tables.values()}
     local: Changes = [(by_id[table_id], writes) for table_id, writes in written.items()]
     prepared = PreparedCommit(WriteSet(0, ()), local, definitions=DefinitionChange("", tuple(texts), {}, made))
-    prepared.reserved_in = commits.set_aside(local, prepared, links_of(made, tables))
+    prepared.reserved_in = commits.reserve(local, prepared, foreign_key_graph(made, tables))
     return prepared
 
 
@@ -158,39 +165,39 @@ def _without_rows(database: "EngineState", made: Dictionary, table: Table) -> Ta
 
 def _checked(
     database: "EngineState", transaction: Transaction, catalog: PrivateCatalog, changes: Changes, holder: object
-) -> Adoption:
+) -> SchemaChange:
     """What the commit would put into force, once all checks against the newest state are passed."""
     if (changes or catalog.moved_sequences) and database.dictionary is not catalog.base:
         raise definitions_conflict()
     statements = [step.statement for step in catalog.steps]
     written = {store.definition.id: writes for store, writes in changes}
-    adoption = work_out(database, statements, written=written, in_log=database.in_cluster)
+    schema_change = prepare_schema_change(database, statements, written=written, in_log=database.in_cluster)
     for store, writes in changes:
         _check_origin(store, writes, catalog, transaction.snapshot)
         if store.reserved.keys:
             constraints.check_reservations(store, writes, holder)
-    placed = _placed(changes, adoption)
+    placed = _placed(changes, schema_change)
     for store, writes in placed:
         violation = constraints.newest_violation(store, writes)
         if violation is not None:
             raise violation
     links = links_to_recheck(
-        adoption.links,
+        schema_change.links,
         database.tables_by_id,
         lambda store: store.changed_at > transaction.snapshot or bool(store.reserved),
     )
     commits.check_references(links, placed, None, holder)
-    database.check_rewrite(database.tables.values(), adoption.stores.values(), changes)
+    database.check_rewrite(database.tables.values(), schema_change.stores.values(), changes)
     if isinstance(transaction, SerializableTransaction):
         transaction.reads = public_reads(catalog, transaction.reads)
         check_reads(database, transaction)
         check_pending(database.pending_reads.values(), changes, local_part(transaction.reads), holder)
-    return adoption
+    return schema_change
 
 
-def _put_in_force(database: "EngineState", adoption: Adoption, sequences: Mapping[int, int]) -> None:
-    adoption.restarted.update(sequences)
-    put_in_force(database, adoption)
+def _install(database: "EngineState", schema_change: SchemaChange, sequences: Mapping[int, int]) -> None:
+    schema_change.restarted.update(sequences)
+    install_schema_change(database, schema_change)
 
 
 def _check_origin(store: TableStore, writes: Mapping[object, object], catalog: PrivateCatalog, snapshot: int) -> None:
@@ -206,12 +213,12 @@ def _check_origin(store: TableStore, writes: Mapping[object, object], catalog: P
         raise constraints.missing_table_conflict(origin.name)
 
 
-def _placed(changes: Changes, adoption: Adoption) -> Changes:
-    """The changes, in the tables that are there after the adoption; temporary tables are none of its."""
+def _placed(changes: Changes, schema_change: SchemaChange) -> Changes:
+    """The changes, in the tables that are there after the schema_change; temporary tables are none of its."""
     return [
-        (adoption.stores.get(store.definition.id, store), writes)
+        (schema_change.stores.get(store.definition.id, store), writes)
         for store, writes in changes
-        if store.definition.is_temporary or store.definition.id in adoption.stores
+        if store.definition.is_temporary or store.definition.id in schema_change.stores
     ]
 
 
@@ -238,8 +245,8 @@ class _WorkedOut:
     """What certification looks at: the tables as they would be."""
 
     tables_by_id: dict[int, TableStore]
-    certification: CertificationMemory
-    links: Links
+    certification: CertificationHistory
+    links: ForeignKeyGraph
 
 
 def apply_with_ddl(
@@ -257,53 +264,53 @@ def apply_with_ddl(
     Returns:
         None where it committed; else the error, the same on every node.
     """
-    verdict, adoption = _verdict(database, position, base, statements, write_set)
+    outcome, schema_change = _outcome(database, position, base, statements, write_set)
     changes: Changes = []
-    if verdict is None:
-        assert adoption is not None
-        _put_in_force(database, adoption, sequences)
+    if outcome is None:
+        assert schema_change is not None
+        _install(database, schema_change, sequences)
         changes = resolve(database, write_set)
         database.certification.remember(position, origin_node, changes)
         if prepared is not None and prepared.is_open:
-            changes = changes + _placed(prepared.local_changes, adoption)
+            changes = changes + _placed(prepared.local_changes, schema_change)
     if prepared is not None:
         database.close_prepared(prepared)
     database.publish(changes, position)
-    return verdict
+    return outcome
 
 
-def _verdict(
+def _outcome(
     database: "EngineState", position: int, base: str, statements: Iterable[DdlStatement], write_set: WriteSet
-) -> tuple[Error | None, Adoption | None]:
+) -> tuple[Error | None, SchemaChange | None]:
     if base and fingerprint(database.dictionary) != base:
         return definitions_conflict(), None
-    conflict = _check_guards(database, write_set.guards, write_set.snapshot_position)
+    conflict = _certify_read_set(database, write_set.read_set, write_set.snapshot_position)
     if conflict is not None:
         return conflict, None
     try:
         written = {table.table_id: table.rows for table in write_set.tables}
-        adoption = work_out(database, statements, written=written, in_log=True)
+        schema_change = prepare_schema_change(database, statements, written=written, in_log=True)
     except Error as error:
         return error, None
     rows = WriteSet(write_set.snapshot_position, write_set.tables)
     # The first command of a log meets the state that its origin checked it against, so its foreign keys are not checked
     # again. Seed rows rely on this: they may be older than a NOT VALID foreign key.
-    links = adoption.links if database.applied_position else NO_LINKS
+    links = schema_change.links if database.applied_position else NO_LINKS
     links = links_to_recheck(
         links,
         database.tables_by_id,
         lambda store: any(changed_at > rows.snapshot_position for changed_at, _ in store.touched.values()),
     )
-    worked_out = _WorkedOut(adoption.stores, database.certification, links)
-    return certify(worked_out, position, rows), adoption
+    worked_out = _WorkedOut(schema_change.stores, database.certification, links)
+    return certify(worked_out, position, rows), schema_change
 
 
-def _check_guards(
-    database: "EngineState", guards: Sequence[TableGuard], snapshot_position: int
+def _certify_read_set(
+    database: "EngineState", read_set: Sequence[SerializedReads], snapshot_position: int
 ) -> ConflictError | None:
     """What was read, against the tables before the statements: as these were it was read."""
-    for guard in guards:
-        conflict = check_guard(guard, database.tables_by_id, database.certification, snapshot_position)
+    for table_reads in read_set:
+        conflict = certify_reads(table_reads, database.tables_by_id, database.certification, snapshot_position)
         if conflict is not None:
             return conflict
     return None

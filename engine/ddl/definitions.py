@@ -1,8 +1,8 @@
 """Putting definitions into force: which tables and indexes are made, kept, made anew and dropped.
 
-All DDL takes this one way, in two steps. `work_out` runs the statements one after another over the dictionary and the tables that
+All DDL takes this one way, in two steps. `prepare_schema_change` runs the statements one after another over the dictionary and the tables that
 are there, and does everything that can fail (a unique index over duplicates, rows that break a new constraint) without touching
-anything that somebody sees. `put_in_force` replaces what is there, which cannot fail. Transactions that run meanwhile keep
+anything that somebody sees. `install_schema_change` replaces what is there, which cannot fail. Transactions that run meanwhile keep
 reading the tables and indexes that they hold; one that wrote to a table which was dropped or made anew loses at commit.
 
 A table stays the same object where its rows stay as they are and no row could break the new definition; otherwise it is made anew
@@ -22,7 +22,7 @@ from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore, shape_of
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.foreign_key_checks import validate_rows
-from exdbsql.engine.txn.foreign_keys import Links, links_of
+from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, foreign_key_graph
 from exdbsql.engine.txn.rebuilds import RowChange, build_index, rebuilt, same_key, unique_definitions
 from exdbsql.engine.txn.sequences import SequenceValues, restarted_by
 from exdbsql.schema.base.decimal_context import in_own_context
@@ -35,14 +35,14 @@ from exdbsql.schema.model.table import IndexDef, Table, TableKind
 NOTHING_WRITTEN: Final[Mapping[int, Collection[Key]]] = {}
 
 
-class Holder(Protocol):
-    """Who has set rows aside until a verdict: a prepared commit or exchange."""
+class ReservationHolder(Protocol):
+    """Who has set rows aside until an outcome: a prepared commit or exchange."""
 
     def move(self, old: TableStore, anew: TableStore, change: RowChange | None) -> None:
         """Another table takes the place of one of its."""
 
 
-class Definable(Protocol):
+class SchemaOwner(Protocol):
     """What this module changes of a database."""
 
     dictionary: Dictionary
@@ -53,14 +53,14 @@ class Definable(Protocol):
     memory_limit: int | None
     memory_used: int
     unpruned: dict[TableStore, None]
-    links: Links
+    links: ForeignKeyGraph
     sequences: SequenceValues
     rebuilt_at: int
     origin: int
 
 
 @dataclass(slots=True)
-class Adoption:
+class SchemaChange:
     """Definitions that are worked out and not in force yet.
 
     Attributes:
@@ -68,14 +68,14 @@ class Adoption:
         stores: its tables by id.
         indexes: for tables that stay, the indexes that they will have.
         restarted: by the id of a sequence, where it goes on.
-        made_anew: tables whose place others take, with these and the change of their rows (None: they stay as they are).
+        rebuilt_tables: tables whose place others take, with these and the change of their rows (None: they stay as they are).
     """
 
     made: Dictionary
     stores: dict[int, TableStore]
     indexes: dict[TableStore, dict[str, Index]] = field(default_factory=dict)
     restarted: dict[int, int] = field(default_factory=dict)
-    made_anew: dict[TableStore, tuple[TableStore, RowChange | None]] = field(default_factory=dict)
+    rebuilt_tables: dict[TableStore, tuple[TableStore, RowChange | None]] = field(default_factory=dict)
 
     @property
     def tables(self) -> dict[str, TableStore]:
@@ -83,16 +83,16 @@ class Adoption:
         return {name: self.stores[table.id] for name, table in self.made.tables.items()}
 
     @property
-    def links(self) -> Links:
+    def links(self) -> ForeignKeyGraph:
         """The foreign keys between the tables.
 
         Raises:
             ProgrammingError: 42830, between tables of different kinds.
         """
-        return links_of(self.made, self.tables, self.indexes)
+        return foreign_key_graph(self.made, self.tables, self.indexes)
 
 
-def adopt(database: Definable, made: Dictionary, *, rows: Callable[[], None] | None = None) -> None:
+def adopt(database: SchemaOwner, made: Dictionary, *, rows: Callable[[], None] | None = None) -> None:
     """Put the dictionary `made` into force as a whole; call it under the commit lock.
 
     `rows` says that `made` is another node's, and publishes its replicated rows as the next version. LOCAL and DISTRIBUTED tables keep
@@ -102,22 +102,22 @@ def adopt(database: Definable, made: Dictionary, *, rows: Callable[[], None] | N
     """
     if made is database.dictionary:
         return
-    adoption = Adoption(made, {})
+    schema_change = SchemaChange(made, {})
     for table in made.tables.values():
         store = database.tables_by_id.get(table.id)
         if rows is not None:
-            store = _taken_over(database, adoption, table)
+            store = _taken_over(database, schema_change, table)
         elif store is None or store.definition != table:
             store = _new_store(database, table)
-        adoption.stores[table.id] = store
+        schema_change.stores[table.id] = store
         may_fail = rows is None or table.kind is TableKind.REPLICATED
-        adoption.indexes[store] = _indexes_for(store, table, made, {}, may_fail=may_fail)
-    put_in_force(database, adoption, rows)
+        schema_change.indexes[store] = _indexes_for(store, table, made, {}, may_fail=may_fail)
+    install_schema_change(database, schema_change, rows)
 
 
-def _taken_over(database: Definable, adoption: Adoption, table: Table) -> TableStore:
+def _taken_over(database: SchemaOwner, schema_change: SchemaChange, table: Table) -> TableStore:
     """A table of another node's dictionary, with the rows that stay."""
-    made, version = adoption.made, database.head[0] + 1
+    made, version = schema_change.made, database.head[0] + 1
     store = database.tables_by_id.get(table.id)
     if table.kind is TableKind.REPLICATED:
         if (
@@ -133,7 +133,7 @@ def _taken_over(database: Definable, adoption: Adoption, table: Table) -> TableS
             found = followed(former, database.dictionary, table, made, version)
             if found is not None:
                 if found[0] is not former:
-                    adoption.made_anew[former] = found
+                    schema_change.rebuilt_tables[former] = found
                 return found[0]
             database.origin = another_origin(former, database.origin)
     anew = _new_store(database, table)
@@ -142,13 +142,13 @@ def _taken_over(database: Definable, adoption: Adoption, table: Table) -> TableS
 
 
 @in_own_context
-def work_out(
-    database: Definable,
+def prepare_schema_change(
+    database: SchemaOwner,
     statements: Iterable[DdlStatement],
     *,
     written: Mapping[int, Collection[Key]] = NOTHING_WRITTEN,
     in_log: bool = False,
-) -> Adoption:
+) -> SchemaChange:
     """Run DDL over the definitions in force, all statements or none.
 
     Args:
@@ -163,20 +163,20 @@ def work_out(
         IntegrityError: rows that are there do not fit the new definitions.
         DdlNotSupportedError: `in_log`, and the outcome depends on rows that other nodes do not have.
     """
-    adoption = Adoption(database.dictionary, dict(database.tables_by_id))
+    schema_change = SchemaChange(database.dictionary, dict(database.tables_by_id))
     try:
         for statement in statements:
-            _step(database, adoption, statement, written, in_log)
+            _step(database, schema_change, statement, written, in_log)
     except RecursionError:
         raise too_complex() from None
-    _check_new_references(database, adoption)
-    return adoption
+    _check_new_references(database, schema_change)
+    return schema_change
 
 
-def _check_new_references(database: Definable, adoption: Adoption) -> None:
+def _check_new_references(database: SchemaOwner, schema_change: SchemaChange) -> None:
     """Rows that are there must fulfil the foreign keys of tables that were made anew."""
     there = set(database.tables.values())
-    for child, references in adoption.links.outgoing.items():
+    for child, references in schema_change.links.outgoing.items():
         if child not in there:
             for reference in references:
                 violation = validate_rows(reference) if reference.key.is_valid else None
@@ -185,35 +185,35 @@ def _check_new_references(database: Definable, adoption: Adoption) -> None:
 
 
 def _step(
-    database: Definable,
-    adoption: Adoption,
+    database: SchemaOwner,
+    schema_change: SchemaChange,
     statement: DdlStatement,
     written: Mapping[int, Collection[Key]],
     in_log: bool,
 ) -> None:
-    for step, made in single_steps(adoption.made, statement):
-        _single_step(database, adoption, step, made, written, in_log)
-        adoption.restarted.update(restarted_by(step, made))
+    for step, made in single_steps(schema_change.made, statement):
+        _single_step(database, schema_change, step, made, written, in_log)
+        schema_change.restarted.update(restarted_by(step, made))
 
 
 def _single_step(
-    database: Definable,
-    adoption: Adoption,
+    database: SchemaOwner,
+    schema_change: SchemaChange,
     statement: DdlStatement,
     made: Dictionary,
     written: Mapping[int, Collection[Key]],
     in_log: bool,
 ) -> None:
-    before = adoption.made
+    before = schema_change.made
     check_expressions(before, made)
-    stores = adoption.stores
+    stores = schema_change.stores
     old_tables = {table.id: table for table in before.tables.values()}
     old_indexes, new_indexes = before.indexes_by_table(), made.indexes_by_table()
     for _, table in sorted(made.tables.items()):  # in the same order on every node
         store = stores.get(table.id)
         if store is None:
             store = stores[table.id] = _new_store(database, table)
-            adoption.indexes[store] = _indexes_for(store, table, made, {})
+            schema_change.indexes[store] = _indexes_for(store, table, made, {})
             continue
         old, indexes = old_tables[table.id], new_indexes[table.name]
         own_values = computes_values(statement, before, old)
@@ -230,19 +230,19 @@ def _single_step(
         has_functions = isinstance(statement, AlterType) and any(not index.is_plain for index in indexes)
         is_changed = needs_rebuild(old, table) or has_functions
         if table.id in written or is_changed or own_values:
-            adoption.indexes.pop(store, None)
+            schema_change.indexes.pop(store, None)
             change = row_change(statement, before, old, made, table) if is_changed else None
             rows = _not_written(store, written.get(table.id, ()), same_key(old, table))
             if (rows or rows_differ) and (own_values or volatile_column(statement, made, table) is not None):
                 refuse_at_commit(table, rows_differ=rows_differ, has_rows=bool(rows))
             anew = rebuilt(store, table, made, rows, database.head[0] + 1, change, may_fail=not rows_differ)
             stores[table.id] = anew
-            adoption.made_anew[store] = anew, change
+            schema_change.rebuilt_tables[store] = anew, change
         else:
-            known = adoption.indexes.get(store, store.indexes)
-            adoption.indexes[store] = _indexes_for(store, table, made, known, may_fail=not rows_differ)
-    adoption.stores = {table.id: stores[table.id] for table in made.tables.values()}
-    adoption.made = made
+            known = schema_change.indexes.get(store, store.indexes)
+            schema_change.indexes[store] = _indexes_for(store, table, made, known, may_fail=not rows_differ)
+    schema_change.stores = {table.id: stores[table.id] for table in made.tables.values()}
+    schema_change.made = made
 
 
 def _not_written(store: TableStore, written: Collection[Key], same_keys: bool) -> Mapping[Key, Row]:
@@ -253,31 +253,33 @@ def _not_written(store: TableStore, written: Collection[Key], same_keys: bool) -
     return {key: row for key, row in store.rows.items() if key not in gone}
 
 
-def _new_store(database: Definable, table: Table) -> TableStore:
+def _new_store(database: SchemaOwner, table: Table) -> TableStore:
     return TableStore(table, database.head[0] + 1, sized=database.memory_limit is not None)
 
 
-def put_in_force(database: Definable, adoption: Adoption, rows: Callable[[], None] | None = None) -> None:
+def install_schema_change(
+    database: SchemaOwner, schema_change: SchemaChange, rows: Callable[[], None] | None = None
+) -> None:
     """Make the definitions those of the database; call it under the commit lock. `rows` publishes a version that belongs to them."""
-    if adoption.made is database.dictionary:
+    if schema_change.made is database.dictionary:
         return
     database.in_force = None
     try:
-        _replace(database, adoption, advances=rows is None)
+        _replace(database, schema_change, advances=rows is None)
         if rows is not None:
             rows()
     finally:
         database.in_force = Definitions(database.dictionary, database.tables)
 
 
-def finish_definitions(database: Definable, adoption: Adoption) -> None:
+def finish_definitions(database: SchemaOwner, schema_change: SchemaChange) -> None:
     """An interrupt came while definitions were put into force, which others rely on by now: bring that to its end, under the
     commit lock. Further interrupts meanwhile only start this again.
     """
-    while database.dictionary is not adoption.made or database.in_force is None:
+    while database.dictionary is not schema_change.made or database.in_force is None:
         try:
             database.in_force = None
-            _replace(database, adoption, advances=True)
+            _replace(database, schema_change, advances=True)
             database.memory_used = sum(
                 sum(map(store.size_of, store.rows.values()))
                 for store in database.tables.values()
@@ -288,23 +290,23 @@ def finish_definitions(database: Definable, adoption: Adoption) -> None:
             continue
 
 
-def _replace(database: Definable, adoption: Adoption, *, advances: bool) -> None:
+def _replace(database: SchemaOwner, schema_change: SchemaChange, *, advances: bool) -> None:
     """Every step may be done again, and the last one tells that all are done: `finish_definitions`."""
-    made = adoption.made
+    made = schema_change.made
     version = database.head[0] + 1
-    links = adoption.links
-    for old, (anew, change) in adoption.made_anew.items():
+    links = schema_change.links
+    for old, (anew, change) in schema_change.rebuilt_tables.items():
         _move_what_is_set_aside(old, anew, change)
-    kept = set(adoption.stores.values())
+    kept = set(schema_change.stores.values())
     for store in database.tables.values():
         if store not in kept:
             _drop(database, store)
     there = set(database.tables.values())
     tables: dict[str, TableStore] = {}
     for name, table in made.tables.items():
-        store = tables[name] = adoption.stores[table.id]
+        store = tables[name] = schema_change.stores[table.id]
         _redefine(store, table)
-        indexes = adoption.indexes.get(store)
+        indexes = schema_change.indexes.get(store)
         if indexes is not None:
             _adopt_indexes(database, store, indexes, version)
         if store not in there and store.size_of is not None:
@@ -316,19 +318,19 @@ def _replace(database: Definable, adoption: Adoption, *, advances: bool) -> None
     if advances:
         database.head = (version, database.head[1])
     database.sequences.follow(database.dictionary, made)
-    for sequence_id, upcoming in adoption.restarted.items():
+    for sequence_id, upcoming in schema_change.restarted.items():
         database.sequences.set(sequence_id, upcoming)
     database.dictionary = made
 
 
 def _move_what_is_set_aside(old: TableStore, anew: TableStore, change: RowChange | None) -> None:
-    """What waits for its verdict is going to be written to the new table, in its new form.
+    """What waits for its outcome is going to be written to the new table, in its new form.
 
     That cannot fail: only LOCAL and DISTRIBUTED tables have such rows, and no ALTER of theirs is taken that rows may not fit
     (`definition_changes.refuse_by_rows`).
     """
     if anew.reserved is old.reserved:
-        holders: dict[Holder, None] = dict.fromkeys(old.reserved.keys.values())  # type: ignore[arg-type]  # all are
+        holders: dict[ReservationHolder, None] = dict.fromkeys(old.reserved.keys.values())  # type: ignore[arg-type]  # all are
         for holder in holders:
             holder.move(old, anew, change)
 
@@ -342,7 +344,7 @@ def _redefine(store: TableStore, table: Table) -> None:
         store.row_functions = None
 
 
-def _adopt_indexes(database: Definable, store: TableStore, indexes: dict[str, Index], version: int) -> None:
+def _adopt_indexes(database: SchemaOwner, store: TableStore, indexes: dict[str, Index], version: int) -> None:
     checked = {index for index in indexes.values() if index.unique or index.is_computed}
     if not checked <= set(store.checked_indexes):
         # A transaction that wrote before did not check the new index: have its commit look at the newest rows.
@@ -375,7 +377,7 @@ def _is(index: Index, definition: IndexDef) -> bool:
     return mine == (definition.unique, definition.columns, definition.where, definition.nulls_not_distinct)
 
 
-def _drop(database: Definable, store: TableStore) -> None:
+def _drop(database: SchemaOwner, store: TableStore) -> None:
     store.dropped = True
     database.unpruned.pop(store, None)
     if store.size_of is not None:

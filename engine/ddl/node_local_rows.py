@@ -93,7 +93,7 @@ def _is_newer(table: Table, before: Dictionary) -> bool:
     return table.kind is TableKind.DISTRIBUTED and table.id >= before.next_table_id
 
 
-def own_part(prepared: "PreparedCommit", made: Dictionary, tables: Mapping[int, "TableStore"]) -> "Changes":
+def node_local_writes(prepared: "PreparedCommit", made: Dictionary, tables: Mapping[int, "TableStore"]) -> "Changes":
     """What a commit has changed of these tables, where its replicated part came with another node's state, its DDL among it.
 
     Args:

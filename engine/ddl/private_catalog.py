@@ -35,7 +35,7 @@ from exdbsql.engine.txn.catalogs import (
     Step,
 )
 from exdbsql.engine.txn.foreign_key_actions import check_parents
-from exdbsql.engine.txn.foreign_keys import Links, links_of
+from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, foreign_key_graph
 from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.engine.txn.rebuilds import RowChange, rebuilt, rekeyed, same_key
 from exdbsql.engine.txn.sequences import restarted_by
@@ -93,7 +93,7 @@ def _single_step(
             if store in copied or store.changed_at > 0:
                 copied[private] = copied.get(store, store)
             check_now(store.definition, made, table, partial(transaction.rows, private), transaction)
-    links = links_of(made, tables)
+    links = foreign_key_graph(made, tables)
     _check_new_references(transaction, links, catalog)
     restarted = restarted_by(statement, made)
     for sequence_id, upcoming in restarted.items():
@@ -155,7 +155,7 @@ def _copy(
     return private
 
 
-def _check_new_references(transaction: "Transaction", links: Links, catalog: PrivateCatalog) -> None:
+def _check_new_references(transaction: "Transaction", links: ForeignKeyGraph, catalog: PrivateCatalog) -> None:
     """Rows that the transaction sees must fulfil foreign keys that are new."""
     known = {store.definition.id: set(store.definition.foreign_keys) for store in catalog.tables.values()}
     for child, references in links.outgoing.items():

@@ -62,7 +62,7 @@ class Checkpoints:
                 self._abandon()
                 raise
 
-    def go_on(self) -> None:
+    def advance(self) -> None:
         """Write some of the one that is under way, if nobody else does."""
         if not self._writing.acquire(blocking=False):
             return

@@ -115,9 +115,9 @@ def load(database: "Database", chunks: Iterable[bytes]) -> None:
         ) from problem
 
 
-def _load_head(database: "Database", made_as: int, position: int, definitions: Any) -> None:
-    if made_as != FORMAT:
-        raise ValueError(f"it has format {made_as}, this version reads {FORMAT}")
+def _load_head(database: "Database", format_version: int, position: int, definitions: Any) -> None:
+    if format_version != FORMAT:
+        raise ValueError(f"it has format {format_version}, this version reads {FORMAT}")
     if definitions is not None:
         with database.commit_lock:
             adopt(database, dictionary_from_wire(definitions))

@@ -6,13 +6,13 @@ from typing import Any
 
 from exdbsql.engine.database import Database
 from exdbsql.engine.ddl.ddl_commits import prepare_with_ddl_again
-from exdbsql.engine.ddl.definitions import put_in_force, work_out
+from exdbsql.engine.ddl.definitions import install_schema_change, prepare_schema_change
 from exdbsql.engine.log.redo import take_in
 from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import KeyDots, StoreDots
 from exdbsql.engine.mvcc.versions import Row
-from exdbsql.engine.txn.commits import Changes, PreparedCommit, set_aside
+from exdbsql.engine.txn.commits import Changes, PreparedCommit, reserve
 from exdbsql.engine.txn.write_set import WriteSet, key_from_wire, rows_by_key
 from exdbsql.schema.base.coercion_rules import under_rules_of
 from exdbsql.schema.ddl.parser import parse_ddl
@@ -50,7 +50,7 @@ class Replay:
             ) from problem
 
     def prepare(self, changes: Sequence[Any], texts: Sequence[str] = ()) -> PreparedCommit | None:
-        """A commit whose verdict is still to come with the log of a cluster: set its rows aside again.
+        """A commit whose outcome is still to come with the log of a cluster: set its rows aside again.
 
         Args:
             changes: what it changes of own tables.
@@ -66,7 +66,7 @@ class Replay:
                 return with_room(partial(prepare_with_ddl_again, database, texts, written))
             made = self._changes(changes)
             prepared = PreparedCommit(WriteSet(0, ()), made)
-            prepared.reserved_in = set_aside(made, prepared, database.links)
+            prepared.reserved_in = reserve(made, prepared, database.links)
         return prepared
 
     def _store(self, table_id: int) -> TableStore:
@@ -92,9 +92,9 @@ class Replay:
         written = {table_id: dict.fromkeys(map(key_from_wire, keys)) for table_id, keys, _ in changes}
         with database.commit_lock:
             statements = under_rules_of(texts, parse_ddl, "\n;\n".join(texts), database.dictionary.types)
-            adoption = under_rules_of(texts, work_out, database, statements, written=written)
-            adoption.restarted.update(sequences)
-            put_in_force(database, adoption)
+            schema_change = under_rules_of(texts, prepare_schema_change, database, statements, written=written)
+            schema_change.restarted.update(sequences)
+            install_schema_change(database, schema_change)
         self._publish(self._changes(changes), self._dots(dots))
 
     def _sequence(self, sequence_id: int, upcoming: int) -> None:

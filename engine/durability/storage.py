@@ -65,7 +65,7 @@ class Storage:
             else:
                 storage._restore(schema)
         except BaseException:
-            storage._log.let_go()
+            storage._log.close_files()
             raise
         return storage
 
@@ -130,7 +130,7 @@ class Storage:
         if self._checkpoints.is_due:
             self._checkpoints.begin(self._content)
         if self._checkpoints.is_under_way:
-            self._checkpoints.go_on()
+            self._checkpoints.advance()
 
     def write_checkpoint(self) -> None:
         """Write a whole checkpoint now.
@@ -160,7 +160,7 @@ class Storage:
     def after_fork(self) -> None:
         """In a forked process: the files are the parent's."""
         self.engine.redo = None
-        self._log.let_go()
+        self._log.close_files()
 
 
 def compare_schema(made_from: str, there: Dictionary, schema: Dictionary, folder: Path) -> None:

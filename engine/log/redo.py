@@ -9,7 +9,7 @@ to rows already (:mod:`exdbsql.engine.ddl.new_columns`). One record is one trans
     ["ddl", position, statements, sequences, changes, dots]        definitions, and the rows that belong to them
     ["sequence", id, next value]
     ["tombstones", position, table id, vector]                     those that it covers are forgotten
-    ["shipped", position, operation, source, tables]               what an exchange has prepared, and its verdict is still to come
+    ["shipped", position, operation, source, tables]               what an exchange has prepared, and its outcome is still to come
     ["settled", position, operation]                               it has come
 
 `position` is that of the replicated log behind which the change lies. Changes are ``[table id, keys, rows]``, a row being None where it goes.
@@ -118,7 +118,7 @@ class Redo:
         self._append(shipped_record(self._database.head[1], operation, source, tables))
 
     def settled(self, operation: str) -> None:
-        """Its verdict is known, and what follows from that is written."""
+        """Its outcome is known, and what follows from that is written."""
         self._write(["settled", self._database.head[1], operation])
 
 

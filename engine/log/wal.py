@@ -97,24 +97,24 @@ class WriteAheadLog:
 
     Attributes:
         folder: where it lies.
-        made_as: the format of its records.
+        format_version: the format of its records.
         end: bytes that were ever appended in this life; grows only.
         size: bytes in the segments that a start would read.
         checkpoint_size: bytes of the newest checkpoint.
     """
 
-    def __init__(self, folder: Path, made_as: int = FORMAT) -> None:
+    def __init__(self, folder: Path, format_version: int = FORMAT) -> None:
         """Take possession of the folder, which is made where there is none; then `checkpoint` and `records` read it.
 
         Args:
             folder: of this database alone.
-            made_as: the format of its records; files of another one are refused.
+            format_version: the format of its records; files of another one are refused.
 
         Raises:
             OperationalError: 55006, another process has it; 58030, the file system refuses.
         """
         self.folder = folder
-        self.made_as = made_as
+        self.format_version = format_version
         self.end = self.size = self.checkpoint_size = 0
         self._synced = 0
         self._file = -1
@@ -152,7 +152,7 @@ class WriteAheadLog:
         self._number = self._number_read = numbers[-1]
         path = self._path(self._number, _CHECKPOINT)
         self.checkpoint_size = path.stat().st_size
-        for record, end in _records(path, self.made_as):
+        for record, end in _records(path, self.format_version):
             if record is None:
                 raise self._damaged(path, f"its record at byte {end} is not what was written")
             yield record
@@ -168,7 +168,7 @@ class WriteAheadLog:
             path = self._path(number, _SEGMENT)
             if not path.exists():
                 raise self._damaged(path, "this segment of the log is missing")
-            for record, end in _records(path, self.made_as):
+            for record, end in _records(path, self.format_version):
                 if record is not None:
                     yield record
                 elif number == newest and not _was_synced(path, end):
@@ -196,7 +196,7 @@ class WriteAheadLog:
         # A copy of a member's folder lacks what the node has promised the others since.
         way = (
             "Restore the folder from a copy."
-            if self.made_as == FORMAT
+            if self.format_version == FORMAT
             else "Start the node with an empty folder, not with an older copy: it gets the rows from the others."
         )
         return OperationalError(f"{path}: {what}", sqlstate=states.DATA_CORRUPTED, hint=f"Nothing was changed. {way}")
@@ -250,7 +250,7 @@ class WriteAheadLog:
             return
         way = (
             "All rows are in the memory of this process still: before it ends, write out what you need with COPY ... TO."
-            if self.made_as == FORMAT
+            if self.format_version == FORMAT
             else "Start the node again: it gets the rows from the others."
         )
         self._failure = OperationalError(
@@ -313,9 +313,9 @@ class WriteAheadLog:
                 if os.fstat(self._file).st_size != self._length:  # as in `append`
                     os.ftruncate(self._file, self._length)
                 self.sync()
-        self.let_go()
+        self.close_files()
 
-    def let_go(self) -> None:
+    def close_files(self) -> None:
         """Close the files as they are: in a forked process, to which they do not belong."""
         file, self._file = self._file, -1
         lock, self._lock = self._lock, -1
@@ -347,7 +347,7 @@ class WriteAheadLog:
             length = os.fstat(file).st_size
             if length < _HEADER.size:
                 os.ftruncate(file, 0)
-                if _write_at(file, _HEADER.pack(MAGIC, self.made_as), 0) < _HEADER.size:
+                if _write_at(file, _HEADER.pack(MAGIC, self.format_version), 0) < _HEADER.size:
                     raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
                 length = _HEADER.size
                 sync_file(file)
@@ -393,7 +393,7 @@ class CheckpointFile:
             self._file = open(  # noqa: SIM115
                 self._aside, "wb", buffering=0, opener=lambda path, flags: os.open(path, flags, 0o600)
             )
-            self._write(_HEADER.pack(MAGIC, owner.made_as))
+            self._write(_HEADER.pack(MAGIC, owner.format_version))
         except OSError as problem:
             raise io_error(self._aside, problem) from problem
 
@@ -520,11 +520,11 @@ def _records(path: Path, wanted: int) -> Iterator[tuple[bytes | None, int]]:
             if len(head) < _HEADER.size:
                 yield from [(None, 0)] if head else []
                 return
-            magic, made_as = _HEADER.unpack(head)
-            if magic != MAGIC or made_as != wanted:
+            magic, format_version = _HEADER.unpack(head)
+            if magic != MAGIC or format_version != wanted:
                 raise OperationalError(
                     f"{path}: this is no file of format {wanted} of exdbsql"
-                    + (f", but of format {made_as}" if magic == MAGIC else ""),
+                    + (f", but of format {format_version}" if magic == MAGIC else ""),
                     sqlstate=states.DATA_CORRUPTED,
                     hint="Another version of exdbsql has written it, or a node of a cluster, or a database outside of one: open it with that."
                     if magic == MAGIC

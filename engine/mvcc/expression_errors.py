@@ -1,7 +1,7 @@
 """Whatever an expression of a definition raises over a row comes out as an error of SQL.
 
 Indexes, CHECK, generated columns and ALTER TABLE compute over rows while an entry of the log is applied. An SQL error is a
-verdict there, the same on every node; any other exception would stop all of them.
+outcome there, the same on every node; any other exception would stop all of them.
 """
 
 from collections.abc import Callable

@@ -1,7 +1,7 @@
-"""Keys and unique values that a prepared commit has set aside in one table until its verdict is known.
+"""Keys and unique values that a prepared commit has set aside in one table until its outcome is known.
 
-Between prepare and verdict no other transaction may commit a change of these keys, nor claim these values (R1); it gets a
-ConflictError, since waiting for a verdict that needs a quorum could take for ever.
+Between prepare and outcome no other transaction may commit a change of these keys, nor claim these values (R1); it gets a
+ConflictError, since waiting for an outcome that needs a quorum could take for ever.
 """
 
 from collections.abc import Iterable

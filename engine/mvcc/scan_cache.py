@@ -46,7 +46,7 @@ _POINTER: Final = 8
 _NUMBER: Final = 32
 
 
-class Scans:
+class ScanCache:
     """The lists of a table at one version.
 
     Attributes:
@@ -148,7 +148,7 @@ def columns_with(
 
 def _shared(
     store: "TableStore", snapshot: int, positions: Sequence[int], room: int | None
-) -> tuple[Scans, list[list[Any]]] | None:
+) -> tuple[ScanCache, list[list[Any]]] | None:
     changed_at = store.changed_at
     if changed_at > snapshot:
         return None
@@ -188,11 +188,11 @@ def kept_rows(store: "TableStore") -> list[Row] | None:
     return None if kept is None else kept[1]
 
 
-def _caught_up(store: "TableStore", scans: Scans | None, changed_at: int, room: int | None) -> Scans | None:
+def _caught_up(store: "TableStore", scans: ScanCache | None, changed_at: int, room: int | None) -> ScanCache | None:
     """Lists for the version `changed_at`: those that there are with what came since, or none yet."""
     made = _replayed(store, scans, changed_at)
     if made is None:
-        made = Scans(changed_at, None)
+        made = ScanCache(changed_at, None)
         if len(store.rows) >= _LONG and (room is None or room >= len(store.rows) * _POINTER):
             made.keys = list(store.rows)
             if store.changed_at != changed_at:
@@ -202,7 +202,7 @@ def _caught_up(store: "TableStore", scans: Scans | None, changed_at: int, room: 
     return made
 
 
-def _replayed(store: "TableStore", scans: Scans | None, changed_at: int) -> Scans | None:
+def _replayed(store: "TableStore", scans: ScanCache | None, changed_at: int) -> ScanCache | None:
     changes = list(store.scan_changes)  # before `changes_from`, which says whether they are all
     if scans is None or scans.keys is None or not store.changes_from <= scans.version <= changed_at:
         return None
@@ -211,12 +211,12 @@ def _replayed(store: "TableStore", scans: Scans | None, changed_at: int) -> Scan
         return None
     keys, steps = found
     if len(scans.steps) + len(steps) > MOST_CHANGES:  # what nobody has asked for since long goes
-        made = Scans(changed_at, keys, steps)
+        made = ScanCache(changed_at, keys, steps)
         made.lists = {
             at: (0, values) for at, (done, values) in copy_of(scans.lists).items() if done == len(scans.steps)
         }
     else:
-        made = Scans(changed_at, keys, scans.steps + steps)
+        made = ScanCache(changed_at, keys, scans.steps + steps)
         made.lists = copy_of(scans.lists)
     return made
 

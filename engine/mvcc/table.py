@@ -27,7 +27,7 @@ from exdbsql.engine.mvcc.gc_tuning import MANY, untrack, untrack_each
 from exdbsql.engine.mvcc.index import Index, PrimaryIndex
 from exdbsql.engine.mvcc.memory import row_size_function
 from exdbsql.engine.mvcc.reservations import Reservations
-from exdbsql.engine.mvcc.scan_cache import Scans, forget, note_changes
+from exdbsql.engine.mvcc.scan_cache import ScanCache, forget, note_changes
 from exdbsql.engine.mvcc.scan_replay import ChangedRow
 from exdbsql.engine.mvcc.version_vectors import Dots
 from exdbsql.engine.mvcc.versions import (
@@ -123,7 +123,7 @@ class TableStore:
         self.name = definition.name
         self.kind = definition.kind
         self.rows: dict[Key, Row] = {}
-        self.scans: Scans | None = None
+        self.scans: ScanCache | None = None
         self.scan_changes: list[ChangedRow] = []
         self.changes_from = version
         self.chains: dict[Key, Chain] = {}

@@ -6,7 +6,7 @@ Rules of this module, for a shipment from S that arrives at T (R10):
 2. S's vector covers T's dot (or T has neither row nor tombstone): take the incoming row.
 3. T's vector covers the incoming dot: keep T's.
 4. Neither: both sides changed the row since they last met, a conflict. The whole operation is void, unless its caller said
-   which side to keep, or both have deleted the row, so that there is nothing to choose. The row that is kept is *changed here*: it gets a dot of T's own, new when the verdict comes, which dominates both. S, and whoever has either of the two, takes it
+   which side to keep, or both have deleted the row, so that there is nothing to choose. The row that is kept is *changed here*: it gets a dot of T's own, new when the outcome comes, which dominates both. S, and whoever has either of the two, takes it
    when they meet next; two nodes that settle a conflict differently have a conflict with each other, and never go on with
    different rows in silence. (Were one of the old dots kept, that would happen.)
 5. Afterwards T's vector is the maximum of both, so that it never has a gap below it.
@@ -14,8 +14,8 @@ Rules of this module, for a shipment from S that arrives at T (R10):
 Several sources in one operation are taken in one after the other, each on what those before it have brought, and become
 visible in one step.
 
-`prepare` validates and sets the keys and unique values aside; `finish` brings the verdict (R11). In a durable database `keep` writes down in between what is
-prepared, so that a verdict can still come when it has been started again. A shipment to a node that may
+`prepare` validates and sets the keys and unique values aside; `finish` brings the outcome (R11). In a durable database `keep` writes down in between what is
+prepared, so that an outcome can still come when it has been started again. A shipment to a node that may
 have missed tombstones which are gone here begins with a mark, ``(None, floor, -1, 0)``: it is complete, so what it lacks
 although S's vector covers it was deleted.
 
@@ -34,7 +34,7 @@ from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.replication.exchange_conflicts import Conflicts
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange, incoming_from_wire
 from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.commits import check_references, release, set_aside
+from exdbsql.engine.txn.commits import check_references, release, reserve
 from exdbsql.schema.errors import ConflictError, IntegrityError, OperationalError, ProgrammingError, ProtocolError
 from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION, UNIQUE_VIOLATION, WRONG_OBJECT_TYPE
 
@@ -140,7 +140,7 @@ class Exchange:
     def prepare_all(
         self, operation: str, shipped: Sequence[tuple[int, Sequence[Shipment]]], keep: str | None = None
     ) -> list[dict[str, int]]:
-        """Validate incoming rows by R10, the unique constraints and the foreign keys, and set their keys aside until the verdict.
+        """Validate incoming rows by R10, the unique constraints and the foreign keys, and set their keys aside until the outcome.
 
         Args:
             operation: its name.
@@ -172,7 +172,7 @@ class Exchange:
             if conflicts.count:
                 raise conflicts.to_error()
             self._check(pending)
-            pending.reserved_in = set_aside(pending.changes(), pending, self._database.links)
+            pending.reserved_in = reserve(pending.changes(), pending, self._database.links)
             self._pending[operation] = pending
             return taken
 
@@ -190,7 +190,7 @@ class Exchange:
             raise
 
     def finish(self, operation: str, commit: bool) -> None:
-        """The verdict for a prepared operation: apply its rows and merge the vectors, or drop it. Unknown: ignored.
+        """The outcome for a prepared operation: apply its rows and merge the vectors, or drop it. Unknown: ignored.
 
         All its rows become visible at once.
 
@@ -212,7 +212,7 @@ class Exchange:
                 self._publish(pending)
             else:
                 self._drop(operation)
-                with suppress(OperationalError):  # the next life asks for the verdict once more, and drops it
+                with suppress(OperationalError):  # the next life asks for the outcome once more, and drops it
                     self._write_end(operation, pending)
         if commit:
             database.prune()
@@ -254,7 +254,7 @@ class Exchange:
             return {name: pending.source for name, pending in self._pending.items() if pending.is_kept}
 
     def drop_kept(self) -> None:
-        """No verdict comes for these here, or they do not fit what the database holds from now on."""
+        """No outcome comes for these here, or they do not fit what the database holds from now on."""
         for operation in self.kept():
             self.finish(operation, False)
 
@@ -273,7 +273,7 @@ class Exchange:
             for table_id, *parts in tables:
                 store = database.tables_by_id[table_id]
                 pending.incoming[store] = incoming_from_wire(store, *parts)
-            pending.reserved_in = set_aside(pending.changes(), pending, database.links)
+            pending.reserved_in = reserve(pending.changes(), pending, database.links)
             self._pending[operation] = pending
 
     def tombstones(self, table: str) -> int:

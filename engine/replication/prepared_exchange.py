@@ -1,6 +1,6 @@
-"""What an exchange of DISTRIBUTED tables will change here, between its preparation and its verdict.
+"""What an exchange of DISTRIBUTED tables will change here, between its preparation and its outcome.
 
-A durable database has it on the disk meanwhile, in the form of `to_wire`: the verdict may come in its next life.
+A durable database has it on the disk meanwhile, in the form of `to_wire`: the outcome may come in its next life.
 """
 
 import itertools
@@ -16,7 +16,7 @@ from exdbsql.engine.txn.rebuilds import RowChange, changed_rows
 from exdbsql.engine.txn.write_set import key_from_wire, rows_by_key
 
 SETTLED_HERE: Final[Dot] = (-2, 1)
-"""Stands for the dot that a settled conflict gets when the verdict comes; no vector covers it."""
+"""Stands for the dot that a settled conflict gets when the outcome comes; no vector covers it."""
 
 
 @dataclass(slots=True)

@@ -1,7 +1,7 @@
 """The replicated state as bytes: what a node that joins receives, and what it makes of it.
 
 A snapshot of the state machine is the dictionary with its ids, the rows of the replicated tables, the memory of
-certification (a node that joins must reach the same verdicts as the others at once, R2) and the log position of all that. It travels
+certification (a node that joins must reach the same outcomes as the others at once, R2) and the log position of all that. It travels
 in chunks of bounded size::
 
     ["head", format, position, dictionary]
@@ -21,10 +21,10 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.ddl.definitions import adopt
-from exdbsql.engine.ddl.node_local_rows import own_part
+from exdbsql.engine.ddl.node_local_rows import node_local_writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.txn.certification import CertificationMemory, Remembered
+from exdbsql.engine.txn.certification import CertificationHistory, Remembered
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import ProtocolError
@@ -177,12 +177,12 @@ def import_replicated(
         adopt(database, arrived.dictionary, rows=lambda: _publish_rows(database, arrived, committed))
         database.state_replaced_at = database.head[0]
         database.sequences.replace(arrived.sequences)
-        _adopt_memory(database, arrived.memory)
+        _install_history(database, arrived.memory)
     database.prune()
 
 
 def _publish_rows(database: "EngineState", arrived: _Arrived, committed: Iterable[PreparedCommit]) -> None:
-    changes = _own_parts(database, committed)
+    changes = _node_local_writes(database, committed)
     for store in database.tables.values():
         if store.kind is TableKind.REPLICATED:
             writes = _difference(store.rows, arrived.rows.get(store.definition.id, {}))
@@ -191,12 +191,12 @@ def _publish_rows(database: "EngineState", arrived: _Arrived, committed: Iterabl
     database.publish(changes, arrived.position)
 
 
-def _own_parts(database: "EngineState", committed: Iterable[PreparedCommit]) -> Changes:
+def _node_local_writes(database: "EngineState", committed: Iterable[PreparedCommit]) -> Changes:
     """What these commits have changed of LOCAL and DISTRIBUTED tables; they are not pending any more."""
     by_store: dict[TableStore, dict[Key, Row | None]] = {}
     for prepared in committed:
         if prepared.is_open:
-            for store, writes in own_part(prepared, database.dictionary, database.tables_by_id):
+            for store, writes in node_local_writes(prepared, database.dictionary, database.tables_by_id):
                 by_store.setdefault(store, {}).update(writes)
             database.close_prepared(prepared)
     return list(by_store.items())
@@ -231,9 +231,9 @@ def _receive(chunks: Iterable[bytes]) -> _Arrived:
 
 
 def _read_head(parts: list[Any]) -> _Arrived:
-    made_as, position, dictionary = parts
-    if made_as != FORMAT:
-        raise ProtocolError(f"the snapshot has format {made_as}, this version reads {FORMAT}")
+    format_version, position, dictionary = parts
+    if format_version != FORMAT:
+        raise ProtocolError(f"the snapshot has format {format_version}, this version reads {FORMAT}")
     return _Arrived(int(position), dictionary_from_wire(dictionary))
 
 
@@ -275,11 +275,11 @@ def _difference(there: Mapping[Key, Row], wanted: dict[Key, Row]) -> dict[Key, R
     return writes
 
 
-def _adopt_memory(database: "EngineState", memory: list[tuple[int, int, int, list[Key]]]) -> None:
+def _install_history(database: "EngineState", memory: list[tuple[int, int, int, list[Key]]]) -> None:
     """Make the certification memory of this node that of the snapshot."""
     for store in database.tables.values():
         store.touched = {}
-    database.certification = CertificationMemory()
+    database.certification = CertificationHistory()
     for position, origin, table_id, keys in memory:
         store = database.tables_by_id[table_id]
         store.touched.update(dict.fromkeys(keys, (position, origin)))

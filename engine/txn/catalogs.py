@@ -7,7 +7,7 @@ from typing import Final, Protocol
 
 from exdbsql.engine.mvcc.catalog import Catalog, Definitions, definitions_in_force, table_of
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.txn.foreign_keys import NO_LINKS, Links
+from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph
 from exdbsql.engine.txn.sequences import SequenceValues
 from exdbsql.schema.model.ddl_statements import (
     DdlStatement,
@@ -47,7 +47,7 @@ class PrivateCatalog:
     tables: Mapping[str, TableStore]
     steps: tuple[Step, ...] = ()
     copied: Mapping[TableStore, TableStore] = field(default_factory=dict)
-    links: Links = NO_LINKS
+    links: ForeignKeyGraph = NO_LINKS
     own_sequences: frozenset[int] = frozenset()
     sequence_values: SequenceValues = field(default_factory=SequenceValues)
 
@@ -67,11 +67,11 @@ class PrivateCatalog:
         return self
 
 
-class CatalogWithLinks(Catalog, Protocol):
+class CatalogWithForeignKeys(Catalog, Protocol):
     """A catalog that knows its foreign keys."""
 
     @property
-    def links(self) -> Links:
+    def links(self) -> ForeignKeyGraph:
         """The foreign keys between the tables."""
         ...
 
@@ -89,7 +89,7 @@ class SessionCatalog:
         temporary: the temporary tables.
     """
 
-    def __init__(self, below: CatalogWithLinks, temporary: PrivateCatalog) -> None:
+    def __init__(self, below: CatalogWithForeignKeys, temporary: PrivateCatalog) -> None:
         self._below = below
         self._temporary = temporary
         self._seen: tuple[Catalog | None, Definitions] = None, Definitions(NO_DEFINITIONS, {})
@@ -118,7 +118,7 @@ class SessionCatalog:
         return definitions_in_force(self).tables
 
     @property
-    def links(self) -> Links:
+    def links(self) -> ForeignKeyGraph:
         """The foreign keys."""
         return both_links(self._below.links, self._temporary.links)
 
@@ -156,8 +156,8 @@ def visible_indexes(below: Dictionary, names: Iterable[str]) -> dict[str, IndexD
     return {name: index for name, index in below.indexes.items() if index.table not in names}
 
 
-def both_links(below: Links, temporary: Links) -> Links:
+def both_links(below: ForeignKeyGraph, temporary: ForeignKeyGraph) -> ForeignKeyGraph:
     """The foreign keys of permanent and of temporary tables; none goes from the one to the other."""
     if not temporary:
         return below
-    return Links({**below.outgoing, **temporary.outgoing}, {**below.incoming, **temporary.incoming})
+    return ForeignKeyGraph({**below.outgoing, **temporary.outgoing}, {**below.incoming, **temporary.incoming})

@@ -1,11 +1,11 @@
-"""Certification: the verdict over a write set at its place in the log (R2, R3).
+"""Certification: the outcome over a write set at its place in the log (R2, R3).
 
 Rules of this module:
 
 1. A transaction is void if a key that it wrote was changed, by the log, after the position that its snapshot read.
 2. It is void if that position lies more than `WINDOW` before its own: beyond that nobody remembers.
 3. It is void if one of its tables is gone or has another shape.
-4. It is void if a unique value that it claims belongs to another row *at this position*. That is as deterministic as a guard
+4. It is void if a unique value that it claims belongs to another row *at this position*. That is as deterministic as a table_reads
    in the write set, and has no false conflicts.
 5. It is void if a foreign key would be broken among the rows *at this position* (:mod:`exdbsql.engine.txn.foreign_key_checks`).
 6. A SERIALIZABLE transaction is void if what it read was changed, by the log, after that position (:mod:`exdbsql.engine.txn.serialized_read_set`). This comes
@@ -28,8 +28,8 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_key_checks import reference_violation
-from exdbsql.engine.txn.foreign_keys import Links
-from exdbsql.engine.txn.serialized_read_set import check_guard
+from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
+from exdbsql.engine.txn.serialized_read_set import certify_reads
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.schema.errors import ConflictError, Error, ProtocolError
 from exdbsql.schema.model.table import TableKind
@@ -53,11 +53,11 @@ class CertifiedTables(Protocol):
     """What certification needs of a database."""
 
     tables_by_id: dict[int, TableStore]
-    certification: "CertificationMemory"
-    links: Links
+    certification: "CertificationHistory"
+    links: ForeignKeyGraph
 
 
-class CertificationMemory:
+class CertificationHistory:
     """Which keys the last `WINDOW` positions changed; the look-up by key is each table's `touched`.
 
     What is remembered is out of the collector's sight (:mod:`exdbsql.engine.mvcc.gc_tuning`): these many live for long, and are in no
@@ -155,14 +155,16 @@ class CertificationMemory:
 
 
 def certify(database: CertifiedTables, position: int, write_set: WriteSet) -> Error | None:
-    """The verdict over `write_set` at `position`, the log before it having been applied: None, or why it is void."""
+    """The outcome over `write_set` at `position`, the log before it having been applied: None, or why it is void."""
     if write_set.snapshot_position >= position:
         return ProtocolError(f"a transaction at log position {position} read position {write_set.snapshot_position}")
     if write_set.snapshot_position < position - WINDOW:
         return _too_old(position, write_set.snapshot_position)
     conflict: Error | None = None
-    for guard in write_set.guards:
-        conflict = check_guard(guard, database.tables_by_id, database.certification, write_set.snapshot_position)
+    for table_reads in write_set.read_set:
+        conflict = certify_reads(
+            table_reads, database.tables_by_id, database.certification, write_set.snapshot_position
+        )
         if conflict is not None:
             return conflict
     for table in write_set.tables:

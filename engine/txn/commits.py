@@ -5,7 +5,7 @@ transaction's snapshot is a conflict. Unique values are checked once more, since
 have claimed them.
 
 A commit that also needs the cluster's log is prepared first: its checks are made, and its keys in LOCAL and DISTRIBUTED
-tables are set aside, because only this node knows of them and the verdict, which comes from the log, must not find them changed (R1).
+tables are set aside, because only this node knows of them and the outcome, which comes from the log, must not find them changed (R1).
 """
 
 from collections.abc import Iterable, Mapping
@@ -15,7 +15,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_key_checks import reference_violation, relied_on
-from exdbsql.engine.txn.foreign_keys import Links
+from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
 from exdbsql.engine.txn.read_set import ReadSet
 from exdbsql.engine.txn.rebuilds import RowChange, changed_rows
 from exdbsql.engine.txn.transaction import READ_COMMITTED, REPEATABLE_READ, Transaction
@@ -46,13 +46,13 @@ class DefinitionChange:
 
 
 class PreparedCommit:
-    """A commit between its preparation and its verdict.
+    """A commit between its preparation and its outcome.
 
     Attributes:
         write_set: its part in replicated tables, to propose.
-        local_changes: its part in LOCAL and DISTRIBUTED tables, set aside until the verdict.
-        local_reads: what a SERIALIZABLE one has read of those tables; nobody may change it until the verdict.
-        is_open: whether the verdict is still to come.
+        local_changes: its part in LOCAL and DISTRIBUTED tables, set aside until the outcome.
+        local_reads: what a SERIALIZABLE one has read of those tables; nobody may change it until the outcome.
+        is_open: whether the outcome is still to come.
         reserved_in: the tables where it has set something aside.
         definitions: its DDL, or None.
         packed: what `to_bytes` gave, for `is_in`.
@@ -100,7 +100,7 @@ class PreparedCommit:
 
 
 def check_commit(
-    changes: Changes, snapshot: int, holder: object, links: Links, isolation: str = REPEATABLE_READ
+    changes: Changes, snapshot: int, holder: object, links: ForeignKeyGraph, isolation: str = REPEATABLE_READ
 ) -> None:
     """The checks of a transaction that read `snapshot`, against the newest rows.
 
@@ -126,7 +126,7 @@ def check_commit(
 
 
 def check_references(
-    links: Links, changes: Changes, snapshot: int | None, holder: object, *, runs_again: bool = True
+    links: ForeignKeyGraph, changes: Changes, snapshot: int | None, holder: object, *, runs_again: bool = True
 ) -> None:
     """The foreign keys, against the newest rows and what other holders have set aside. `runs_again`: see `reference_violation`.
 
@@ -175,7 +175,7 @@ def split_by_kind(changes: Changes) -> tuple[Changes, Changes]:
     return replicated, [change for change in changes if change[0].kind is not TableKind.REPLICATED]
 
 
-def set_aside(changes: Changes, holder: object, links: Links) -> list[TableStore]:
+def reserve(changes: Changes, holder: object, links: ForeignKeyGraph) -> list[TableStore]:
     """Reserve the keys and the unique values of `changes`, which passed `check_commit`, and the rows that they refer to.
 
     Returns:
@@ -196,6 +196,6 @@ def set_aside(changes: Changes, holder: object, links: Links) -> list[TableStore
 
 
 def release(stores: Iterable[TableStore], holder: object) -> None:
-    """Give back what `set_aside` reserved."""
+    """Give back what `reserve` reserved."""
     for store in stores:
         store.reserved.release(holder)

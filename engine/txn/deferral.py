@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, TypeAlias
 
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.txn.foreign_keys import Links, Reference
+from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.table import ForeignKey, UniqueKey
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT, WRONG_OBJECT_TYPE
@@ -47,7 +47,7 @@ AS_DEFINED: Final = Deferral({})
 
 
 def named_constraints(
-    links: Links, stores: Iterable[TableStore], names: Sequence[str] | None
+    links: ForeignKeyGraph, stores: Iterable[TableStore], names: Sequence[str] | None
 ) -> tuple[list[Reference], list[tuple[TableStore, UniqueKey]]]:
     """The deferrable foreign keys and unique keys of these names; of all names for None.
 

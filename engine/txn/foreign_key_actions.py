@@ -14,7 +14,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.txn.foreign_keys import Links, Reference, Value
+from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference, Value
 from exdbsql.engine.txn.overlay import ABSENT, Overlay
 from exdbsql.schema.model.table import ReferentialAction
 
@@ -28,7 +28,7 @@ Gone = dict[Value, Row | None]
 """A referenced value that was taken away -> the row that it became, or None."""
 
 
-def settle_statement(transaction: "Transaction", links: Links, undo: Sequence[UndoEntry], start: int) -> None:
+def settle_statement(transaction: "Transaction", links: ForeignKeyGraph, undo: Sequence[UndoEntry], start: int) -> None:
     """Run the actions for what the statement did, and check what it wrote.
 
     Args:
@@ -117,7 +117,7 @@ def _gone_values(transaction: "Transaction", reference: Reference, overlay: Over
     gone: Gone = {}
     for key, old in before.items():
         value = read(old)
-        if reference.is_void(value):
+        if reference.is_null(value):
             continue
         new = overlay.writes.get(key)
         if new is None:
@@ -128,7 +128,7 @@ def _gone_values(transaction: "Transaction", reference: Reference, overlay: Over
     return gone
 
 
-def _act(transaction: "Transaction", links: Links, reference: Reference, gone: Gone, left: Gone) -> None:
+def _act(transaction: "Transaction", links: ForeignKeyGraph, reference: Reference, gone: Gone, left: Gone) -> None:
     key = reference.key
     deleted: Gone = {value: new for value, new in gone.items() if new is None}
     changed: Gone = {value: new for value, new in gone.items() if new is not None}
@@ -189,7 +189,7 @@ def check_children(transaction: "Transaction", reference: Reference, gone: Gone)
 def check_parents(transaction: "Transaction", reference: Reference, rows: Iterable[Row]) -> None:
     """The rows must refer to something that is there; IntegrityError 23503 otherwise."""
     for value in dict.fromkeys(map(reference.child_value, rows)):
-        if reference.is_void(value):
+        if reference.is_null(value):
             reference.check_match(value)
         elif not reference.parent_is_seen(transaction, value):
             raise reference.missing_parent(value)
@@ -210,4 +210,4 @@ def check_all(transaction: "Transaction", references: Iterable[Reference]) -> No
             store = reference.parent
             olds = (store.row_at(key, store.rows.get(key), transaction.snapshot) for key in parent.writes)
             values = {reference.parent_value(row): None for row in olds if row is not None}
-            check_children(transaction, reference, {v: None for v in values if not reference.is_void(v)})
+            check_children(transaction, reference, {v: None for v in values if not reference.is_null(v)})

@@ -9,7 +9,7 @@ referred to the one that this takes away. So they are checked once more against 
    after the transaction's snapshot: a ConflictError, since the transaction would do better when it ran again. Otherwise it
    is an IntegrityError, as if the two had run one after the other.
 
-Nothing but the entry and the replicated rows is looked at, so the verdict is the same on every node. A commit whose outcome is
+Nothing but the entry and the replicated rows is looked at, so the outcome is the same on every node. A commit whose outcome is
 still to come reserves the rows of LOCAL and DISTRIBUTED tables that it relies on (`rely`).
 """
 
@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.txn.foreign_keys import Links, Reference, Value
+from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference, Value
 from exdbsql.schema.errors import ConflictError, IntegrityError
 from exdbsql.schema.model.table import ReferentialAction
 
@@ -26,7 +26,7 @@ Changes = Sequence[tuple[TableStore, Mapping[Key, Row | None]]]
 
 
 def reference_violation(
-    links: Links, changes: Changes, snapshot: int | None = None, *, runs_again: bool = True
+    links: ForeignKeyGraph, changes: Changes, snapshot: int | None = None, *, runs_again: bool = True
 ) -> IntegrityError | ConflictError | None:
     """The first foreign key that `changes` would break among the newest rows, or None.
 
@@ -55,8 +55,8 @@ def reference_violation(
 
 
 def links_to_recheck(
-    links: Links, before: Mapping[int, TableStore], has_changed: Callable[[TableStore], bool]
-) -> Links:
+    links: ForeignKeyGraph, before: Mapping[int, TableStore], has_changed: Callable[[TableStore], bool]
+) -> ForeignKeyGraph:
     """The foreign keys that the commit of a transaction with DDL checks again.
 
     Such a transaction may write rows that are older than a NOT VALID key. Its statements have checked the other rows.
@@ -78,7 +78,7 @@ def links_to_recheck(
         existed = any(key.parent == parent.name for key in child.definition.foreign_keys)  # under any name
         return existed and (has_changed(child) or has_changed(parent))
 
-    return Links(
+    return ForeignKeyGraph(
         {store: tuple(filter(is_needed, found)) for store, found in links.outgoing.items()},
         {store: tuple(filter(is_needed, found)) for store, found in links.incoming.items()},
     )
@@ -97,7 +97,7 @@ def _violation(
         if row is None:
             continue
         value = read(row)
-        if reference.is_void(value) or value in made:
+        if reference.is_null(value) or value in made:
             continue
         before = reference.child.rows.get(key)
         if before is None or value in gone or read(before) != value:
@@ -128,7 +128,7 @@ def _gone(reference: Reference, parents: Mapping[Key, Row | None], made: set[Val
         if before is None:
             continue
         value = reference.parent_value(before)
-        if not reference.is_void(value) and value not in made:
+        if not reference.is_null(value) and value not in made:
             gone[value] = row is None
     return gone
 
@@ -141,9 +141,9 @@ def _left_behind(reference: Reference, value: Value, *, deleted: bool) -> Integr
 
 
 def relied_on(
-    links: Links, changes: Iterable[tuple[TableStore, Mapping[Key, Row | None]]]
+    links: ForeignKeyGraph, changes: Iterable[tuple[TableStore, Mapping[Key, Row | None]]]
 ) -> list[tuple[TableStore, Key]]:
-    """The rows that `changes` refer to, without being among them: nobody may take them away before the verdict."""
+    """The rows that `changes` refer to, without being among them: nobody may take them away before the outcome."""
     found: list[tuple[TableStore, Key]] = []
     written = dict(changes)
     for store, writes in written.items():
@@ -151,7 +151,7 @@ def relied_on(
             own = written.get(reference.parent, {})
             values = {reference.child_value(row): None for row in writes.values() if row is not None}
             for value in values:
-                if not reference.is_void(value):
+                if not reference.is_null(value):
                     found += [(reference.parent, key) for key in reference.parent_keys(value) if key not in own]
     return found
 
@@ -159,7 +159,7 @@ def relied_on(
 def validate_rows(reference: Reference) -> IntegrityError | None:
     """Whether the rows that are there fulfil a new foreign key; the first violation, or None."""
     for value in dict.fromkeys(map(reference.child_value, list(reference.child.rows.values()))):
-        if reference.is_void(value):
+        if reference.is_null(value):
             try:
                 reference.check_match(value)
             except IntegrityError as error:

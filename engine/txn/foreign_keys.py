@@ -1,6 +1,6 @@
 """Foreign keys as the engine knows them: which tables refer to which, and how a referenced row and the referencing rows are found.
 
-`Links` is made from a dictionary and its tables, whenever one of them is replaced. The checks are elsewhere: at the end of a
+`ForeignKeyGraph` is made from a dictionary and its tables, whenever one of them is replaced. The checks are elsewhere: at the end of a
 statement, with the actions, in :mod:`exdbsql.engine.txn.foreign_key_actions`; at a commit in :mod:`exdbsql.engine.txn.foreign_key_checks`.
 
 Both tables of a foreign key are of one kind. Otherwise a node could not know what it must: whether a row of a LOCAL table on another
@@ -66,7 +66,7 @@ class Reference:
         """How many columns it has."""
         return len(self.child_positions)
 
-    def is_void(self, value: Value) -> bool:
+    def is_null(self, value: Value) -> bool:
         """Whether a value refers to nothing: it has a NULL (with MATCH FULL, `check_match` has seen to the rest)."""
         return has_null(value, self.width)
 
@@ -171,7 +171,7 @@ def _refuse_made_anew(store: TableStore, reads: Reads) -> None:
 
 
 @dataclass(frozen=True, slots=True)
-class Links:
+class ForeignKeyGraph:
     """The foreign keys between the tables of a catalog.
 
     Attributes:
@@ -190,14 +190,14 @@ class Links:
         return store in self.outgoing or store in self.incoming
 
 
-NO_LINKS: Final = Links()
+NO_LINKS: Final = ForeignKeyGraph()
 
 
-def links_of(
+def foreign_key_graph(
     dictionary: Dictionary,
     tables: Mapping[str, TableStore],
     indexes: Mapping[TableStore, Mapping[str, Index]] | None = None,
-) -> Links:
+) -> ForeignKeyGraph:
     """The links between tables.
 
     Args:
@@ -216,7 +216,7 @@ def links_of(
             made = _reference(key, table, child, dictionary.tables[key.parent], parent, known)
             outgoing[child] = (*outgoing.get(child, ()), made)
             incoming[parent] = (*incoming.get(parent, ()), made)
-    return Links(outgoing, incoming)
+    return ForeignKeyGraph(outgoing, incoming)
 
 
 def _reference(

@@ -1,15 +1,15 @@
 """Guards: what a SERIALIZABLE transaction read of replicated tables, as part of its write set.
 
-A guard travels with the write set and is compared at the write set's place in the log, by every node, with the keys that the log changed
+A table_reads travels with the write set and is compared at the write set's place in the log, by every node, with the keys that the log changed
 since the transaction's snapshot (the memory of certification) and with what those rows are at this place. Nothing else is looked at, so the
-verdict is the same everywhere (R2), and it needs no memory beyond that of certification (R3). Rules:
+outcome is the same everywhere (R2), and it needs no memory beyond that of certification (R3). Rules:
 
 1. A row that was looked up or found was changed since: void.
 2. A row that was changed since lies now in a range, or has a value, that was asked for: void (a phantom).
 3. The whole table was read, and any row of it was changed since: void.
 
 Indexes are named by their columns, not by name, because another entry of the log may have dropped or replaced them. What becomes too
-long to send is sent as "the whole table": more conflicts, never a wrong verdict.
+long to send is sent as "the whole table": more conflicts, never a wrong outcome.
 """
 
 from collections.abc import Iterable, Mapping
@@ -26,14 +26,14 @@ from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.table import IndexColumn, TableKind
 
 MAX_GUARDED: Final = 10_000
-"""Keys, values and ranges of one table; above that the guard is for the whole table."""
+"""Keys, values and ranges of one table; above that the table_reads is for the whole table."""
 
 Columns = tuple[tuple[int, bool], ...]
 """(position in the row, whether descending) of each column of an index."""
 
 
 @dataclass(frozen=True, slots=True)
-class TableGuard:
+class SerializedReads:
     """What was read of one table.
 
     Attributes:
@@ -52,22 +52,22 @@ class TableGuard:
     ranges: tuple[tuple[Columns, tuple[Range, ...]], ...] = ()
 
     def to_wire(self) -> list[Any]:
-        """The guard as the codec packs it."""
+        """The table_reads as the codec packs it."""
         return [self.table_id, self.shape, self.whole, list(self.keys), list(self.values), list(self.ranges)]
 
 
-def guards_of(reads: ReadSet) -> tuple[TableGuard, ...]:
-    """The guards for what was read of replicated tables."""
+def serialize_reads(reads: ReadSet) -> tuple[SerializedReads, ...]:
+    """The read_set for what was read of replicated tables."""
     return tuple(_guard(store, read) for store, read in reads.items() if store.kind is TableKind.REPLICATED)
 
 
-def _guard(store: TableStore, read: TableReads) -> TableGuard:
+def _guard(store: TableStore, read: TableReads) -> SerializedReads:
     columns = {index: _columns(index) for index in (*read.values, *read.ranges)}
     if read.whole or read.number > MAX_GUARDED or None in columns.values():
-        return TableGuard(store.definition.id, store.shape, True)
+        return SerializedReads(store.definition.id, store.shape, True)
     values = tuple((columns[index] or (), tuple(values)) for index, values in read.values.items())
     ranges = tuple((columns[index] or (), tuple(ranges)) for index, ranges in read.ranges.items())
-    return TableGuard(store.definition.id, store.shape, False, tuple(read.keys), values, ranges)
+    return SerializedReads(store.definition.id, store.shape, False, tuple(read.keys), values, ranges)
 
 
 def _columns(index: Index) -> Columns | None:
@@ -80,10 +80,10 @@ def _columns(index: Index) -> Columns | None:
     )
 
 
-def guard_from_wire(packed: Any) -> TableGuard:
-    """The guard that `to_wire` gave; TypeError or ValueError where it is none."""
+def reads_from_wire(packed: Any) -> SerializedReads:
+    """The table_reads that `to_wire` gave; TypeError or ValueError where it is none."""
     table_id, shape, whole, keys, values, ranges = packed
-    return TableGuard(
+    return SerializedReads(
         int(table_id),
         str(shape),
         bool(whole),
@@ -113,28 +113,28 @@ class ChangedKeys(Protocol):
         """(origin node, keys of the table) of entries above `position`, newest first."""
 
 
-def check_guard(
-    guard: TableGuard, tables: Mapping[int, TableStore], memory: ChangedKeys, snapshot_position: int
+def certify_reads(
+    table_reads: SerializedReads, tables: Mapping[int, TableStore], memory: ChangedKeys, snapshot_position: int
 ) -> ConflictError | None:
     """Whether what was read is still so at the place in the log that was reached; None, or why not."""
-    store = tables.get(guard.table_id)
+    store = tables.get(table_reads.table_id)
     if store is None:
-        return constraints.missing_table_conflict(f"number {guard.table_id}")
-    if store.shape != guard.shape or store.kind is not TableKind.REPLICATED:
+        return constraints.missing_table_conflict(f"number {table_reads.table_id}")
+    if store.shape != table_reads.shape or store.kind is not TableKind.REPLICATED:
         return constraints.missing_table_conflict(store.name)
     touched = store.touched
-    for key in guard.keys:
+    for key in table_reads.keys:
         mark = touched.get(key)
         if mark is not None and mark[0] > snapshot_position:
             return constraints.read_conflict(store, key, mark[1])
-    if not (guard.whole or guard.values or guard.ranges):
+    if not (table_reads.whole or table_reads.values or table_reads.ranges):
         return None
-    values = [(_index(store, columns), frozenset(wanted)) for columns, wanted in guard.values]
-    ranges = [(_index(store, columns), wanted) for columns, wanted in guard.ranges]
-    for origin, keys in memory.changed_since(guard.table_id, snapshot_position):
+    values = [(_index(store, columns), frozenset(wanted)) for columns, wanted in table_reads.values]
+    ranges = [(_index(store, columns), wanted) for columns, wanted in table_reads.ranges]
+    for origin, keys in memory.changed_since(table_reads.table_id, snapshot_position):
         for key in keys:
             row = store.rows.get(key)
-            if guard.whole or (row is not None and _has_entered(row, values, ranges)):
+            if table_reads.whole or (row is not None and _has_entered(row, values, ranges)):
                 return constraints.read_conflict(store, key, origin)
     return None
 

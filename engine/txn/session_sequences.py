@@ -43,7 +43,7 @@ class SessionSettings(Protocol):
         """The current values, independent of the session."""
 
 
-class GivenValues:
+class SessionValues:
     """What nextval gave in one session.
 
     Attributes:
@@ -61,19 +61,19 @@ class GivenValues:
         self.last: int | None = None
         self.settings: SessionSettings | None = None
         self.statement: dict[int, list[Any]] | None = None
-        self._copy: GivenValues | None = None
+        self._copy: SessionValues | None = None
         self.former: dict[int, Iterator[Any]] = {}
 
-    def copy(self) -> "GivenValues":
+    def copy(self) -> "SessionValues":
         """What was given until now. Not to be changed: the same one for as long as nothing is given."""
         if self._copy is None:
             self._copy = self.again({})
         return self._copy
 
-    def again(self, statement: dict[int, list[Any]]) -> "GivenValues":
+    def again(self, statement: dict[int, list[Any]]) -> "SessionValues":
         """For a statement that runs again after what was given until now: it gets the same values again, for its program may know them by
         currval, and nobody else has them."""
-        given = GivenValues()
+        given = SessionValues()
         given.by_id.update(self.by_id)
         given.last = self.last
         given.settings = None if self.settings is None else self.settings.copy()
@@ -110,7 +110,7 @@ class GivenValues:
         self.last = self._copy = None
 
 
-NOTHING_GIVEN: Final = GivenValues()
+NO_SESSION_VALUES: Final = SessionValues()
 """Stands for values of a transaction that has no session and has not called nextval."""
 
 

@@ -16,9 +16,9 @@ from exdbsql.engine.mvcc.snapshots import SnapshotRegistry
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import StoreDots, new_dots
 from exdbsql.engine.txn import commits
-from exdbsql.engine.txn.certification import CertificationMemory
+from exdbsql.engine.txn.certification import CertificationHistory
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
-from exdbsql.engine.txn.foreign_keys import NO_LINKS, Links
+from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph
 from exdbsql.engine.txn.interruption import finish_publication
 from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.engine.txn.read_set import ReadSet
@@ -71,7 +71,7 @@ class EngineState:
         self.in_force: Definitions | None = Definitions(self.dictionary, self.tables)
         self.tables_by_id: dict[int, TableStore] = {}
         self.name = ""
-        self.links: Links = NO_LINKS
+        self.links: ForeignKeyGraph = NO_LINKS
         self.sequences = SequenceValues()
         self.sequence_log: SequenceLog | None = None
         self.rebuilt_at = 0
@@ -86,7 +86,7 @@ class EngineState:
         self.memory_limit = memory_limit
         self.memory_used = 0
         self.row_ids = RowIds()
-        self.certification = CertificationMemory()
+        self.certification = CertificationHistory()
         self.in_cluster = False
         self.state_replaced_at = 0
         self.is_debug = debug
@@ -139,7 +139,7 @@ class EngineState:
         return self.head[1]
 
     def close_prepared(self, prepared: PreparedCommit) -> None:
-        """The verdict is known: give back what is set aside; the caller holds the commit lock."""
+        """The outcome is known: give back what is set aside; the caller holds the commit lock."""
         if prepared.is_open:
             prepared.is_open = False
             self.pending_reads.pop(prepared, None)

@@ -18,17 +18,17 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.catalogs import (
-    CatalogWithLinks,
+    CatalogWithForeignKeys,
     PrivateCatalog,
     SessionCatalog,
 )
 from exdbsql.engine.txn.deferral import AS_DEFINED, Deferral, named_constraints
 from exdbsql.engine.txn.foreign_key_actions import check_all, settle_statement
-from exdbsql.engine.txn.foreign_keys import Links
+from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
 from exdbsql.engine.txn.overlay import ABSENT, Overlay
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.engine.txn.row_rules import row_rules
-from exdbsql.engine.txn.session_sequences import NOTHING_GIVEN, GivenValues, Sequences
+from exdbsql.engine.txn.session_sequences import NO_SESSION_VALUES, Sequences, SessionValues
 from exdbsql.schema.errors import IntegrityError, InterfaceError, OperationalError
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
@@ -41,7 +41,7 @@ READ_COMMITTED: Final = "read committed"
 REPEATABLE_READ: Final = "repeatable read"
 
 
-class Mark(NamedTuple):
+class Savepoint(NamedTuple):
     """A savepoint: how long the undo log was, which constraints waited, and what DDL had come before."""
 
     length: int
@@ -101,7 +101,7 @@ class Transaction(Reads):
         self.catalog: PrivateCatalog | None = None
         self.temporary: PrivateCatalog | None = None
         self.temporary_before: PrivateCatalog | None = None
-        self.given_values: GivenValues = NOTHING_GIVEN
+        self.given_values: SessionValues = NO_SESSION_VALUES
         self.arbiters: frozenset[tuple[str, tuple[str, ...]]] = frozenset()
         self.by_table: dict[TableStore, Overlay] = {}
         self._undo: list[tuple[Overlay, Any, Any]] = []
@@ -297,11 +297,11 @@ class Transaction(Reads):
             written.setdefault(overlay, {}).update(dict.fromkeys(keys))
         return written
 
-    def savepoint(self) -> Mark:
+    def savepoint(self) -> Savepoint:
         """A mark that `rollback_to` can go back to; take it between statements."""
-        return Mark(len(self._undo), self.deferral, self.catalog, self.temporary)
+        return Savepoint(len(self._undo), self.deferral, self.catalog, self.temporary)
 
-    def rollback_to(self, mark: Mark) -> None:
+    def rollback_to(self, mark: Savepoint) -> None:
         """Undo everything written since `mark`; the mark stays valid."""
         self._undo_to(mark.length)
         self.deferral = mark.deferral
@@ -351,8 +351,8 @@ class Transaction(Reads):
     @property
     def sequences(self) -> Sequences:
         """The functions on sequences."""
-        if self.given_values is NOTHING_GIVEN:
-            self.given_values = GivenValues()
+        if self.given_values is NO_SESSION_VALUES:
+            self.given_values = SessionValues()
         return Sequences(self._database, self)
 
     @property
@@ -366,7 +366,7 @@ class Transaction(Reads):
         return self._database.dictionary if self.catalog is None else self.catalog.dictionary
 
     @property
-    def definitions(self) -> CatalogWithLinks:
+    def definitions(self) -> CatalogWithForeignKeys:
         """Definitions and tables that it sees."""
         below = self._database if self.catalog is None else self.catalog
         return below if self.temporary is None else SessionCatalog(below, self.temporary)
@@ -374,7 +374,7 @@ class Transaction(Reads):
     # Foreign keys
 
     @property
-    def links(self) -> Links:
+    def links(self) -> ForeignKeyGraph:
         """The foreign keys that it sees."""
         return self.definitions.links
 

@@ -2,7 +2,7 @@
 
 It holds keys and new rows only, never statements: a statement may read clocks or local tables. Tables are named by id
 and shape, so that an entry which overtook a DROP or an ALTER is recognised as void on every node alike (R2). That of a SERIALIZABLE
-transaction also has guards: what it read.
+transaction also has read_set: what it read.
 """
 
 from collections.abc import Iterable, Mapping
@@ -11,7 +11,7 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.gc_tuning import BULK, untrack_rows
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.txn.serialized_read_set import TableGuard, guard_from_wire
+from exdbsql.engine.txn.serialized_read_set import SerializedReads, reads_from_wire
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.types.codec import pack, unpack_tuples
 
@@ -42,22 +42,22 @@ class TableWrites:
 
 
 class WriteSet:
-    """All changes of one transaction, the log position of the snapshot that it read, and the guards of what it read."""
+    """All changes of one transaction, the log position of the snapshot that it read, and the read_set of what it read."""
 
-    __slots__ = ("guards", "snapshot_position", "tables")
+    __slots__ = ("read_set", "snapshot_position", "tables")
 
     def __init__(
-        self, snapshot_position: int, tables: tuple[TableWrites, ...], guards: tuple[TableGuard, ...] = ()
+        self, snapshot_position: int, tables: tuple[TableWrites, ...], read_set: tuple[SerializedReads, ...] = ()
     ) -> None:
         self.snapshot_position = snapshot_position
         self.tables = tables
-        self.guards = guards
+        self.read_set = read_set
 
     def to_bytes(self) -> bytes:
         """The write set as bytes for the log."""
         tables = [table.to_wire() for table in self.tables]
-        if self.guards:
-            return pack([self.snapshot_position, tables, [guard.to_wire() for guard in self.guards]])
+        if self.read_set:
+            return pack([self.snapshot_position, tables, [table_reads.to_wire() for table_reads in self.read_set]])
         return pack([self.snapshot_position, tables])
 
     @staticmethod
@@ -68,8 +68,8 @@ class WriteSet:
             tables = tuple([_table_writes(_array(table)) for table in _array(unpacked[1])])
             if len(unpacked) == 2:
                 return WriteSet(_number(unpacked[0]), tables)
-            position, _, guards = unpacked
-            return WriteSet(_number(position), tables, tuple(map(guard_from_wire, guards)))
+            position, _, read_set = unpacked
+            return WriteSet(_number(position), tables, tuple(map(reads_from_wire, read_set)))
         except (TypeError, ValueError, IndexError, KeyError, OverflowError) as problem:
             raise ProtocolError(f"these bytes are no write set: {problem}") from problem
 
@@ -113,8 +113,8 @@ def _table_writes(table: tuple[Any, ...]) -> TableWrites:
 def write_set_of(
     changes: Iterable[tuple[TableStore, Mapping[Key, Row | None]]],
     snapshot_position: int,
-    guards: tuple[TableGuard, ...] = (),
+    read_set: tuple[SerializedReads, ...] = (),
 ) -> WriteSet:
     """The write set of changes to replicated tables."""
     tables = [TableWrites(store.definition.id, store.shape, writes) for store, writes in changes]
-    return WriteSet(snapshot_position, tuple(tables), guards)
+    return WriteSet(snapshot_position, tuple(tables), read_set)

@@ -41,7 +41,7 @@ def read(folder: Path) -> tuple[list[bytes], list[bytes]]:
         assert not log.is_new
         return list(log.checkpoint()), list(log.records())
     finally:
-        log.let_go()
+        log.close_files()
 
 
 def segment(folder: Path) -> Path:

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from exdbsql.engine.database import Database
-from exdbsql.engine.txn.transaction import Mark, Transaction
+from exdbsql.engine.txn.transaction import Savepoint, Transaction
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError, IntegrityError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -57,7 +57,7 @@ class Overlays(RuleBasedStateMachine):
         self.models: list[Rows] = []
         self.written: list[set[int]] = []
         self.began: list[int] = []
-        self.marks: list[tuple[Mark, Rows, set[int]] | None] = []
+        self.marks: list[tuple[Savepoint, Rows, set[int]] | None] = []
 
     @initialize(ordered=st.booleans())
     def perhaps_sort_early(self, ordered: bool) -> None:

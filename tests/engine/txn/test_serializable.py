@@ -8,7 +8,7 @@ import pytest
 from exdbsql.engine.database import Database
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.engine.txn.serializable import SERIALIZABLE, SerializableTransaction
-from exdbsql.engine.txn.serialized_read_set import MAX_GUARDED, guards_of
+from exdbsql.engine.txn.serialized_read_set import MAX_GUARDED, serialize_reads
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.schema.errors import ConflictError, IntegrityError, NotSupportedError
@@ -149,7 +149,7 @@ def test_the_log_reaches_the_same_verdict_on_every_node(
     prepared = there.prepare_commit(txn)  # before the change has come
     assert commit(change_by(here, *CHANGES[change]), 2) == [None, None]
     entry = WriteSet.from_bytes(prepared.to_bytes())
-    assert entry.guards
+    assert entry.read_set
     verdicts = [node.apply_write_set(3, 1, entry, prepared if node is there else None) for node in nodes]
     assert repr(verdicts[0]) == repr(verdicts[1])
     assert isinstance(verdicts[0], ConflictError) is (change in dependent)
@@ -279,7 +279,7 @@ def test_too_many_keys_become_a_guard_for_the_table(db: Database) -> None:
     assert isinstance(txn, SerializableTransaction)
     for key in range(MAX_GUARDED + 1):
         txn.get(db.tables["t"], key)
-    (guard,) = guards_of(txn.reads)
+    (guard,) = serialize_reads(txn.reads)
     assert (guard.whole, guard.keys) == (True, ())
 
 
