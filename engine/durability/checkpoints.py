@@ -130,3 +130,6 @@ class Checkpoints:
             file, records = rest
             file.abandon()
             records.close()
+
+
+Checkpoints.go_on = Checkpoints.advance

@@ -542,3 +542,6 @@ class Transaction(Reads):
 
     def _ended(self) -> InterfaceError:
         return InterfaceError("this transaction has ended", sqlstate=NO_ACTIVE_SQL_TRANSACTION)
+
+
+Mark = Savepoint
