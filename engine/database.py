@@ -81,7 +81,7 @@ class Database(EngineState):
         """
         if transaction.catalog is not None:
             if self.in_cluster:
-                raise InternalError("DDL in a cluster has to go through the log")
+                raise InternalError("DDL in a cluster must use the replicated log")
             commit_with_ddl(self, transaction, transaction.catalog)
             self._prune_if_wanted()
             return
@@ -98,7 +98,7 @@ class Database(EngineState):
             return
         with self.commit_lock:
             if self.in_cluster and any(store.kind is TableKind.REPLICATED for store, _ in changes):
-                raise InternalError("a commit to replicated tables in a cluster has to go through the log")
+                raise InternalError("a commit to replicated tables in a cluster must use the replicated log")
             if self.recent.entries is not None and isinstance(transaction, SerializableTransaction):
                 check_reads(self, transaction)
                 check_pending(self.pending_reads.values(), changes, None, transaction)
@@ -264,7 +264,7 @@ class Database(EngineState):
 
     def _require_later(self, position: int) -> None:
         if position <= self.head[1]:
-            raise InternalError(f"log position {position} was applied already, the database is at {self.head[1]}")
+            raise InternalError(f"log position {position} was already applied; the database is at {self.head[1]}")
 
     def check_ddl_growth(self, statement: DdlStatement) -> None:
         """Check the memory limit before DDL enters the cluster's log, where the outcome may not depend on it."""

@@ -225,7 +225,7 @@ def _single_step(
             check_first_values(before, old, made, table)
         if table.kind is not TableKind.REPLICATED and isinstance(statement, AlterType) and not same_key(old, table):
             raise DdlNotSupportedError(
-                f"another label for values in the key of {table.kind.value} table {table.name} is not supported"
+                f"renaming an enum label used in the key of {table.kind.value} table {table.name} is not supported"
             )
         has_functions = isinstance(statement, AlterType) and any(not index.is_plain for index in indexes)
         is_changed = needs_rebuild(old, table) or has_functions

@@ -94,12 +94,12 @@ def refuse_at_commit(table: Table, *, rows_differ: bool, has_rows: bool) -> None
     """
     if rows_differ:
         raise DdlNotSupportedError(
-            f"new values for a column of {table.kind.value} table {table.name} cannot be computed in a cluster: each node has other rows",
+            f"new values for a column of {table.kind.value} table {table.name} cannot be computed in a cluster: each node has different rows",
             hint="Add the column without a default, UPDATE the rows on each node, then SET DEFAULT.",
         )
     if has_rows:
         raise ConflictError(
-            f"another transaction added rows to table {table.name}, whose value in the column is not computed",
+            f"another transaction added rows to table {table.name} while the new column values were being computed",
             hint="Run the transaction again.",
             table=table.name,
         )
@@ -126,7 +126,7 @@ def refuse_computed_key(statement: DdlStatement, old: Table) -> None:
 def refuse_other_key(table: Table) -> None:
     """The new column cannot be the key by which rows are known: their values have to be written under it."""
     raise NotSupportedError(
-        f"adding a column with a default that gives another value each time as the primary key of table {table.name}, which has rows, "
+        f"adding a column with a volatile default as the primary key of table {table.name}, which has rows, "
         "is not supported",
         hint="Add the column first, then the primary key, each in a transaction of its own.",
     )

@@ -111,7 +111,7 @@ def node_local_writes(prepared: "PreparedCommit", made: Dictionary, tables: Mapp
             if found is not None:
                 changes.append((there, changed_rows(writes, found[1])))
             else:
-                log.warning("table %s was altered since: %d changes of a commit are given up", there.name, len(writes))
+                log.warning("table %s was altered: discarding %d changes of a commit", there.name, len(writes))
     return changes
 
 

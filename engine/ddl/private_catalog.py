@@ -134,7 +134,7 @@ def _copy(
         return private
     if own and not same_key(old, table):
         raise NotSupportedError(
-            f"another primary key for table {table.name}, whose rows the same transaction has changed, is not supported",
+            f"changing the primary key of table {table.name}, whose rows the same transaction has changed, is not supported",
             hint="Commit the changes first.",
         )
     if added is not None:

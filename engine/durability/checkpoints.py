@@ -121,7 +121,7 @@ class Checkpoints:
     def _give_up(self, error: Error) -> None:
         self._abandon()
         self._put_off = self._log.size
-        log.warning("no checkpoint could be written, so the log goes on growing: %s", error)
+        log.warning("no checkpoint could be written, so the log keeps growing: %s", error)
 
     def _abandon(self) -> None:
         rest, self._rest = self._rest, None

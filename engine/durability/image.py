@@ -102,7 +102,7 @@ def load(database: "Database", chunks: Iterable[bytes]) -> None:
                 parts = unpack(chunk)[1:]
             if kind == "end":
                 if count != parts[0]:
-                    raise ValueError(f"it has {count} rows in place of {parts[0]}")
+                    raise ValueError(f"it has {count} rows instead of {parts[0]}")
                 return
             if kind == "rows":
                 count += _load_rows(database, *parts)

@@ -46,7 +46,7 @@ class Replay:
             self._kinds[kind](*parts)
         except (KeyError, TypeError, ValueError, IndexError) as problem:
             raise OperationalError(
-                f"a record of the log cannot be applied: {type(problem).__name__} {problem}", sqlstate=DATA_CORRUPTED
+                f"cannot apply a log record: {type(problem).__name__} {problem}", sqlstate=DATA_CORRUPTED
             ) from problem
 
     def prepare(self, changes: Sequence[Any], texts: Sequence[str] = ()) -> PreparedCommit | None:

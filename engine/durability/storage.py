@@ -175,8 +175,8 @@ def compare_schema(made_from: str, there: Dictionary, schema: Dictionary, folder
     ):
         return
     raise ProgrammingError(
-        f"the database in {folder} has other definitions than the schema that it is opened with",
+        f"the database in {folder} has definitions that differ from the given schema",
         sqlstate=INVALID_SCHEMA_DEFINITION,
         detail="\n".join(lines),
-        hint="Open it with the schema that it was made from, or with an empty one, and bring it up to date with ALTER TABLE.",
+        hint="Open it with its original schema, or with an empty one, and bring it up to date with ALTER TABLE.",
     )

@@ -77,7 +77,7 @@ def framed(record: bytes, synced: int = 0) -> bytes:
     """
     if len(record) > MAX_RECORD:
         raise OperationalError(
-            f"a transaction of {len(record)} bytes is too large for the log, which takes less than 4 GiB at once",
+            f"a transaction of {len(record)} bytes is too large for the log, whose records must be smaller than 4 GiB",
             sqlstate=states.PROGRAM_LIMIT_EXCEEDED,
             hint="Commit more often.",
         )
@@ -148,13 +148,13 @@ class WriteAheadLog:
         """
         numbers = self._numbers(_CHECKPOINT)
         if not numbers:
-            raise self._damaged(self.folder, "there are segments of a log, and no checkpoint that they begin from")
+            raise self._damaged(self.folder, "log segments exist, but there is no checkpoint")
         self._number = self._number_read = numbers[-1]
         path = self._path(self._number, _CHECKPOINT)
         self.checkpoint_size = path.stat().st_size
         for record, end in _records(path, self.format_version):
             if record is None:
-                raise self._damaged(path, f"its record at byte {end} is not what was written")
+                raise self._damaged(path, f"the record at byte {end} is corrupt")
             yield record
 
     def records(self) -> Iterator[bytes]:
@@ -167,14 +167,14 @@ class WriteAheadLog:
         for number in range(self._number, newest + 1):
             path = self._path(number, _SEGMENT)
             if not path.exists():
-                raise self._damaged(path, "this segment of the log is missing")
+                raise self._damaged(path, "log segment is missing")
             for record, end in _records(path, self.format_version):
                 if record is not None:
                     yield record
                 elif number == newest and not _was_synced(path, end):
                     self._cut_off(path, end)
                 else:
-                    raise self._damaged(path, f"its record at byte {end} is not what was written")
+                    raise self._damaged(path, f"the record at byte {end} is corrupt")
             self.size += path.stat().st_size
         self._continue(newest)
         try:
@@ -187,7 +187,7 @@ class WriteAheadLog:
         """Drop what a crash has left unfinished. Nobody was told that it had succeeded."""
         try:
             torn = path.stat().st_size - length
-            log.warning("%s: its last %d bytes were not written to the end, and are dropped", path, torn)
+            log.warning("%s: discarding an incomplete write in the last %d bytes", path, torn)
             os.truncate(path, length)
         except OSError as problem:
             raise io_error(path, problem) from problem
@@ -197,7 +197,7 @@ class WriteAheadLog:
         way = (
             "Restore the folder from a copy."
             if self.format_version == FORMAT
-            else "Start the node with an empty folder, not with an older copy: it gets the rows from the others."
+            else "Start the node with an empty folder, not with an older copy: it receives the rows from the other nodes."
         )
         return OperationalError(f"{path}: {what}", sqlstate=states.DATA_CORRUPTED, hint=f"Nothing was changed. {way}")
 
@@ -231,7 +231,7 @@ class WriteAheadLog:
         except BaseException as problem:
             self._take_back(length)
             if isinstance(problem, OSError):
-                hint = "Nothing was committed. Make room, and run the transaction again."
+                hint = "Nothing was committed. Free disk space, and run the transaction again."
                 raise io_error(self._path(self._number, _SEGMENT), problem, hint) from problem
             raise
 
@@ -249,12 +249,12 @@ class WriteAheadLog:
         if path.exists() and os.path.samestat(path.stat(), status):
             return
         way = (
-            "All rows are in the memory of this process still: before it ends, write out what you need with COPY ... TO."
+            "All rows are still in memory. Export them with COPY ... TO before this process exits."
             if self.format_version == FORMAT
-            else "Start the node again: it gets the rows from the others."
+            else "Start the node again: it receives the rows from the other nodes."
         )
         self._failure = OperationalError(
-            f"{path} was removed while the database is open, which takes no more changes",
+            f"{path} was removed while the database was open; further changes are rejected",
             sqlstate=states.IO_ERROR,
             hint=way,
         )
@@ -299,7 +299,7 @@ class WriteAheadLog:
         try:
             _sync_file(self._file)
         except OSError as problem:
-            hint = "Close the database and open it again: it goes on from what is on the disk."
+            hint = "Close the database and open it again to recover from the data on disk."
             self._failure = io_error(self._path(self._number, _SEGMENT), problem, hint)
             self._take_back(max(kept, _HEADER.size))
             raise self._failure from problem
@@ -470,14 +470,14 @@ def _make_folder(folder: Path) -> None:
         try:
             folder.mkdir(exist_ok=True)
         except FileExistsError:
-            raise NotADirectoryError(errno.ENOTDIR, "this is no folder", str(folder)) from None
+            raise NotADirectoryError(errno.ENOTDIR, "not a directory", str(folder)) from None
         sync_folder(folder.parent)
 
 
 def _unusable(folder: Path, problem: OSError) -> OperationalError:
     """The folder cannot be had: what stands in the way, which may be one above it."""
     hint = (
-        f"The database is kept in {folder}, which has to be a folder that the user of this process may read and change."
+        f"The data directory {folder} must be a directory that this process can read and write."
     )
     return io_error(Path(problem.filename or folder), problem, hint)
 
@@ -505,7 +505,7 @@ def _locked(path: Path) -> int:
         raise OperationalError(
             f"the database in {path.parent} is open already" + (f", in process {owner}" if owner else ""),
             sqlstate=states.OBJECT_IN_USE,
-            hint="One process opens a durable database; others reach it over the network: exdbsql serve.",
+            hint="Only one process can open a durable database. Use exdbsql serve to share it with other processes.",
         )
     os.ftruncate(descriptor, 0)
     _write_at(descriptor, f"{os.getpid()}\n".encode(), 0)
@@ -523,10 +523,10 @@ def _records(path: Path, wanted: int) -> Iterator[tuple[bytes | None, int]]:
             magic, format_version = _HEADER.unpack(head)
             if magic != MAGIC or format_version != wanted:
                 raise OperationalError(
-                    f"{path}: this is no file of format {wanted} of exdbsql"
-                    + (f", but of format {format_version}" if magic == MAGIC else ""),
+                    f"{path}: not an exdbsql file of format {wanted}"
+                    + (f"; found format {format_version}" if magic == MAGIC else ""),
                     sqlstate=states.DATA_CORRUPTED,
-                    hint="Another version of exdbsql has written it, or a node of a cluster, or a database outside of one: open it with that."
+                    hint="Open it with the exdbsql version and in the mode (cluster node or standalone) that wrote it."
                     if magic == MAGIC
                     else None,
                 )

@@ -54,7 +54,7 @@ def refuse_growth(limit: int, used: int, wanted: int) -> OperationalError:
     """The error for a write that would pass the limit."""
     return OperationalError(
         f"out of memory: the database holds about {used} bytes and this transaction needs about {wanted} more, "
-        f"which passes the limit of {limit}",
+        f"which exceeds the limit of {limit}",
         sqlstate=OUT_OF_MEMORY,
         hint="Delete rows, or open the database with a larger db_segment_size.",
     )

@@ -83,9 +83,9 @@ def form_of(store: TableStore) -> str:
 
 
 _WHAT_HELPS: Final = {
-    FOREIGN_KEY_VIOLATION: "Name all tables that refer to each other in one operation. If that was so, one node has deleted what another refers to:"
-    " put that back, or delete what refers to it, and run it again.",
-    UNIQUE_VIOLATION: "Two nodes have given one value to different rows: change one of them, and run it again.",
+    FOREIGN_KEY_VIOLATION: "Name all tables that refer to each other in one operation. If you did, one node deleted a row that another node references:"
+    " restore that row or delete the referencing rows, and retry.",
+    UNIQUE_VIOLATION: "Two nodes have the same unique value in different rows. Change one of the rows and retry.",
 }
 """By SQLSTATE, in an exchange."""
 
@@ -325,7 +325,7 @@ class Exchange:
             incoming.floor = merged(incoming.floor, floor)
             changes = changes[1:]
         if not {len(store.definition.columns)}.issuperset(len(row) for _, row, _, _ in changes if row is not None):
-            raise ProtocolError(f"a row of another length than its own arrived for table {store.name}")
+            raise ProtocolError(f"received a row with the wrong number of columns for table {store.name}")
         count = 0
         here, coming, writes, vanished = dots.by_key, incoming.dots, incoming.writes, incoming.vanished
         for key, row, origin, counter in changes:  # for a million of them nobody commits: no calls for each
@@ -387,7 +387,7 @@ class Exchange:
 
 def _other_form(table: str, source: int) -> ConflictError:
     return ConflictError(
-        f"table {table} is being altered: node {source} and this one do not have it in the same form yet",
+        f"table {table} is being altered: node {source} and this node do not have the same definition yet",
         hint="Run it again.",
         table=table,
         winner=source,

@@ -41,11 +41,11 @@ class Conflicts:
         more = self.count - len(self._named)
         return ConflictError(
             f"{key} of table {table} was changed both here ({by}) "
-            f"and on node {source} (by node {node_of(theirs[0])}) since the two last met",
+            f"and on node {source} (by node {node_of(theirs[0])}) since their last exchange",
             detail=f"{self.count} rows conflict; the others: {others}{f', and {more} more' if more else ''}."
             if others
             else None,
-            hint=f"Say which to keep, in all rows that conflict: ON CONFLICT KEEP SOURCE keeps what node {source} has, KEEP TARGET what node"
+            hint=f"Choose one side for all conflicting rows: ON CONFLICT KEEP SOURCE keeps what node {source} has, KEEP TARGET what node"
             f" {self.node_id} has.",
             table=table,
             key=key,

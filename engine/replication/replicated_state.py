@@ -224,7 +224,7 @@ def _receive(chunks: Iterable[bytes]) -> _Arrived:
             else:
                 raise ProtocolError(f"unknown chunk {kind!r} in a snapshot")
     except (TypeError, ValueError, KeyError, IndexError) as problem:
-        raise ProtocolError(f"these bytes are no snapshot: {problem}") from problem
+        raise ProtocolError(f"invalid snapshot: {problem}") from problem
     if arrived is None or not ended:
         raise ProtocolError("the snapshot is incomplete")
     return arrived
@@ -259,7 +259,7 @@ def _read_memory(arrived: _Arrived, parts: list[Any]) -> None:
         table = arrived.dictionary.table_by_id(table_id)
         if table is None or type(position) is not int or type(origin) is not int:
             raise ProtocolError(
-                f"the snapshot remembers a change of a table {table_id!r:.40} that its dictionary lacks"
+                f"the snapshot has certification history for a table {table_id!r:.40} that its dictionary lacks"
             )
         arrived.memory.append((position, origin, table_id, list(keys)))
 

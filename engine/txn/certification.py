@@ -209,5 +209,5 @@ def _too_old(position: int, snapshot_position: int) -> ConflictError:
         f"snapshot too old: it was taken at log position {snapshot_position} and committed at {position}, "
         f"more than {WINDOW} later",
         sqlstate=SNAPSHOT_TOO_OLD,
-        hint="Run the transaction again, in less time.",
+        hint="Run the transaction again, and keep it shorter.",
     )

@@ -95,7 +95,7 @@ def read_conflict(store: TableStore, key: Key, winner: int | None) -> ConflictEr
     named = key_text(store, key)
     by = "" if winner is None else f" of node {winner}"
     return ConflictError(
-        f"another transaction{by} changed {named} of table {store.name}, and this one has read what that changes",
+        f"another transaction{by} changed {named} of table {store.name}, which affects data that this transaction has read",
         hint="Run the transaction again.",
         table=store.name,
         key=named,
@@ -123,7 +123,7 @@ def missing_table_conflict(name: str) -> ConflictError:
 def altered_table_conflict(name: str) -> ConflictError:
     """The table was made anew after a transaction's snapshot, whose rows it does not have."""
     return ConflictError(
-        f"table {name} was altered by another transaction after this one's snapshot",
+        f"table {name} was altered by another transaction after this transaction's snapshot",
         hint="Run the transaction again.",
         table=name,
     )

@@ -157,7 +157,7 @@ class Reference:
         """A row that the transaction's action did not see refers to what it removed."""
         named = self._text(self.key.columns, value)
         return ConflictError(
-            f'another transaction added a row with {named} to table "{self.child.name}", which refers to what this one removed',
+            f'another transaction added a row with {named} to table "{self.child.name}", which references a row that this transaction removed',
             hint="Run the transaction again.",
             table=self.child.name,
             key=named,
@@ -232,7 +232,7 @@ def _reference(
             f'foreign key constraint "{key.name}" of {child_table.kind.value} table "{child_table.name}" cannot refer to '
             f'{parent_table.kind.value} table "{parent_table.name}"',
             sqlstate=INVALID_FOREIGN_KEY,
-            hint="Both tables must be of one kind: rows of the one may be on other nodes than rows of the other.",
+            hint="Both tables must be of the same kind, so that their rows are on the same nodes.",
         )
     child_positions = child_table.column_positions(key.columns)
     parent_positions = parent_table.column_positions(key.parent_columns)

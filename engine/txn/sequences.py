@@ -63,7 +63,7 @@ class Detached:
 
 def _no_values() -> OperationalError:
     return OperationalError(
-        "a detached node gets no more values of a sequence: all nodes must agree on them",
+        "a detached node cannot allocate sequence values, because all nodes must agree on them",
         sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE,
         hint="attach first",
     )

@@ -71,7 +71,7 @@ class WriteSet:
             position, _, read_set = unpacked
             return WriteSet(_number(position), tables, tuple(map(reads_from_wire, read_set)))
         except (TypeError, ValueError, IndexError, KeyError, OverflowError) as problem:
-            raise ProtocolError(f"these bytes are no write set: {problem}") from problem
+            raise ProtocolError(f"invalid write set: {problem}") from problem
 
 
 _ROWS: Final = frozenset({tuple, type(None)})
@@ -88,7 +88,7 @@ def rows_by_key(keys: Any, rows: Any) -> dict[Key, Row | None]:
     if is_one and type(rows[0]) is tuple:  # most often
         return {keys[0]: rows[0]}
     if not _ROWS.issuperset(map(type, rows)):
-        raise ProtocolError("these bytes are no write set: a row is no array")
+        raise ProtocolError("invalid write set: a row is not an array")
     return dict(zip(keys, rows, strict=True))
 
 

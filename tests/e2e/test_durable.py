@@ -163,4 +163,4 @@ def test_a_folder_that_may_not_be_written() -> None:
     new = folder.with_name("new")
     for line, path, wanted in zip(said, (folder / "lock", new), (folder, new), strict=True):
         assert line.startswith(f"58030 {path}: Permission denied")
-        assert f"is kept in {wanted}, which has to be a folder" in line
+        assert f"data directory {wanted} must be a directory" in line

@@ -105,7 +105,7 @@ class Notebook:
             try:
                 connection.cursor().execute(what)
             except exdbsql.ConflictError as error:
-                if "since the two last met" in str(error):
+                if "since their last exchange" in str(error):
                     self.record["surprises"].append(f"{what} at node {self.node}: {error}")
                 raise
 

@@ -97,11 +97,11 @@ def test_verdicts_are_equal_and_constraints_hold(machine, seeds):
 @pytest.mark.parametrize(
     ("machine", "rule", "result", "says"),
     [
-        (Emails, "engine.constraints._concurrent_violation", None, "registered twice"),
-        (Emails, "engine.replicated_state._adopt_memory", None, "differ"),
-        (Orphans, "engine.certification.reference_violation", None, "a new orphan"),
-        (Orphans, "engine.ddl_commits.links_to_recheck", NO_LINKS, "a new orphan"),
-        (Orphans, "engine.definitions.validate_rows", None, "validated key"),
+        (Emails, "engine.txn.constraints._concurrent_violation", None, "registered twice"),
+        (Emails, "engine.replication.replicated_state._install_history", None, "differ"),
+        (Orphans, "engine.txn.certification.reference_violation", None, "a new orphan"),
+        (Orphans, "engine.ddl.ddl_commits.links_to_recheck", NO_LINKS, "a new orphan"),
+        (Orphans, "engine.ddl.definitions.validate_rows", None, "validated key"),
     ],
 )
 def test_a_broken_rule_is_found(monkeypatch, machine, rule, result, says):

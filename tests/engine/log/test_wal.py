@@ -170,7 +170,7 @@ def test_damage_elsewhere_is_refused_by_name(folder: Path) -> None:
         read(copy)
     copy = crashed(folder)
     (copy / checkpoint.name).write_bytes(b"something else altogether")
-    with pytest.raises(OperationalError, match="no file of format"):
+    with pytest.raises(OperationalError, match="not an exdbsql file of format"):
         read(copy)
     log.close()
 
@@ -241,7 +241,7 @@ def test_a_file_in_the_place_of_a_folder_is_named(tmp_path: Path) -> None:
     for folder in (in_the_way, in_the_way / "node-0"):
         with pytest.raises(OperationalError) as caught:
             WriteAheadLog(folder)
-        assert caught.value.message == f"{in_the_way}: this is no folder"
+        assert caught.value.message == f"{in_the_way}: not a directory"
         assert str(folder) in str(caught.value.hint)
 
 
@@ -287,7 +287,7 @@ def test_a_file_that_is_removed_takes_no_more(folder: Path) -> None:
     folder.mkdir()
     path.write_bytes(b"of somebody else")
     for _ in range(2):
-        with pytest.raises(OperationalError, match="was removed while the database is open") as caught:
+        with pytest.raises(OperationalError, match="was removed while the database was open") as caught:
             log.append(b"would be gone")
         assert caught.value.sqlstate == "58030"
     with pytest.raises(OperationalError, match="was removed"):

@@ -146,7 +146,7 @@ def test_a_unique_value_taken_at_the_target_refuses_the_operation() -> None:
     with pytest.raises(IntegrityError) as caught:
         ship(["u"], a, b)
     assert caught.value.constraint == "u_code_key"
-    assert "change one of them" in (caught.value.hint or "")
+    assert "Change one of the rows" in (caught.value.hint or "")
 
 
 def test_between_prepare_and_verdict_keys_and_values_are_set_aside() -> None:

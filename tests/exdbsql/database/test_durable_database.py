@@ -343,7 +343,7 @@ def test_a_program_may_say_what_it_believes_that_the_definitions_are(folder: Pat
     )
     storage = Storage.open(folder, made_from)
     storage.close()
-    with pytest.raises(ProgrammingError, match="other definitions") as caught:
+    with pytest.raises(ProgrammingError, match="differ from the given schema") as caught:
         Storage.open(folder, other)
     assert caught.value.sqlstate == "42P15" and "t" in (caught.value.detail or "")
     with opened(folder) as database, database.connect() as con:

@@ -62,7 +62,7 @@ def test_a_write_past_the_limit_is_refused(db, kind, way, type_name):
     con = connected(db)
     con.execute(f"CREATE {kind} TABLE t (id integer PRIMARY KEY, v {type_name})")
     con.execute("INSERT INTO t SELECT generate_series(1, 50)")
-    with pytest.raises(exdbsql.OperationalError, match="passes the limit"):
+    with pytest.raises(exdbsql.OperationalError, match="exceeds the limit"):
         write(con, way, type_name)
     assert con.execute("SELECT * FROM t ORDER BY id").fetchall() == [(n, None) for n in range(1, 51)]
     con.execute("UPDATE t SET v = ? WHERE id = 1", (VALUES[type_name],))
@@ -77,7 +77,7 @@ def test_a_stored_database_over_its_limit_opens_and_shrinks(tmp_path):
     with open_durable("stored", schema, None, tmp_path, LIMIT, True) as db:
         con = connected(db)
         assert con.execute("SELECT count(v) FROM t").fetchall() == [(50,)]
-        with pytest.raises(exdbsql.OperationalError, match="passes the limit"):
+        with pytest.raises(exdbsql.OperationalError, match="exceeds the limit"):
             con.execute("INSERT INTO t VALUES (1, '1')")
         con.execute("DELETE FROM t WHERE id = 100")
         con.execute("ALTER TABLE t DROP v")
@@ -87,7 +87,7 @@ def test_a_stored_database_over_its_limit_opens_and_shrinks(tmp_path):
 def test_ddl_is_checked_before_the_cluster_log_and_never_when_applied(db):
     connected(db).execute("CREATE TABLE t AS SELECT generate_series(1, 50) AS id")
     (statement,) = parse_ddl(f"ALTER TABLE t ADD v jsonb DEFAULT '{VALUES['jsonb']}'")
-    with pytest.raises(exdbsql.OperationalError, match="passes the limit"):
+    with pytest.raises(exdbsql.OperationalError, match="exceeds the limit"):
         db.engine.check_ddl_growth(statement)
     assert db.engine.apply_ddl(1, [statement]) is None
     assert db.engine.memory_used > LIMIT
