@@ -1,8 +1,7 @@
-"""The database: its dictionary, its tables, and the one place where a version is published.
+"""The database engine: local commits, two-phase commits through the replicated log, and DDL.
 
-Everything that changes committed rows comes through `publish`, under the commit lock: local commits, write sets from the log, rows that an
-exchange of DISTRIBUTED tables brings, the state that a joining node receives. `head`, the pair (version, log position), is
-replaced as one value, so that a snapshot knows which position of the log it saw. A database alone never moves the position.
+`Database` joins transactions, DDL execution and replication. Its base class in :mod:`exdbsql.engine.txn.state` holds
+the tables and publishes versions.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -50,10 +49,10 @@ class Database(EngineState):
     # Cluster membership
 
     def enter_cluster(self, node_id: int, incarnation: int) -> None:
-        """From now on commits to replicated tables go through the log, and dots and row ids carry this node's identity.
+        """Route replicated commits through the log, and put this node's identity in dots and row ids.
 
-        `incarnation` tells this life of the node from its former ones: a diskless node that comes back has lost its
-        DISTRIBUTED rows, so its old dots must not be taken for new ones, nor new ones for old (R10).
+        A restarted diskless node has lost its DISTRIBUTED rows. `incarnation` separates its new dots from its old ones
+        (R10).
         """
         with self.commit_lock:
             self.node_id = node_id
@@ -62,11 +61,11 @@ class Database(EngineState):
             self.row_ids.enter_cluster(node_id)
 
     def leave_cluster(self) -> None:
-        """Commits to replicated tables are local again, and free."""
+        """Commit replicated tables locally from now on."""
         self.in_cluster = False
 
     def return_to_cluster(self) -> None:
-        """They go through the log again. The node lives on: its dots and row ids keep their identity."""
+        """Resume committing through the log, with the same identity in dots and row ids."""
         with self.commit_lock:
             self.in_cluster = True
 
@@ -113,13 +112,13 @@ class Database(EngineState):
     def prepare_commit(
         self, transaction: Transaction, announce: Callable[[PreparedCommit], None] | None = None
     ) -> PreparedCommit:
-        """The first of two steps of a commit through the log; the transaction ends, the commit is pending.
+        """Validate and end a transaction, and return its pending commit for the replicated log.
 
-        An outcome has to follow: ``apply_write_set`` with what this returns, or ``abort_prepared``.
+        The caller must pass the result to `apply_write_set` or `abort_prepared`.
 
         Args:
             transaction: what to commit.
-            announce: called with the prepared commit before anything is set aside, so that an interrupt on the way back
+            announce: called with the prepared commit before anything is reserved, so that an interrupt on the way back
                 cannot lose it.
 
         Raises:
@@ -136,8 +135,8 @@ class Database(EngineState):
         changes = commits.changes_of(transaction)
         replicated, local = commits.split_by_kind(changes)
         if isinstance(transaction, SerializableTransaction):
-            guarded = write_set_of(replicated, transaction.position, serialize_reads(transaction.reads))
-            prepared = PreparedCommit(guarded, local, local_part(transaction.reads))
+            write_set = write_set_of(replicated, transaction.position, serialize_reads(transaction.reads))
+            prepared = PreparedCommit(write_set, local, local_part(transaction.reads))
         else:
             prepared = PreparedCommit(write_set_of(replicated, transaction.position), local)
         if announce is not None:
@@ -161,7 +160,7 @@ class Database(EngineState):
     def _prepare_one_row(
         self, transaction: SingleChange, announce: Callable[[PreparedCommit], None] | None
     ) -> PreparedCommit:
-        """The same for a change of one row of a replicated table: it sets nothing aside."""
+        """The same for a change of one row of a replicated table: it reserves nothing."""
         change: tuple[Any, ...] = transaction.single
         store: TableStore
         _, _, store, key, _, after = change
@@ -187,16 +186,13 @@ class Database(EngineState):
         return prepared
 
     def abort_prepared(self, prepared: PreparedCommit) -> None:
-        """The pending commit is surely not committed: give back what it has set aside. Harmless after an outcome."""
+        """Release the reservations of an aborted commit. Does nothing if its outcome was already applied."""
         with self.commit_lock:
             self.close_prepared(prepared)
         self._prune_if_wanted()
 
     def commit_prepared_locally(self, prepared: PreparedCommit) -> None:
-        """The pending commit is committed, and its replicated part is here already: publish the rest of it.
-
-        For a node that learns the outcome not from the entry but from another node's state, which it took over.
-        """
+        """Publish the node-local writes of a commit whose replicated writes arrived in a snapshot."""
         with self.commit_lock:
             if prepared.is_open:
                 changes = node_local_writes(prepared, self.dictionary, self.tables_by_id)
@@ -214,10 +210,11 @@ class Database(EngineState):
             position: of the entry; above every position applied before.
             origin_node: where the transaction ran; named to those that lose against it.
             write_set: what it changed.
-            prepared: on the node where it ran, what ``prepare_commit`` gave: its LOCAL and DISTRIBUTED part commits with it.
+            prepared: on the node where it ran, what ``prepare_commit`` gave: its LOCAL and DISTRIBUTED part commits
+                with it.
 
         Returns:
-            None where it committed; else the error, a ConflictError or IntegrityError, which is the same on every node.
+            None if it committed; else the error, a ConflictError or IntegrityError, which is the same on every node.
         """
         with self.commit_lock:
             self._require_later(position)
@@ -233,7 +230,7 @@ class Database(EngineState):
     def _apply_one_row(
         self, position: int, origin_node: int, write_set: WriteSet, prepared: PreparedCommit | None
     ) -> bool:
-        """The short form, where it may be taken; whether it was."""
+        """Try the single-row fast path and return whether it applied."""
         snapshot_position, tables = write_set.snapshot_position, write_set.tables
         if len(tables) != 1 or write_set.read_set or not position - WINDOW <= snapshot_position < position:
             return False
@@ -288,7 +285,7 @@ class Database(EngineState):
         drop_temporary(transaction)
 
     def execute_ddl(self, statement: DdlStatement, text: str = "") -> None:
-        """Run one DDL statement here alone.
+        """Execute one DDL statement without replication.
 
         Args:
             statement: what to do.
@@ -314,7 +311,7 @@ class Database(EngineState):
         self._prune_if_wanted()
 
     def apply_ddl(self, position: int, statements: Iterable[DdlStatement]) -> Error | None:
-        """Run DDL from the log, all statements or none; the error, the same on every node, where it is void."""
+        """Apply DDL from the log atomically. Return None, or the error that aborts it on every node."""
         with self.commit_lock:
             self._require_later(position)
             self.certification.advance(position)
@@ -352,7 +349,7 @@ class Database(EngineState):
     # Sequences
 
     def apply_sequence_take(self, position: int, sequence_id: int, number: int) -> range | Error:
-        """An entry of the log: a node takes values. These, or why there are none, the same on every node."""
+        """Apply a log entry that allocates sequence values. Return the values or a deterministic error."""
         with self.commit_lock:
             self._require_later(position)
             self.certification.advance(position)
@@ -366,7 +363,7 @@ class Database(EngineState):
         return ProgrammingError(f"sequence number {sequence_id} does not exist", sqlstate=UNDEFINED_TABLE)
 
     def apply_sequence_set(self, position: int, sequence_id: int, upcoming: int) -> None:
-        """An entry of the log: a sequence goes on from `upcoming`."""
+        """Apply a log entry that sets the next value of a sequence."""
         with self.commit_lock:
             self._require_later(position)
             self.certification.advance(position)
@@ -378,7 +375,9 @@ class Database(EngineState):
         return replicated_state.export_replicated(self, max_rows, max_bytes)
 
     def import_replicated(self, chunks: Iterable[bytes], committed: Iterable[PreparedCommit] = ()) -> None:
-        """Take over another node's replicated state; :func:`exdbsql.engine.replication.replicated_state.import_replicated`."""
+        """Take over another node's replicated state;
+        :func:`exdbsql.engine.replication.replicated_state.import_replicated`.
+        """
         replicated_state.import_replicated(self, chunks, committed)
 
     def stats(self) -> dict[str, Any]:

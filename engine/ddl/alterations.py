@@ -1,13 +1,12 @@
-"""What ALTER TABLE does to rows: a function from the old row to the new one.
+"""Builds the functions that convert rows for ALTER TABLE.
 
-A statement of several actions is taken apart, so that each step has a definition before and one after, and rows are moved by the
-positions of columns between them. New values come from expressions: the default of a new column, USING of another type, generated
-columns. They are compiled by the query layer (:mod:`exdbsql.engine.query.definitions.row_functions`), imported when one is wanted.
+A statement is split into single actions. Each maps columns by position from one definition to the next. Compiled
+defaults, USING expressions and generated columns supply new values.
 
-The same statement is run over rows more than once: by the transaction for itself, and at the commit, in a cluster on every
-node, and when a durable database starts. So a value may depend on nothing but the row (R2); of a default or USING that gives something else each
-time the transaction makes writes of its own (:mod:`exdbsql.engine.ddl.new_columns`). For the same reason a CHECK that asks the clock
-(``expires > now()``) is not asked again about rows that are there: it was true when they came.
+A statement runs several times: in its transaction, at commit on every node, and during recovery. Its values must
+therefore depend only on the row (R2). Volatile defaults and USING expressions become ordinary writes
+(:mod:`exdbsql.engine.ddl.new_columns`). For the same reason, a volatile CHECK such as ``expires > now()`` is not
+re-evaluated on existing rows.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -34,7 +33,9 @@ _NO_TABLES: Final[dict[str, TableStore]] = {}
 
 
 def single_steps(before: Dictionary, statement: DdlStatement) -> Iterator[tuple[DdlStatement, Dictionary]]:
-    """The statement, taken apart into single actions, each with the dictionary that it makes; none where it does nothing."""
+    """The statement, taken apart into single actions, each with the dictionary that it makes; none where it does
+    nothing.
+    """
     if not isinstance(statement, AlterTable) or len(statement.actions) < 2:
         made = before.with_ddl(statement)
         if made is not before:
@@ -52,10 +53,10 @@ def single_steps(before: Dictionary, statement: DdlStatement) -> Iterator[tuple[
 def row_change(
     statement: DdlStatement, before: Dictionary, old: Table, made: Dictionary, new: Table, transaction: object = None
 ) -> RowChange:
-    """The function that makes rows of `new` of rows of `old`, and refuses what `new` does not allow.
+    """Return a function that converts rows of `old` to `new` and validates them.
 
-    It raises IntegrityError 23502 and 23514, and DataError where a value does not convert or an expression fails.
-    `transaction`: whom expressions may ask, where it is one that computes the rows.
+    The function raises IntegrityError (23502, 23514), or DataError if a conversion or expression fails. Expressions can
+    use `transaction`, if one computes the rows.
     """
     change = _row_change(statement, before, old, made, new, transaction)
     if transaction is None:  # every node computes the rows for itself
@@ -72,7 +73,7 @@ def _accepted(made: Dictionary, new: Table) -> RowChange:
 
 
 def check_now(old: Table, made: Dictionary, new: Table, rows: Callable[[], Iterable[Row]], transaction: object) -> None:
-    """Ask new CHECKs whose answer is another one at another time about the rows that a transaction sees.
+    """Evaluate new volatile CHECK constraints on the rows that a transaction sees.
 
     Raises:
         IntegrityError: 23514.
@@ -110,7 +111,9 @@ def _row_change(
 
 
 def _relabelling(old: Table, new: Table, renamed: Mapping[str, str]) -> RowChange:
-    """The function that gives the values of enum types their places in the new form of these, under the names that labels have now."""
+    """The function that gives the values of enum types their places in the new form of these, under the names that
+    labels have now.
+    """
     changed = {at: c.type for at, c in enumerate(new.columns) if c.type != old.columns[at].type}
 
     def value(sql_type: SqlType, one: Any) -> Any:
@@ -124,7 +127,7 @@ def _relabelling(old: Table, new: Table, renamed: Mapping[str, str]) -> RowChang
 
 
 def _parts(statement: DdlStatement, old: Table, new: Table) -> list[tuple[str | int, SqlType]] | None:
-    """Where the values of the new columns come from; None where the old ones stay as they are."""
+    """Where the values of the new columns come from; None if the old ones stay as they are."""
     action = statement.actions[0] if isinstance(statement, AlterTable) else None
     if isinstance(action, SetType):
         using = {action.name: action.using}
@@ -137,7 +140,9 @@ def _parts(statement: DdlStatement, old: Table, new: Table) -> list[tuple[str | 
 
 
 def with_types_of(new: Table, old: Table) -> Table:
-    """The table `old`, whose columns have the enum types that those of `new` have, where these only got further labels."""
+    """The table `old`, whose columns have the enum types that those of `new` have, where these only got further
+    labels.
+    """
 
     def now(column: Column) -> Column:
         there = new.column(column.name).type if new.has_column(column.name) else column.type
@@ -149,7 +154,7 @@ def with_types_of(new: Table, old: Table) -> Table:
 
 
 def change_by_names(before: Dictionary, old: Table, made: Dictionary, new: Table) -> RowChange:
-    """The function that makes rows of `new` of rows of `old`, which keep the values of the columns that both have; as `row_change`."""
+    """Like `row_change`, but match the columns by name."""
     parts = [
         (old.column_index(c.name) if old.has_column(c.name) else _first_value(c.default), c.type) for c in new.columns
     ]
@@ -167,7 +172,8 @@ def _first_value(default: str | None) -> str:
 
 
 def check_first_values(before: Dictionary, old: Table, made: Dictionary, new: Table) -> None:
-    """Find out whether the defaults of added columns can be computed and fit, although there may be no row that gets them.
+    """Find out whether the defaults of added columns can be computed and fit, although there may be no row that gets
+    them.
 
     Where each node has other rows, the outcome must not depend on whether it has any (R2).
 
@@ -192,7 +198,7 @@ def check_first_values(before: Dictionary, old: Table, made: Dictionary, new: Ta
 
 
 def check_expressions(before: Dictionary, made: Dictionary) -> None:
-    """Refuse expressions and views that cannot be bound, and a generated column or index whose values would be others each time.
+    """Reject expressions and views that cannot be bound, and volatile generated columns or indexes.
 
     Raises:
         ProgrammingError: 42P17; what binding finds.

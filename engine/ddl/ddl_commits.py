@@ -1,11 +1,10 @@
-"""Commits of transactions that have executed DDL: definitions and rows take effect together, or not at all.
+"""Atomic commit of transactions that contain DDL.
 
-The statements are run again over the definitions that are in force at the commit, here or at its place in the log; then the rows are
-checked against the tables that this makes, which nobody sees yet; and only when nothing can fail any more all of it is published.
+The statements are re-executed against the definitions current at the commit or its log position. The rows are validated
+against the resulting tables. Nothing is published until all checks have passed.
 
-Rows name their table by its id. An id that the transaction's own statements gave means the same at the commit only where
-the statements run over the dictionary that they were run over before. So a transaction with rows is void if another one
-has changed the definitions meanwhile; one that has nothing but DDL is not, if its statements still fit.
+Rows identify tables by id, and new ids are reproducible only from the same starting dictionary. Concurrent DDL
+therefore aborts a transaction that also wrote rows. A DDL-only transaction commits if its statements are still valid.
 """
 
 import contextlib
@@ -46,7 +45,7 @@ if TYPE_CHECKING:
 
 
 def fingerprint(dictionary: Dictionary) -> str:
-    """Equal where the same statements make the same of two dictionaries, ids included."""
+    """Return a value that is equal for dictionaries on which DDL has identical results, including ids."""
     ids = sorted([(table.id, table.name) for table in dictionary.tables.values()])
     ids += sorted([(sequence.id, sequence.name) for sequence in dictionary.sequences.values()])
     return hashlib.sha256(repr((dictionary.digest(), dictionary.next_table_id, ids)).encode()).hexdigest()
@@ -82,7 +81,9 @@ def commit_with_ddl(database: "EngineState", transaction: Transaction, catalog: 
 def _finish(
     database: "EngineState", schema_change: SchemaChange, placed: Changes, dots: list[StoreDots], version: int
 ) -> None:
-    """An interrupt came between what belongs together; `version` is that of the definitions, or -1 where they are not in force."""
+    """An interrupt came between what belongs together; `version` is that of the definitions, or -1 where they are
+    not in force.
+    """
     finish_definitions(database, schema_change)
     while version in (-1, database.head[0]):
         version = database.head[0]
@@ -124,18 +125,18 @@ def prepare_with_ddl(
 def prepare_with_ddl_again(
     database: "EngineState", texts: Sequence[str], written: Mapping[int, Mapping[Key, Row | None]]
 ) -> PreparedCommit | None:
-    """What `prepare_with_ddl` has set aside, in the next life of a durable node; called under the commit lock.
+    """Restore the reservations of `prepare_with_ddl` after a restart. The caller holds the commit lock.
 
-    The statements are not run, for whether rows fit them is the log's to say. So the tables that they change stand here without their rows,
-    as the place for those that the transaction has written.
+    Certification decides whether the rows fit, so the statements are not run on them. Empty placeholder tables receive
+    the transaction's writes.
 
     Args:
         database: where the outcome is still to come.
         texts: the statements.
-        written: by the id of a table, what the transaction has changed of own tables.
+        written: by the id of a table, what the transaction has changed of node-local tables.
 
     Returns:
-        None where the statements do not fit the dictionary: it is another one since, and the commit is void.
+        None if the statements do not fit the dictionary: it is another one since, and the commit is aborted.
     """
     made = database.dictionary
     try:
@@ -214,7 +215,7 @@ def _check_origin(store: TableStore, writes: Mapping[object, object], catalog: P
 
 
 def _placed(changes: Changes, schema_change: SchemaChange) -> Changes:
-    """The changes, in the tables that are there after the schema_change; temporary tables are none of its."""
+    """The changes, in the tables that are there after the schema change, which excludes temporary tables."""
     return [
         (schema_change.stores.get(store.definition.id, store), writes)
         for store, writes in changes
@@ -228,7 +229,7 @@ def definitions_conflict() -> ConflictError:
 
 
 def public_reads(catalog: PrivateCatalog, reads: ReadSet) -> ReadSet:
-    """What was read, of tables that others know: reading a copy is reading the whole table that it was made from."""
+    """Map reads to the shared tables. Reading a private copy counts as scanning its original."""
     public: ReadSet = {}
     for store, read in reads.items():
         origin = catalog.copied.get(store)
@@ -241,7 +242,7 @@ def public_reads(catalog: PrivateCatalog, reads: ReadSet) -> ReadSet:
 
 
 @dataclass(slots=True)
-class _WorkedOut:
+class _PreparedTables:
     """What certification looks at: the tables as they would be."""
 
     tables_by_id: dict[int, TableStore]
@@ -262,7 +263,7 @@ def apply_with_ddl(
     """Certify and apply an entry of definitions and rows; called under the commit lock (R2).
 
     Returns:
-        None where it committed; else the error, the same on every node.
+        None if it committed; else the error, the same on every node.
     """
     outcome, schema_change = _outcome(database, position, base, statements, write_set)
     changes: Changes = []
@@ -301,8 +302,8 @@ def _outcome(
         database.tables_by_id,
         lambda store: any(changed_at > rows.snapshot_position for changed_at, _ in store.touched.values()),
     )
-    worked_out = _WorkedOut(schema_change.stores, database.certification, links)
-    return certify(worked_out, position, rows), schema_change
+    prepared_tables = _PreparedTables(schema_change.stores, database.certification, links)
+    return certify(prepared_tables, position, rows), schema_change
 
 
 def _certify_read_set(

@@ -1,4 +1,4 @@
-"""What a change of a table's definition means for its rows: whether it is made anew, and what no cluster can decide alike."""
+"""Classifies table changes: whether they need a rebuild, and whether all nodes would reach the same outcome."""
 
 from collections.abc import Iterable
 from dataclasses import replace
@@ -18,13 +18,17 @@ def needs_rebuild(before: Table, after: Table) -> bool:
 
 
 def _layout(table: Table) -> object:
-    """What the rows and the indexes over them are made by, beside types: a column that may be NULL is ordered otherwise."""
+    """What the rows and the indexes over them are made by, beside types: a column that may be NULL is ordered
+    otherwise.
+    """
     columns = [(column.name, column.not_null, column.generated) for column in table.columns]
     return table.kind, columns, table.primary_key
 
 
 def _continues(old: SqlType, new: SqlType) -> bool:
-    """Whether values of one enum type (or arrays of it) are, as they stand, values of another: it has the same labels, and perhaps more behind them."""
+    """Whether values of one enum type (or arrays of it) are, as they stand, values of another: it has the same
+    labels, and perhaps more behind them.
+    """
     if old.element is not None and new.element is not None:
         return _continues(old.element, new.element)
     labels = old.labels
@@ -55,7 +59,7 @@ def _adds_generated(before: Table, after: Table) -> bool:
 
 
 def only_renames(step: DdlStatement) -> bool:
-    """Whether a single action gives something another name: rows that fitted fit, so there is nothing for them to decide about."""
+    """Whether an action only renames something, and so needs no row validation."""
     return isinstance(step, AlterTable) and all(
         isinstance(action, RenameColumn | RenameConstraint | RenameTable) for action in step.actions
     )
@@ -64,7 +68,7 @@ def only_renames(step: DdlStatement) -> bool:
 def refuse_by_rows(
     before: Table, after: Table, indexes_before: Iterable[IndexDef], indexes_after: Iterable[IndexDef]
 ) -> None:
-    """Refuse for a table that has rows of its own on each node what its rows decide about."""
+    """Reject a change whose outcome depends on node-local rows."""
     unique_before = {*before.unique_keys, *(index for index in indexes_before if index.unique)}
     unique_after = {*after.unique_keys, *(index for index in indexes_after if index.unique)}
     what = None

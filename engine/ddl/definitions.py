@@ -1,12 +1,10 @@
-"""Putting definitions into force: which tables and indexes are made, kept, made anew and dropped.
+"""Applies schema changes by creating, rebuilding and dropping tables and indexes.
 
-All DDL takes this one way, in two steps. `prepare_schema_change` runs the statements one after another over the dictionary and the tables that
-are there, and does everything that can fail (a unique index over duplicates, rows that break a new constraint) without touching
-anything that somebody sees. `install_schema_change` replaces what is there, which cannot fail. Transactions that run meanwhile keep
-reading the tables and indexes that they hold; one that wrote to a table which was dropped or made anew loses at commit.
+All DDL has two phases. `prepare_schema_change` does everything that can fail, such as building a unique index, without
+visible effects. `install_schema_change` publishes the result and cannot fail. Concurrent transactions keep reading the
+tables and indexes that they hold. One that wrote to a dropped or rebuilt table fails at commit.
 
-A table stays the same object where its rows stay as they are and no row could break the new definition; otherwise it is made anew
-(:mod:`exdbsql.engine.txn.rebuilds`).
+A table is rebuilt (:mod:`exdbsql.engine.txn.rebuilds`) only if its rows change or could violate the new definition.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
@@ -36,14 +34,14 @@ NOTHING_WRITTEN: Final[Mapping[int, Collection[Key]]] = {}
 
 
 class ReservationHolder(Protocol):
-    """Who has set rows aside until an outcome: a prepared commit or exchange."""
+    """A prepared commit or exchange that holds reservations."""
 
     def move(self, old: TableStore, anew: TableStore, change: RowChange | None) -> None:
-        """Another table takes the place of one of its."""
+        """Move the pending writes from an altered table to its replacement, converting the rows."""
 
 
 class SchemaOwner(Protocol):
-    """What this module changes of a database."""
+    """The database state that a schema change updates."""
 
     dictionary: Dictionary
     tables: dict[str, TableStore]
@@ -61,14 +59,14 @@ class SchemaOwner(Protocol):
 
 @dataclass(slots=True)
 class SchemaChange:
-    """Definitions that are worked out and not in force yet.
+    """A schema change that is prepared but not installed.
 
     Attributes:
-        made: the dictionary.
+        made: the new dictionary.
         stores: its tables by id.
-        indexes: for tables that stay, the indexes that they will have.
-        restarted: by the id of a sequence, where it goes on.
-        rebuilt_tables: tables whose place others take, with these and the change of their rows (None: they stay as they are).
+        indexes: the new index sets of retained tables.
+        restarted: the next values of restarted sequences, by id.
+        rebuilt_tables: the replaced tables, with their replacements and row conversions (None for unchanged rows).
     """
 
     made: Dictionary
@@ -93,12 +91,11 @@ class SchemaChange:
 
 
 def adopt(database: SchemaOwner, made: Dictionary, *, rows: Callable[[], None] | None = None) -> None:
-    """Put the dictionary `made` into force as a whole; call it under the commit lock.
+    """Install the dictionary `made` as a whole. The caller holds the commit lock.
 
-    `rows` says that `made` is another node's, and publishes its replicated rows as the next version. LOCAL and DISTRIBUTED tables keep
-    their rows (:mod:`exdbsql.engine.ddl.node_local_rows`), and replicated ones with other definitions or indexes begin empty. Nobody
-    sees them so: no statement is planned over the new definitions before their rows are there, nor does an older snapshot
-    read them.
+    If `rows` is given, `made` comes from another node, and `rows` publishes its replicated rows as the next version.
+    LOCAL and DISTRIBUTED tables keep their rows (:mod:`exdbsql.engine.ddl.node_local_rows`). Replicated tables with
+    changed definitions or indexes start empty, but no plan or older snapshot can see them before they are filled.
     """
     if made is database.dictionary:
         return
@@ -149,13 +146,13 @@ def prepare_schema_change(
     written: Mapping[int, Collection[Key]] = NOTHING_WRITTEN,
     in_log: bool = False,
 ) -> SchemaChange:
-    """Run DDL over the definitions in force, all statements or none.
+    """Prepare DDL statements against the current definitions, atomically.
 
     Args:
         database: nothing of it is changed.
         statements: in order.
-        written: by the id of a table the keys of the rows that the same commit changes: if the table changes at all it is made
-            anew, so that these rows can be checked against what it will be.
+        written: by the id of a table the keys of the rows that the same commit changes: if the table changes at all it
+            is made anew, so that these rows can be checked against what it will be.
         in_log: refuse what could end differently on different nodes (R2).
 
     Raises:
@@ -174,7 +171,7 @@ def prepare_schema_change(
 
 
 def _check_new_references(database: SchemaOwner, schema_change: SchemaChange) -> None:
-    """Rows that are there must fulfil the foreign keys of tables that were made anew."""
+    """Rows that are there must fulfil the foreign keys of tables that were rebuilt."""
     there = set(database.tables.values())
     for child, references in schema_change.links.outgoing.items():
         if child not in there:
@@ -260,7 +257,7 @@ def _new_store(database: SchemaOwner, table: Table) -> TableStore:
 def install_schema_change(
     database: SchemaOwner, schema_change: SchemaChange, rows: Callable[[], None] | None = None
 ) -> None:
-    """Make the definitions those of the database; call it under the commit lock. `rows` publishes a version that belongs to them."""
+    """Install a prepared change under the commit lock. `rows` publishes the accompanying row version."""
     if schema_change.made is database.dictionary:
         return
     database.in_force = None
@@ -273,9 +270,7 @@ def install_schema_change(
 
 
 def finish_definitions(database: SchemaOwner, schema_change: SchemaChange) -> None:
-    """An interrupt came while definitions were put into force, which others rely on by now: bring that to its end, under the
-    commit lock. Further interrupts meanwhile only start this again.
-    """
+    """Complete an interrupted installation under the commit lock, retrying after further interrupts."""
     while database.dictionary is not schema_change.made or database.in_force is None:
         try:
             database.in_force = None
@@ -326,8 +321,8 @@ def _replace(database: SchemaOwner, schema_change: SchemaChange, *, advances: bo
 def _move_what_is_set_aside(old: TableStore, anew: TableStore, change: RowChange | None) -> None:
     """What waits for its outcome is going to be written to the new table, in its new form.
 
-    That cannot fail: only LOCAL and DISTRIBUTED tables have such rows, and no ALTER of theirs is taken that rows may not fit
-    (`definition_changes.refuse_by_rows`).
+    That cannot fail: only LOCAL and DISTRIBUTED tables have such rows, and no ALTER of theirs is taken that rows may
+    not fit (`definition_changes.refuse_by_rows`).
     """
     if anew.reserved is old.reserved:
         holders: dict[ReservationHolder, None] = dict.fromkeys(old.reserved.keys.values())  # type: ignore[arg-type]  # all are
@@ -358,7 +353,8 @@ def _indexes_for(
 ) -> dict[str, Index]:
     """The indexes of constraints, and those that the dictionary lists; made where they are not there yet.
 
-    Where other nodes have other rows, none may fail by its rows (R2): one for which an expression fails stays out of the index.
+    Where other nodes have other rows, none may fail by its rows (R2): one for which an expression fails stays out of
+    the index.
     """
     there = {**store.indexes, **known}
     indexes: dict[str, Index] = {}

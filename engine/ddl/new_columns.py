@@ -1,11 +1,10 @@
-"""ALTER TABLE that gives rows values of their own: ADD COLUMN with a default that is another one each time (``gen_random_uuid()``, ``nextval``,
-an identity column), and TYPE ... USING where it computes such values, or leaves the type as it is and is an UPDATE in truth.
+"""ALTER TABLE actions whose values are computed once and committed as row writes.
 
-The transaction computes the values, once, and they are writes of its own from
-then on: they go to the commit, in a cluster to the log, as rows and not as a statement, so they are the same everywhere (R2). So such a
-statement is as large as the table; and one that meets rows which others have added meanwhile runs again.
+These are ADD COLUMN with a volatile default or an identity, and TYPE ... USING with a volatile expression or an
+unchanged type. The values are replicated as rows, so all nodes agree (R2). The write set is as large as the table, and
+a concurrent insert forces a retry.
 
-Rows of LOCAL and DISTRIBUTED tables are different on each node of a cluster, and nobody has them all: there it is refused.
+A cluster rejects these actions on LOCAL and DISTRIBUTED tables, because no node has all their rows.
 """
 
 import re
@@ -30,7 +29,7 @@ if TYPE_CHECKING:
 
 
 def volatile_column(statement: DdlStatement, made: Dictionary, new: Table) -> int | None:
-    """The position of a column that one step of ALTER TABLE adds, with a default that may be another one each time; else None."""
+    """Return the position of a column that this action adds with a volatile default, or None."""
     if not isinstance(statement, AlterTable) or statement.name != new.name:
         return None
     action = statement.actions[0]
@@ -51,7 +50,7 @@ def computes_values(statement: DdlStatement, before: Dictionary, old: Table) -> 
 
 
 def needs_transaction(statement: DdlStatement, dictionary: Dictionary) -> bool:
-    """Whether a statement may have to run as a transaction, alone too: it gives rows values of their own, or has a CHECK that asks the clock."""
+    """Whether a statement may need a transaction even in autocommit, for computed values or a volatile CHECK."""
     if not isinstance(statement, AlterTable):
         return False
     table = dictionary.tables.get(statement.name)
@@ -81,7 +80,7 @@ def _names_a_function(expression: str) -> bool:
 
 
 def refuse_at_commit(table: Table, *, rows_differ: bool, has_rows: bool) -> None:
-    """At its commit such a statement meets no rows but those that the transaction has given values.
+    """Reject the commit if the table may have rows for which the transaction computed no value.
 
     Args:
         table: with the new column.
@@ -112,7 +111,7 @@ def without_value(old: Table, new: Table, position: int) -> RowChange:
 
 
 def refuse_computed_key(statement: DdlStatement, old: Table) -> None:
-    """What is computed as by an UPDATE cannot be the key by which the rows are known meanwhile; NotSupportedError."""
+    """Raise NotSupportedError if USING recomputes a primary key column."""
     assert isinstance(statement, AlterTable)
     action = statement.actions[0]
     assert isinstance(action, SetType)
@@ -124,7 +123,7 @@ def refuse_computed_key(statement: DdlStatement, old: Table) -> None:
 
 
 def refuse_other_key(table: Table) -> None:
-    """The new column cannot be the key by which rows are known: their values have to be written under it."""
+    """Reject a new volatile column as the primary key, because its values are written by key."""
     raise NotSupportedError(
         f"adding a column with a volatile default as the primary key of table {table.name}, which has rows, "
         "is not supported",

@@ -1,18 +1,18 @@
-"""The rows of LOCAL and DISTRIBUTED tables where a node takes over another's definitions.
+"""Migrates LOCAL and DISTRIBUTED rows when a node installs another node's definitions.
 
-A node that was away so long that it gets a state in place of the log has missed ALTER TABLEs, and has rows that no other node has. It
-knows both definitions, not the statements between them. Columns are taken for the same by their names: added ones begin with their
-default, dropped ones go, as they did on the nodes that were there. That is certain unless a column that is gone and one that
-is new have the same type: one may be the other under a new name, whose values have to be kept. There, and where the key is another, the
-rows are given up, as if this process had begun anew: the others have what was shipped to them, and a file in the node's folder has them all
-(:class:`~exdbsql.replication.detachment.KeptTables`). Rows that refer to others go where these go.
+A node that catches up from a snapshot knows the old and new definitions, but not the DDL between them. Columns are
+matched by name. Added columns get their default, and dropped ones are removed.
 
-Tables are the same by their names; by their numbers only where the name is gone, because another cluster may have given them otherwise. But a DISTRIBUTED
-table with a number that had not been given yet was made since, and its changes are numbered from 1 again: who took it for the one that had its name
-would miss rows in every exchange (R10).
+If a dropped and an added column have the same type, the change might be a rename. In that case, or if the key changed,
+the rows are discarded, together with the rows that reference them. Other nodes keep what they received, and all the
+rows are exported to the node's data directory (:mod:`exdbsql.replication.discarded_rows`).
 
-Who gives up rows of a DISTRIBUTED table must not number its changes as before: others have seen those numbers, and would
-take new changes for old ones (R10). So the node gets another origin.
+Tables are matched by name. Ids are used only if the name is gone, because another cluster may assign different ids. A
+DISTRIBUTED table with a previously unassigned id is always new. Its counters restart at 1, so matching it by name would
+make exchanges miss rows (R10).
+
+A node that discards DISTRIBUTED rows takes a new origin. Otherwise, other nodes would mistake its new changes for ones
+they have seen (R10).
 """
 
 import hashlib
@@ -39,7 +39,7 @@ log = logging.getLogger("exdbsql.engine")
 def followed(
     store: "TableStore", before: Dictionary, table: Table, made: Dictionary, version: int
 ) -> "tuple[TableStore, RowChange | None] | None":
-    """A table of the new definition with the rows of `store`, and how they were changed; None where they cannot be kept.
+    """A table of the new definition with the rows of `store`, and how they were changed; None if they cannot be kept.
 
     It is `store` itself where the rows stay as they are.
     """
@@ -56,7 +56,8 @@ def followed(
 
 
 def _can_follow(old: Table, before: Dictionary, table: Table, made: Dictionary, asked: set[str]) -> bool:
-    """Whether the rows of a table can, as the definitions tell, and those that they refer to; but for tables that were `asked` already.
+    """Whether the rows of a table can, as the definitions tell, and those that they refer to; but for tables that were
+    `asked` already.
 
     Raises:
         DdlNotSupportedError: they might not fit.
@@ -77,7 +78,7 @@ def _can_follow(old: Table, before: Dictionary, table: Table, made: Dictionary, 
 
 
 def former_table(before: Dictionary, table: Table, made: Dictionary) -> Table | None:
-    """What a table of another node's definitions `made` was here."""
+    """Find the local table that corresponds to a table in another node's dictionary `made`."""
     if _is_newer(table, before):
         return None
     if table.name in before.tables:
@@ -94,7 +95,7 @@ def _is_newer(table: Table, before: Dictionary) -> bool:
 
 
 def node_local_writes(prepared: "PreparedCommit", made: Dictionary, tables: Mapping[int, "TableStore"]) -> "Changes":
-    """What a commit has changed of these tables, where its replicated part came with another node's state, its DDL among it.
+    """Return the node-local writes of a commit whose DDL and replicated writes arrived in a snapshot.
 
     Args:
         prepared: the commit. After DDL of its own it has written to tables that nobody else has seen.
@@ -121,7 +122,7 @@ def _may_be_renamed(old: Table, new: Table) -> bool:
 
 
 def another_origin(store: "TableStore", origin: int) -> int:
-    """Who numbers the changes of `store` anew must not be `origin`, if that has changed it already."""
+    """Return the origin to use after resetting `store`. It differs from `origin` if that has changed the table."""
     if store.distributed is None or not store.distributed.vector.get(origin):
         return origin
     digest = hashlib.blake2b(repr((origin, store.name, store.distributed.vector[origin])).encode(), digest_size=6)

@@ -1,15 +1,13 @@
-"""The definitions that a transaction sees after DDL of its own.
+"""Applies uncommitted DDL to a transaction's private catalog.
 
-DDL takes effect at commit, and is undone by ROLLBACK, whole or to a savepoint, like everything else. Until then the transaction
-works with a catalog of its own: the dictionary that its statements made, and for each table that they made or changed a table that
-nobody else sees. A changed table is a copy of what the transaction's snapshot shows; what the transaction had written to the former
-one is written to the copy again, in its new form.
+The catalog holds the new dictionary and a private table for each one created or altered. An altered table is copied
+from the snapshot, and the transaction's earlier writes are converted and applied to the copy.
 
-A catalog is a value: each statement makes another one. So a savepoint keeps the catalog of its time, and nothing has to be undone.
+Each statement produces a new immutable catalog, so a rollback only restores an earlier one.
 
-At commit the statements are run again over the definitions in force (:mod:`exdbsql.engine.ddl.definitions`), and the rows go to the
-tables with the same ids. With changes to rows that needs the dictionary which the first statement was run over: otherwise an id might
-mean another table.
+At commit, the statements are re-executed against the current definitions (:mod:`exdbsql.engine.ddl.definitions`), and
+rows go to the tables with the same ids. If rows were written, the starting dictionary must be unchanged, or an id could
+refer to a different table.
 """
 
 from collections.abc import Mapping

@@ -1,13 +1,12 @@
-"""Temporary tables: definitions and rows that one session alone has.
+"""DDL and ON COMMIT actions for temporary tables.
 
-A session's temporary tables are a :class:`~exdbsql.engine.ddl.private_catalog.PrivateCatalog` of their own: the same value that holds what a
-transaction's DDL has made, except that it outlives the transaction. So their DDL is undone by ROLLBACK, whole or to a savepoint, and
-a commit hands the catalog to the session. Their tables are ordinary ones of the kind LOCAL which the database does not
-list: rows are written, seen and committed as those of any table, without the log and without quorum, and no other node, snapshot
-or dictionary knows of them.
+A session's temporary objects form a :class:`~exdbsql.engine.txn.catalogs.PrivateCatalog` that outlives transactions. A
+rollback restores an earlier catalog, and a commit passes the new one to the session. The tables are ordinary LOCAL
+tables that the database does not list. They need no log or quorum, and appear in no shared dictionary or replication
+snapshot.
 
-What the session sees is both together (:class:`SessionCatalog`), where a temporary table hides a permanent one of its name. Ids of
-temporary tables are negative, so that they are never taken for another's.
+A temporary table hides a permanent one of the same name (:class:`~exdbsql.engine.txn.catalogs.SessionCatalog`).
+Temporary ids are negative, so they cannot collide with permanent ones.
 """
 
 from collections.abc import Iterable, Mapping
@@ -60,7 +59,7 @@ _PREFIX: Final = f"{TEMPORARY_SCHEMA}."
 
 
 def for_temporary(statement: DdlStatement, temporary: PrivateCatalog | None, below: Dictionary) -> DdlStatement | None:
-    """The statement, without ``pg_temp.``, where it is about temporary tables; None where it is about permanent ones.
+    """The statement, without ``pg_temp.``, where it is about temporary tables; None if it is about permanent ones.
 
     Raises:
         ProgrammingError: 42P01, there is no such temporary table; 42P16, a foreign key between the two sorts.

@@ -33,7 +33,9 @@ def execute_in_transaction(database: EngineState, transaction: Transaction, stat
 
 
 def _check_written_tables(transaction: Transaction) -> None:
-    """From its first DDL on, a table that is not among the transaction's own counts as dropped by itself, and what it wrote there with it."""
+    """From its first DDL on, a table that is not among the transaction's own counts as dropped by itself, and what
+    it wrote there with it.
+    """
     for overlay in transaction.overlays:
         if overlay.store.dropped and not overlay.store.definition.is_temporary:
             raise constraints.missing_table_conflict(overlay.store.name)

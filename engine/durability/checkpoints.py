@@ -1,8 +1,7 @@
-"""Writing checkpoints beside commits.
+"""Writes checkpoints incrementally while commits continue.
 
-A checkpoint is of a snapshot, like that of any reader, so nobody waits for it. No thread of ours writes it. Those that commit do, each a
-little in proportion to what has come to the log since, and nobody a whole one; so a log is at most some times as large as the
-database, and a start takes in proportion to its size.
+A checkpoint reads a snapshot and blocks no transaction. There is no background thread: each committing thread writes a
+part, in proportion to the log's growth. Log size and recovery time thus stay proportional to the database size.
 """
 
 import logging
@@ -26,10 +25,10 @@ Content = tuple[CheckpointFile, bytes, Generator[bytes, None, None]]
 
 
 class Checkpoints:
-    """The checkpoints of one log; any thread may call.
+    """The checkpoint writer of one log. Thread-safe.
 
     Attributes:
-        is_under_way: one has been begun and is not whole.
+        is_under_way: whether a checkpoint is in progress.
     """
 
     def __init__(self, log: WriteAheadLog) -> None:
@@ -42,15 +41,15 @@ class Checkpoints:
 
     @property
     def is_due(self) -> bool:
-        """Whether the log has grown past the size of the last one, and none is under way."""
+        """Whether the log has outgrown the last checkpoint and no checkpoint is in progress."""
         grown = self._log.size - self._put_off
         return not self.is_under_way and grown > max(SMALL_LOG, self._log.checkpoint_size)
 
     def begin(self, make: Callable[[], Content]) -> None:
-        """Begin one; a former one that is not whole is given up.
+        """Start a checkpoint, discarding any unfinished one.
 
-        `make` begins a segment of the log and takes the snapshot. What keeps it from that is no concern of who has committed: the log has
-        everything, and goes on growing.
+        `make` starts a segment and takes the snapshot. Its failure does not affect the commit, which is already in the
+        log.
         """
         with self._writing:
             self._abandon()
@@ -63,7 +62,7 @@ class Checkpoints:
                 raise
 
     def advance(self) -> None:
-        """Write some of the one that is under way, if nobody else does."""
+        """Write the next part of the checkpoint, unless another thread is doing so."""
         if not self._writing.acquire(blocking=False):
             return
         try:
@@ -79,7 +78,7 @@ class Checkpoints:
             self._writing.release()
 
     def write_whole(self, make: Callable[[], Content]) -> None:
-        """Write one from its beginning to its end, now.
+        """Write a complete checkpoint now.
 
         Raises:
             OperationalError: 53100, 58030; the former one still counts, with the log behind it.
@@ -94,7 +93,7 @@ class Checkpoints:
                 self._abandon()
 
     def abandon(self) -> None:
-        """Give up the one that is under way."""
+        """Discard the unfinished checkpoint."""
         with self._writing:
             self._abandon()
 

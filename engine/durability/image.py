@@ -1,16 +1,16 @@
-"""All tables of a database in chunks, for a checkpoint: taken while others go on, and read by a start.
+"""The checkpoint image: a snapshot of a database's tables, encoded in chunks.
 
 ::
 
     ["head", format, position, dictionary]                           the dictionary only where the image is of all tables
-    ["rows", table id, keys or None where rows tell them, rows]      any number
+    ["rows", table id, keys or None if rows tell them, rows]      any number
     ["dots", table id, [[key, origin, counter], ...]]                of DISTRIBUTED tables, any number
     ["vector", table id, vector, floor]                              of DISTRIBUTED tables
     ["sequences", [[id, next value], ...]]
     ["end", number of rows]
 
-A node of a cluster keeps its replicated tables, definitions and sequences as the cluster's state (:mod:`exdbsql.engine.replication.replicated_state`), and
-here the rows of the rest.
+On a cluster node, the image contains only LOCAL and DISTRIBUTED rows.
+:mod:`exdbsql.engine.replication.replicated_state` stores the replicated tables, definitions and sequences.
 """
 
 from collections.abc import Callable, Collection, Generator, Iterable, Mapping
@@ -44,7 +44,7 @@ _Numbered = tuple[TableStore, dict[Key, Dot], dict[int, int], dict[int, int]]
 
 
 def image(database: "Database", kinds: Collection[TableKind] = ALL) -> Generator[bytes, None, None]:
-    """The tables of these kinds as they are now; call it under the commit lock, and take the chunks when you like."""
+    """Capture the tables of these kinds under the commit lock. The chunks may be consumed later."""
     transaction = database.begin(read_only=True)
     stores = [store for store in database.tables.values() if store.kind in kinds]
     numbered = [
@@ -89,7 +89,7 @@ def _chunks(
 
 
 def load(database: "Database", chunks: Iterable[bytes]) -> None:
-    """Take in an image, in a database that has none of its rows and that nobody uses yet; stops behind the end of the image.
+    """Load an image into an unused database that has none of its rows. Reading stops at the end of the image.
 
     Raises:
         OperationalError: XX001, the chunks are no image.

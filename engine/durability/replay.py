@@ -21,7 +21,7 @@ from exdbsql.schema.sqlstate import DATA_CORRUPTED
 
 
 class Replay:
-    """Does again what a log holds, in a database that nobody uses yet and that writes nothing itself."""
+    """Applies redo records to a database that is not yet in use and is not logging."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
@@ -36,7 +36,7 @@ class Replay:
         }
 
     def play(self, record: Sequence[Any]) -> None:
-        """One record, as `unpack_tuples` gives it.
+        """Apply one decoded record.
 
         Raises:
             OperationalError: XX001, it does not fit the database as it is.
@@ -50,14 +50,14 @@ class Replay:
             ) from problem
 
     def prepare(self, changes: Sequence[Any], texts: Sequence[str] = ()) -> PreparedCommit | None:
-        """A commit whose outcome is still to come with the log of a cluster: set its rows aside again.
+        """Restore the reservations of an in-doubt commit.
 
         Args:
-            changes: what it changes of own tables.
+            changes: what it changes of node-local tables.
             texts: its DDL; the changes are of tables as that makes them.
 
         Returns:
-            None where its DDL does not fit: others have changed the definitions first, so it is void.
+            None if its DDL does not fit: others have changed the definitions first, so it is aborted.
         """
         database = self._database
         with database.commit_lock:

@@ -1,7 +1,7 @@
-"""A database that outlives its process: engine, write-ahead log and checkpoints joined.
+"""A durable standalone database: the engine, its write-ahead log and its checkpoints.
 
-A start reads the newest checkpoint and does again what the log holds behind it. From then on every change is written before it is
-visible (:mod:`exdbsql.engine.log.redo`), and `settle` returns when it is on the disk. When the log has grown, a checkpoint is written beside the commits
+Recovery loads the newest checkpoint and replays the log after it. Each later change is logged before it is visible
+(:mod:`exdbsql.engine.log.redo`), and `settle` waits until it is on disk. Log growth triggers a checkpoint
 (:mod:`exdbsql.engine.durability.checkpoints`).
 """
 
@@ -24,7 +24,7 @@ from exdbsql.schema.types.codec import pack, unpack
 
 
 class Storage:
-    """Where one database is kept. Made by `open`; any thread may call it.
+    """The persistent storage of a database, created by `open`. Thread-safe.
 
     Attributes:
         engine: the database.
@@ -107,8 +107,8 @@ class Storage:
                 engine.redo.sequence(sequence_id, upcoming)
 
     def settle_sequences(self) -> None:
-        """After a statement that may have taken values of sequences, and is followed by no commit: return when a start would not give
-        them again. Errors as of `settle`.
+        """Sync allocated sequence values after a statement without a commit, so recovery cannot repeat them. Raises
+        like `settle`.
         """
         redo = self.engine.redo
         if redo is not None:
@@ -117,13 +117,13 @@ class Storage:
     # ---- commits ----
 
     def settle(self, *, wait: bool = True) -> None:
-        """After a commit, under no lock: return when all that is committed is on the disk, and go on with a checkpoint where one is due.
+        """Wait until all commits are on disk, and advance a checkpoint if one is due. The caller holds no lock.
 
         Args:
             wait: otherwise what is committed survives the process at once, and the machine a moment later.
 
         Raises:
-            OperationalError: 58030, the disk refuses: see :mod:`exdbsql.engine.log.wal`, rule 3.
+            OperationalError: 58030, the disk write fails: see :mod:`exdbsql.engine.log.wal`, rule 3.
         """
         if wait and self.engine.redo is not None:
             self._log.sync(self.engine.redo.written)
@@ -149,7 +149,7 @@ class Storage:
     # ---- the end ----
 
     def close(self) -> None:
-        """Write what is not written yet, and let the folder go. Closing twice is no error."""
+        """Flush pending data and unlock the directory. Closing twice is allowed."""
         self._checkpoints.abandon()
         with contextlib.suppress(Error):  # a log that takes no more
             self.engine.sequences.keep_exactly()
@@ -158,14 +158,13 @@ class Storage:
             self._log.close()
 
     def after_fork(self) -> None:
-        """In a forked process: the files are the parent's."""
+        """Close the parent's files in a forked child."""
         self.engine.redo = None
         self._log.close_files()
 
 
 def compare_schema(made_from: str, there: Dictionary, schema: Dictionary, folder: Path) -> None:
-    """A program's schema is the one that the database was made from, and DDL may have changed it since; or the one in force; or empty, which
-    says nothing of it.
+    """Require the given schema to be empty, or to equal the database's original or current schema.
 
     Raises:
         ProgrammingError: 42P15, it is neither; names what differs.

@@ -1,20 +1,22 @@
-"""What a durable database writes of its changes, and how they are done again when it starts (the log is :mod:`exdbsql.engine.log.wal`).
+"""The redo records of the write-ahead log (:mod:`exdbsql.engine.log.wal`). :mod:`exdbsql.engine.durability.replay`
+applies them.
 
-A change is written before it is published, as what it does to rows and not as the statement that made it: a statement may read clocks.
-Definitions are written as their statements, which mean the same each time: what differs from run to run, they have given
-to rows already (:mod:`exdbsql.engine.ddl.new_columns`). One record is one transaction, whole or not at all::
+A change is logged before it is published. DML is logged as rows, because statements may be nondeterministic. DDL is
+logged as text, with its volatile values stored as rows (:mod:`exdbsql.engine.ddl.new_columns`). Each record is one
+atomic transaction::
 
-    ["row", position, table id, key, row]                          the most frequent one
-    ["rows", position, changes, dots, merges]                      a commit, or what an exchange has brought
-    ["ddl", position, statements, sequences, changes, dots]        definitions, and the rows that belong to them
+    ["row", position, table id, key, row]                       a single-row commit
+    ["rows", position, changes, dots, merges]                   a commit or a completed exchange
+    ["ddl", position, statements, sequences, changes, dots]     DDL and the rows of its transaction
     ["sequence", id, next value]
-    ["tombstones", position, table id, vector]                     those that it covers are forgotten
-    ["shipped", position, operation, source, tables]               what an exchange has prepared, and its outcome is still to come
-    ["settled", position, operation]                               it has come
+    ["tombstones", position, table id, vector]                  removal of the covered tombstones
+    ["shipped", position, operation, source, tables]            a prepared exchange
+    ["settled", position, operation]                            the end of a prepared exchange
 
-`position` is that of the replicated log behind which the change lies. Changes are ``[table id, keys, rows]``, a row being None where it goes.
+`position` is the replicated log position that precedes the change. A change is ``[table id, keys, rows]``, with None
+for a deleted row.
 
-On a node of a cluster the replicated tables are the replicated log's, which is kept beside this: of them nothing is written here, nor of temporary tables.
+Temporary tables are not logged. On a cluster node, replicated tables are stored by the replicated log instead.
 """
 
 from collections.abc import Mapping, Sequence
@@ -44,13 +46,11 @@ class LoggedDatabase(Protocol):
 
 
 class Redo:
-    """Writes the changes of one database; a part of it (``Database.redo``).
-
-    Every call is made under the commit lock.
+    """Writes the redo records of a database. Callers hold the commit lock.
 
     Attributes:
-        written: where in the log the last of them ends.
-        sequences_end: up to there the log has to be on the disk before somebody is told a value of a sequence.
+        written: the log offset after the last record.
+        sequences_end: the offset that must be synced before a sequence value is returned.
     """
 
     def __init__(self, database: LoggedDatabase, log: WriteAheadLog) -> None:
@@ -73,7 +73,7 @@ class Redo:
         self.written = self._log.end
 
     def row(self, store: "TableStore", key: Key, row: Row | None, position: int) -> bool:
-        """One row changes. True, in any case: who is interrupted before that has written nothing."""
+        """Log one row change and return True. An interrupted call writes nothing."""
         if self.keeps(store):
             self._write(["row", position, store.definition.id, key, row])
         return True
@@ -81,7 +81,7 @@ class Redo:
     def rows(
         self, changes: LoggedChanges, position: int, dots: Sequence[StoreDots], merges: Sequence[Merge] = ()
     ) -> bool:
-        """A version is published; as `row`."""
+        """Log the changes of one version and return True, like `row`."""
         kept = [change for change in changes if self.keeps(change[0])]
         if kept or merges:
             more = [
@@ -94,7 +94,7 @@ class Redo:
     def definitions(
         self, texts: Sequence[str], sequences: Mapping[int, int], changes: LoggedChanges, dots: Sequence[StoreDots]
     ) -> bool:
-        """Definitions come into force, and rows with them; on a node of a cluster the replicated log has them. True, as `row`."""
+        """Log DDL and its rows, unless the replicated log stores them. Return True, like `row`."""
         if not self._database.in_cluster:
             kept = [(store, writes) for store, writes in changes if not store.definition.is_temporary]
             position = self._database.head[1]
@@ -104,21 +104,21 @@ class Redo:
         return True
 
     def sequence(self, sequence_id: int, upcoming: int) -> None:
-        """A sequence goes on from there, at the latest."""
+        """Log the restart position of a sequence."""
         if not self._database.in_cluster:
             self._write(["sequence", sequence_id, upcoming])
             self.sequences_end = self.written
 
     def tombstones(self, store: "TableStore", known_to_all: Vector) -> None:
-        """Tombstones that this vector covers are about to be forgotten."""
+        """Log the removal of the tombstones that this vector covers."""
         self._write(["tombstones", self._database.head[1], store.definition.id, _pairs(known_to_all)])
 
     def shipped(self, operation: str, source: int, tables: list[Any]) -> None:
-        """An exchange is prepared here: the next life of the database has it prepared again."""
+        """Log a prepared exchange, so that recovery restores it."""
         self._append(shipped_record(self._database.head[1], operation, source, tables))
 
     def settled(self, operation: str) -> None:
-        """Its outcome is known, and what follows from that is written."""
+        """Log the end of an exchange whose effects are already logged."""
         self._write(["settled", self._database.head[1], operation])
 
 
@@ -141,7 +141,7 @@ def _dots(dots: Sequence[StoreDots]) -> list[Any]:
 
 
 def take_in(dots: Dots | None, vector: Vector, floor: Vector, gone: Sequence[Key]) -> None:
-    """What an exchange makes of a DISTRIBUTED table when its rows are there."""
+    """Update a table's vector, floor and dots after an exchange has stored its rows."""
     if dots is not None:
         dots.vector = merged(dots.vector, vector)
         dots.floor = merged(dots.floor, floor)

@@ -1,28 +1,27 @@
-"""The write-ahead log of a durable database: numbered segments of records in a folder, and checkpoints beside them.
+"""The write-ahead log: numbered segments and checkpoints in a data directory.
 
 ::
 
     lock                          held by the process that has the database open
-    000000000007.checkpoint       the whole state as it was when segment 7 began
-    000000000007.wal              what happened since
-    000000000008.wal              …
+    000000000007.checkpoint       the complete state at the start of segment 7
+    000000000007.wal              later changes
+    000000000008.wal
 
 Rules:
 
-1. A record is in the file before what it tells is visible to anybody in this process (`append`), and on the disk before whoever
-   caused it is told that it succeeded (`sync`). Threads that commit at the same time share one sync: the one that comes first
-   takes along what the others have appended ("group commit"; DeWitt et al., "Implementation Techniques for Main Memory Database
+1. A record is written before its change is visible (`append`), and flushed before success is reported (`sync`).
+   Concurrent commits share one sync (group commit; DeWitt et al., "Implementation Techniques for Main Memory Database
    Systems", 1984).
-2. A record is there whole or not at all: its checksum covers its bytes and their number. What a crash has torn can only lie behind the
-   last sync, in the last segment; it is cut off when the log is opened. Anywhere else it is damage, and the log is not opened. To tell one from
-   the other each record says how much of its segment had been synced before it.
-3. A write that the file system refuses leaves nothing behind, and the database goes on. A sync that it refuses is the end of the log:
-   the system may have dropped what it could not write, and show it all the same until the machine starts anew (Rebello et al., "Can
-   Applications Recover from fsync Failures?", 2020). So what had not been synced is cut off, and the log takes no more until the database
-   has been opened again. So it is where somebody has removed the file: what is written to it would be gone with this process.
-4. A checkpoint counts from the moment it has its name, which it gets when it is whole and synced. Only then what lies before it goes.
+2. A checksum covers each record's bytes and length. A torn write can only follow the last sync in the last segment, and
+   is truncated on open. Damage elsewhere is corruption and prevents opening. To distinguish them, each record stores
+   how much of its segment was already synced.
+3. A failed write leaves no trace, and the database continues. After a failed sync, the system may have dropped data
+   that it still serves from its cache (Rebello et al., "Can Applications Recover from fsync Failures?", 2020). The log
+   then truncates the unsynced part and rejects writes until it is reopened. It also rejects writes if its file was
+   deleted.
+4. A checkpoint becomes valid when it is renamed, after it is complete and synced. Only then are older files deleted.
 
-What the records mean is not known here: :mod:`exdbsql.engine.log.redo`.
+:mod:`exdbsql.engine.log.redo` defines the contents of the records.
 """
 
 import contextlib
@@ -70,7 +69,7 @@ _sync_file: Final = sync_data
 
 
 def framed(record: bytes, synced: int = 0) -> bytes:
-    """A record as it lies in a file of which the first `synced` bytes are surely on the disk.
+    """Frame a record for a file whose first `synced` bytes are on disk.
 
     Raises:
         OperationalError: 54000, it has 4 GiB or more.
@@ -86,21 +85,21 @@ def framed(record: bytes, synced: int = 0) -> bytes:
 
 
 def io_error(path: Path, problem: OSError, hint: str | None = None) -> OperationalError:
-    """What the file system said, as an error of ours: 53100 where it is full, else 58030."""
+    """Convert a file system error to SQLSTATE 53100 (disk full) or 58030."""
     is_full = problem.errno in (errno.ENOSPC, errno.EDQUOT)
     state = states.DISK_FULL if is_full else states.IO_ERROR
     return OperationalError(f"{path}: {problem.strerror or problem}", sqlstate=state, hint=hint)
 
 
 class WriteAheadLog:
-    """The log of one database. One thread appends at a time (the caller sees to that); any may sync.
+    """The log of one database. The caller serializes appends. Any thread may sync.
 
     Attributes:
-        folder: where it lies.
-        format_version: the format of its records.
-        end: bytes that were ever appended in this life; grows only.
-        size: bytes in the segments that a start would read.
-        checkpoint_size: bytes of the newest checkpoint.
+        folder: the data directory.
+        format_version: the record format.
+        end: the total bytes appended since the log was opened.
+        size: the bytes in the segments that recovery would read.
+        checkpoint_size: the bytes in the newest checkpoint.
     """
 
     def __init__(self, folder: Path, format_version: int = FORMAT) -> None:
@@ -135,7 +134,7 @@ class WriteAheadLog:
 
     @property
     def is_new(self) -> bool:
-        """Whether nothing was ever kept here. (A first start may have been cut short before its checkpoint was whole.)"""
+        """Whether the directory holds no database. An initialization without a complete checkpoint does not count."""
         if self._numbers(_CHECKPOINT):
             return False
         return all(self._path(n, _SEGMENT).stat().st_size <= _HEADER.size for n in self._numbers(_SEGMENT))
@@ -202,19 +201,20 @@ class WriteAheadLog:
         return OperationalError(f"{path}: {what}", sqlstate=states.DATA_CORRUPTED, hint=f"Nothing was changed. {way}")
 
     def begin_first_segment(self) -> None:
-        """In place of reading, where nothing was ever kept here; a checkpoint has to follow before anything else does."""
+        """Start the log of a new database. A checkpoint must be written next."""
         self._continue(max(self._numbers(_SEGMENT), default=1))
 
     # ---- what commits do ----
 
     def append(self, record: bytes) -> None:
-        """Put a record at the end. Others see it in the file at once; it survives the process, and after `sync` the machine.
+        """Append a record. It survives a process crash at once, and a system crash after `sync`.
 
-        An interrupt within this call leaves nothing in the log. (The interpreter looks for interrupts at calls: none comes between the last
-        write and the caller's next call.)
+        An interrupted call leaves nothing in the log. The interpreter delivers interrupts at calls, so none arrives
+        between the last write and the caller's next call.
 
         Raises:
-            OperationalError: 53100, 58030: the file system refuses; nothing has been written. The log has failed before, or is closed.
+            OperationalError: 53100, 58030: the file system refuses; nothing has been written. The log has failed
+                before, or is closed.
         """
         self._refuse_where_over()
         length = self._length
@@ -280,7 +280,7 @@ class WriteAheadLog:
         """Return when everything up to `end` is on the disk; by default all that was appended.
 
         Raises:
-            OperationalError: 58030, the disk refuses: rule 3.
+            OperationalError: 58030, the disk write fails: rule 3.
         """
         wanted = self.end if end is None else end
         if wanted <= self._synced:
@@ -306,8 +306,10 @@ class WriteAheadLog:
         self._synced = reached
 
     def close(self) -> None:
-        """Sync, and let the folder go; the caller keeps others from appending, who are refused from then on. Closing twice is no error; a log
-        that has failed is closed without a word."""
+        """Sync the log and unlock the directory. The caller prevents concurrent appends, and later ones fail.
+
+        Closing a closed or failed log raises no error.
+        """
         if self._file >= 0 and self._failure is None:
             with contextlib.suppress(OperationalError, OSError):
                 if os.fstat(self._file).st_size != self._length:  # as in `append`
@@ -316,7 +318,7 @@ class WriteAheadLog:
         self.close_files()
 
     def close_files(self) -> None:
-        """Close the files as they are: in a forked process, to which they do not belong."""
+        """Close the files without syncing, as a forked child must."""
         file, self._file = self._file, -1
         lock, self._lock = self._lock, -1
         for descriptor in (file, lock):
@@ -326,7 +328,7 @@ class WriteAheadLog:
     # ---- checkpoints ----
 
     def begin_segment(self) -> "CheckpointFile":
-        """Go on in a new segment, and begin the checkpoint that it follows; the caller keeps others from appending.
+        """Start a new segment and its checkpoint. The caller prevents concurrent appends.
 
         Raises:
             OperationalError: as `append` and `sync`; then the log goes on where it was.
@@ -364,7 +366,7 @@ class WriteAheadLog:
             raise
 
     def forget_before(self, number: int) -> None:
-        """A checkpoint is whole: what lies before it goes."""
+        """Delete the files that a completed checkpoint supersedes."""
         self.size = sum(self._path(n, _SEGMENT).stat().st_size for n in self._numbers(_SEGMENT) if n >= number)
         self.checkpoint_size = self._path(number, _CHECKPOINT).stat().st_size
         for suffix in (_SEGMENT, _CHECKPOINT, _CHECKPOINT + _UNFINISHED):
@@ -381,7 +383,7 @@ class WriteAheadLog:
 
 
 class CheckpointFile:
-    """A checkpoint that is being written, little by little; see rule 4."""
+    """A checkpoint that is being written incrementally; see rule 4."""
 
     def __init__(self, owner: WriteAheadLog, number: int) -> None:
         self._owner = owner
@@ -403,7 +405,7 @@ class CheckpointFile:
             written += self._file.write(memoryview(data)[written:])
 
     def write(self, record: bytes) -> None:
-        """One more record.
+        """Append a record.
 
         Raises:
             OperationalError: 53100, 58030.
@@ -414,7 +416,7 @@ class CheckpointFile:
             raise io_error(self._aside, problem) from problem
 
     def finish(self) -> None:
-        """It is whole: let it count.
+        """Sync the complete checkpoint and make it valid.
 
         Raises:
             OperationalError: 53100, 58030.
@@ -429,21 +431,23 @@ class CheckpointFile:
             raise io_error(self._path, problem) from problem
 
     def abandon(self) -> None:
-        """It will not be finished."""
+        """Discard the unfinished checkpoint."""
         with contextlib.suppress(OSError):
             self._file.close()
             self._aside.unlink(missing_ok=True)
 
 
 def is_free(folder: Path) -> bool:
-    """Whether a durable database may be kept in a folder: it is kept there already, or was about to be, or nothing else is there."""
+    """Whether a directory is empty or holds a database, possibly a partly initialized one."""
     names = {path.name for path in folder.iterdir()} - {"lock", "lost+found"}
     return not names or any(re.fullmatch(r"\d+\.(wal|checkpoint)(\.new)?", name) for name in names)
 
 
 def is_left(folder: Path) -> bool:
-    """Whether a database is kept in a folder whose process has ended, as far as can be seen without its lock, which would be in the way of
-    one that opens it now."""
+    """Whether a directory appears to hold a database whose process has exited.
+
+    The lock is not taken, because that could make a concurrent open fail.
+    """
     if sys.platform == "win32":  # Signal 0 is Ctrl-C there.
         return False
     try:
@@ -476,9 +480,7 @@ def _make_folder(folder: Path) -> None:
 
 def _unusable(folder: Path, problem: OSError) -> OperationalError:
     """The folder cannot be had: what stands in the way, which may be one above it."""
-    hint = (
-        f"The data directory {folder} must be a directory that this process can read and write."
-    )
+    hint = f"The data directory {folder} must be a directory that this process can read and write."
     return io_error(Path(problem.filename or folder), problem, hint)
 
 
@@ -497,7 +499,7 @@ def _try_lock(descriptor: int) -> bool:
 
 
 def _locked(path: Path) -> int:
-    """The lock of a folder; raises OperationalError where another process has it."""
+    """The lock of a folder; raises OperationalError if another process has it."""
     descriptor = os.open(path, _OPEN_FLAGS, 0o600)
     if not _try_lock(descriptor):
         owner = os.read(descriptor, 20).decode("ascii", "replace").strip()
@@ -513,7 +515,9 @@ def _locked(path: Path) -> int:
 
 
 def _records(path: Path, wanted: int) -> Iterator[tuple[bytes | None, int]]:
-    """The records of a file, each with where it ends; (None, where it begins) for the first that is not whole, and no more."""
+    """The records of a file, each with where it ends; (None, where it begins) for the first that is not whole, and
+    no more.
+    """
     try:
         with path.open("rb") as file:
             head = file.read(_HEADER.size)

@@ -1,16 +1,19 @@
-"""Copies of what another thread may change meanwhile, made in one step.
+"""Atomic copies of containers that another thread may modify.
 
-A call into C is not enough for that. Python 3.11 runs the collector wherever a container is allocated (later ones between instructions only:
-"What's New In Python 3.12", gh-97922), the collector runs destructors, and in those another thread may get its turn. So:
+A single C call is not always atomic. Python 3.11 may run the garbage collector at any container allocation, and a
+destructor may then switch threads. Later versions collect only between instructions ("What's New In Python 3.12",
+gh-97922).
 
-- ``list(x)`` is atomic for a list, a set, a dictionary, its keys and its values: it allocates first, and looks afterwards.
+- ``list(x)`` is atomic for a list, a set, a dict, its keys and its values, because it allocates before it reads.
 - ``list(d.items())`` and ``tuple(d)`` allocate while they iterate, and may raise RuntimeError.
-- A slice and ``copy()`` look first (`list_slice` in Objects/listobject.c, `PyDict_Copy` in dictobject.c). The slice of a list that has shrunk
-  meanwhile reads freed memory, and the copy of a dictionary has the items of before with the length of after.
-- ``reversed(d)`` keeps a place in the dictionary's table, and reads beyond its end where that has become smaller and the length is the same.
+- A slice and ``copy()`` read before they allocate (`list_slice` in Objects/listobject.c, `PyDict_Copy` in
+  dictobject.c). A slice of a list that shrinks reads freed memory. A dict copy can have the old items and the new
+  length.
+- ``reversed(d)`` holds a position in the hash table, and overruns it if the table shrinks while the length is
+  unchanged.
 
-`slice_of` and `copy_of` drop an empty container just before. The interpreter keeps it as a spare, and hands that out without a collection.
-So this module is not to be compiled.
+`slice_of` and `copy_of` first release an empty container. The interpreter reuses it from its free list without a
+collection. This module must therefore not be compiled.
 """
 
 from collections.abc import Reversible
@@ -33,5 +36,5 @@ def copy_of(shared: dict[K, V]) -> dict[K, V]:
 
 
 def last_of(shared: Reversible[V], most: int) -> list[V]:
-    """The last ones, the very last first: the iterator is made and used up within one call."""
+    """Return the last items in reverse order, atomically."""
     return list(islice(chain.from_iterable(map(reversed, (shared,))), most))

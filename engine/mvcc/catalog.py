@@ -1,11 +1,11 @@
-"""What a statement is planned against: definitions, and the tables that they stand for.
+"""The catalog interface: the definitions and tables against which a statement is planned.
 
-The database is one. A transaction that has executed DDL has another, its own (:mod:`exdbsql.engine.ddl.private_catalog`), until it
-commits. Both replace `dictionary` and `tables` as whole values, so that a planned statement knows what it belongs to.
+The database is a catalog. A transaction that has executed DDL has a private one until it commits
+(:mod:`exdbsql.engine.txn.catalogs`). Both replace `dictionary` and `tables` as whole values, so a plan can identify its
+definitions.
 
-A statement is planned against one `Definitions` value from beginning to end, and once more if that is no longer in force then:
-the attributes of a database, and the indexes of its tables, change one after the other while DDL is published, and a plan made of
-things from before and after would read rows of one shape as those of another.
+A statement is planned against a single `Definitions` value, and planned again if that value is no longer current. DDL
+updates a database's attributes and indexes in several steps, and a plan that mixed old and new ones would misread rows.
 """
 
 from collections.abc import Mapping
@@ -26,7 +26,7 @@ class Catalog(Protocol):
 
     @property
     def dictionary(self) -> Dictionary:
-        """The definitions in force here."""
+        """The current definitions here."""
         ...
 
     @property
@@ -35,7 +35,7 @@ class Catalog(Protocol):
         ...
 
     def table(self, name: str) -> TableStore:
-        """The table of that name; ProgrammingError 42P01 where there is none."""
+        """The table of that name; ProgrammingError 42P01 if there is none."""
         ...
 
     @property
@@ -46,13 +46,13 @@ class Catalog(Protocol):
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Definitions:
-    """A catalog that never changes: the definitions of a moment. Without tables it is enough for expressions over one row."""
+    """An immutable catalog. Expressions over a single row need no tables."""
 
     dictionary: Dictionary
     tables: Mapping[str, TableStore]
 
     def table(self, name: str) -> TableStore:
-        """The table of that name; ProgrammingError 42P01 where there is none."""
+        """The table of that name; ProgrammingError 42P01 if there is none."""
         return table_of(self.tables, name)
 
     @property
@@ -62,7 +62,7 @@ class Definitions:
 
 
 def table_of(tables: Mapping[str, TableStore], name: str) -> TableStore:
-    """The table of that name among `tables`; ProgrammingError 42P01 where there is none."""
+    """The table of that name among `tables`; ProgrammingError 42P01 if there is none."""
     store = tables.get(name)
     if store is None:
         raise ProgrammingError(f'relation "{name}" does not exist', sqlstate=UNDEFINED_TABLE)
@@ -70,7 +70,7 @@ def table_of(tables: Mapping[str, TableStore], name: str) -> TableStore:
 
 
 def definitions_in_force(catalog: Catalog) -> Catalog:
-    """What `in_force` of a catalog is, or will be in a moment."""
+    """Return the current definitions, waiting if DDL is replacing them."""
     while (definitions := catalog.in_force) is None:
         sleep(_WHILE_REPLACED_S)
     return definitions

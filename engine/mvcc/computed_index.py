@@ -1,12 +1,10 @@
-"""Partial indexes and indexes over expressions: their values come from a function of the row, not from columns alone.
+"""Partial indexes and expression indexes.
 
-The query layer makes that function from the definition (:mod:`exdbsql.engine.query.definitions.index_functions`); it depends on the row and
-on nothing else, so it gives the same on every node (R2). For a row that a partial index leaves out it gives `OUTSIDE`,
-which no hash part holds, no order, and no check of uniqueness looks at.
+The index value is a compiled function of the row alone, so it is the same on every node (R2). The function returns
+`OUTSIDE` for a row that a partial index excludes. That value is never hashed, ordered or checked for uniqueness.
 
-An expression may fail (``1 / n``). Where rows are checked, at the end of a statement and before a commit, `verify` raises that error;
-once rows are being published nothing may fail any more, so `value_of` takes what cannot be computed for `OUTSIDE`. The only rows
-of which that can be true are versions older than the index.
+An expression may fail (``1 / n``). `verify` raises the error at the end of a statement and before a commit. Publication
+must not fail, so `value_of` returns `OUTSIDE` instead. This affects only row versions older than the index.
 """
 
 from collections.abc import Callable, Mapping
@@ -40,11 +38,11 @@ OUTSIDE: Final = Outside()
 
 @dataclass(frozen=True, slots=True)
 class IndexFunction:
-    """What the query layer makes of a definition.
+    """A compiled index definition.
 
     Attributes:
-        value_of: the value of a row, or `OUTSIDE`; may raise what an expression raises.
-        parts: what the order must know of each part of the value.
+        value_of: returns a row's index value or `OUTSIDE`, or raises the expression's error.
+        parts: the sort properties of each part of the value.
     """
 
     value_of: Callable[[Row], Any]
@@ -91,7 +89,7 @@ class ComputedIndex(Index):
         return value is not OUTSIDE and super().is_ordered(value)
 
     def is_null(self, value: Any) -> bool:
-        """Whether a value is equal to none: it holds a NULL, or stands for a row outside of the index."""
+        """Whether the value contains NULL or is `OUTSIDE`, and so equals no other value."""
         return value is OUTSIDE or super().is_null(value)
 
     def has_no_null(self, row: Row, width: int) -> bool:
@@ -112,13 +110,13 @@ class ComputedIndex(Index):
             super()._remove(value, key)
 
     def add_many(self, rows: Mapping[Key, Row]) -> None:
-        """Many rows with new keys appeared."""
+        """Add rows with new keys."""
         self.expect_changes(len(rows))
         for key, value in zip(rows, map(self.value_of, rows.values()), strict=True):
             self._add(value, key)
 
     def rebuild(self) -> None:
-        """Make the parts again from the rows."""
+        """Rebuild the index from the rows."""
         self.sorted_part = None
         buckets: Buckets = {}
         for key, row in self.store.rows.items():

@@ -1,7 +1,7 @@
-"""Whatever an expression of a definition raises over a row comes out as an error of SQL.
+"""Converts Python exceptions from stored expressions into SQL errors.
 
-Indexes, CHECK, generated columns and ALTER TABLE compute over rows while an entry of the log is applied. An SQL error is a
-outcome there, the same on every node; any other exception would stop all of them.
+Indexes, CHECK constraints, generated columns and ALTER TABLE evaluate expressions while a log entry is applied. An SQL
+error aborts the transaction on every node. Any other exception would stop every node.
 """
 
 from collections.abc import Callable

@@ -1,7 +1,7 @@
-"""Columns of numeric(p, s) as integers, in units of their last place: adding and multiplying these is exact as that of decimals, and several times faster.
+"""Caches numeric(p, s) columns as scaled integers, whose arithmetic is exact and faster than that of decimals.
 
-They are made from the lists of columns that scans share (:mod:`exdbsql.engine.mvcc.scan_cache`), when a list is asked for the second time: making them
-costs a few additions a row. They are kept beside their list, go with it when the table changes, and count as it does.
+Conversion costs a few additions per row, so a cached column (:mod:`exdbsql.engine.mvcc.scan_cache`) is converted on its
+second use. The integers are dropped with that column and count towards the memory limit.
 """
 
 from array import array
@@ -31,7 +31,7 @@ _CONTEXT: Final = new_context(prec=4 * MOST_DIGITS)
 def integers(
     store: "TableStore", position: int, values: list[Decimal], scale: int, room: int | None = None
 ) -> list[int] | None:
-    """The values of a column as integers; None where there are none (yet).
+    """The values of a column as integers; None if there are none (yet).
 
     Args:
         store: the table.
@@ -58,7 +58,7 @@ def integers(
 
 
 def as_integers(values: Sequence[Decimal], scale: int) -> list[int] | None:
-    """Decimals as integers; None where one is NULL, NaN, or of another scale."""
+    """Decimals as integers; None if one is NULL, NaN, or of another scale."""
     try:
         if not all(map(Decimal(1).scaleb(-scale).same_quantum, values)):
             return None
@@ -69,12 +69,12 @@ def as_integers(values: Sequence[Decimal], scale: int) -> list[int] | None:
 
 
 def decimal_of(number: int, scale: int) -> Decimal:
-    """The numeric that is so many units of its last place."""
+    """Convert a scaled integer to a decimal."""
     return Decimal(number).scaleb(-scale)
 
 
 def places_in(places: Sequence[int]) -> Callable[[Sequence[int]], Sequence[int]]:
-    """What gives the values in some places of a list, of which there is one at least."""
+    """Return a function that selects one or more positions of a list."""
     if len(places) > 1:
         return itemgetter(*places)
     (place,) = places
@@ -82,7 +82,7 @@ def places_in(places: Sequence[int]) -> Callable[[Sequence[int]], Sequence[int]]
 
 
 def bound_of(value: float | Decimal, scale: int, op: str) -> float | None:
-    """What an integer of a column compares with in the place of `value`: ``column op value`` says the same."""
+    """Return the scaled bound that is equivalent to `value` in ``column op value``."""
     number = Decimal(value)
     if not number.is_finite():
         return inf if number.is_nan() or number > 0 else -inf  # NaN is above all numbers

@@ -1,15 +1,14 @@
-"""Python's cyclic collector, and why a table of millions of rows costs it nothing.
+"""Keeps table rows out of Python's cyclic garbage collector.
 
-The collector visits every container that it *tracks*. CPython untracks what cannot be part of a cycle: a tuple of plain values when
-the collector first meets it, a dictionary as long as nothing tracked was ever put in (Objects/dictobject.c, "GC tracking"). So a
-dictionary of rows is no concern of the collector's, until one fresh row is put in, which is tracked still; from then on the
-next collection of each generation goes through all the rows, 20 ms for a million. With a row per commit that made inserts slower
-the larger the table was: measured 1.7 µs where no collection came, 4.1 µs at 100,000 rows, 24 µs at a million.
+The collector visits every tracked container. CPython untracks a tuple of plain values at its first collection. A dict
+stays untracked until it receives a tracked object (Objects/dictobject.c, "GC tracking"). One new row would thus make
+the next collection of each generation visit the whole table, which takes 20 ms per million rows. Measured single-row
+inserts then take 4.1 µs at 100,000 rows and 24 µs at a million, against 1.7 µs without collections.
 
-So rows are untracked before they go into a table (:mod:`exdbsql.schema.base.gc_untracking`): what the collector would do a moment later.
+Rows are therefore untracked before they are stored (:mod:`exdbsql.schema.base.gc_untracking`).
 
-Nothing is done to the host program's collector: no thresholds, no freeze, never disabled. A bulk insert runs one collection of
-the youngest generation, which happens all the time anyway, and only if the program has the collector enabled.
+The host program's collector is never disabled, frozen or retuned. If it is enabled, a bulk insert runs one collection
+of the youngest generation.
 """
 
 import gc
@@ -30,7 +29,7 @@ has met nearly all by itself, after each 700."""
 
 
 def untrack_rows(rows: Collection[Any]) -> None:
-    """Take rows away from the collector's sight, at the least cost for their number; not under a lock."""
+    """Untrack rows by the cheapest method for their number. The caller must hold no lock."""
     if IS_QUICK or len(rows) < BULK or gc.get_count()[1] > gc.get_threshold()[1]:
         # Where the older generations' turn has come, a collection of the youngest would put that off each time.
         untrack_each(rows)

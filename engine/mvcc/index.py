@@ -1,15 +1,15 @@
-"""Indexes: which keys of a table have a value, and which values lie in a range.
+"""Indexes for equality and range lookups.
 
-An index has a hash part, ``buckets: value -> key``, or ``value -> {key: None}`` where several keys share a value (a key is
-never a dict), and an ordered part, which is not made before the first request for a range and not kept up through bulk
-changes: sorting once is cheaper than inserting often. A primary key needs no hash part: the table's rows are it.
+The hash part, `buckets`, maps a value to a key, or to ``{key: None}`` if several keys share it. A key is never a dict.
+The ordered part is built by the first range scan and dropped by bulk changes, because one sort is cheaper than many
+inserts. A primary key uses the table's rows as its hash part.
 
-Both parts describe the newest committed rows. What an older snapshot needs besides is in `gone`: for each value, the keys that
-lost it, with the version at which they did. It is filled before the parts change, and pruned with the version chains.
+Both parts describe the newest committed rows. For older snapshots, `gone` records which keys lost each value, and at
+which version. It is filled before the parts change and pruned with the version chains.
 
-A reader takes keys from a bucket *and then* from `gone`, and looks at each row as its snapshot sees it; so it finds all rows that it
-must, on whatever thread and in whatever moment of a commit. Nothing here blocks or is blocked: not even the first sorting, which
-keeps its result only where no commit is running, and otherwise serves one reader.
+A reader takes keys from the bucket first and from `gone` second, then checks each row against its snapshot. It thus
+finds every visible row at any point in a concurrent commit. Nothing blocks: a first sort that overlaps a commit serves
+only its own reader.
 """
 
 import threading
@@ -87,7 +87,7 @@ class Index:
         is_computed: whether its values are more than the values of columns (:mod:`exdbsql.engine.mvcc.computed_index`).
         nulls_equal: whether NULL is a value like any other for uniqueness.
         buckets, gone: see the module.
-        sorted_part: the ordered part, or None until somebody asks for a range.
+        sorted_part: the ordered part, or None until the first range scan.
     """
 
     __slots__ = (
@@ -187,7 +187,7 @@ class Index:
         return all(row[position] is not None for position in self.positions[:width])
 
     def ordered(self, commit_lock: threading.Lock) -> SortedBlocks:
-        """The ordered part, made now where there is none."""
+        """Return the ordered part, building it if necessary."""
         found = self.sorted_part
         if found is not None:
             return found
@@ -204,7 +204,9 @@ class Index:
         return SortedBlocks(values if self.order.plain else map(self.order.entry, values))
 
     def keys_in_order(self, entries: list[Any]) -> list[Key]:
-        """Keys of the values that some entries of the ordered part stand for. Within a commit there may be buckets among them."""
+        """Keys of the values that some entries of the ordered part stand for. Within a commit there may be buckets
+        among them.
+        """
         values: Iterable[Any] = entries if self.order.plain else map(_second, entries)
         found = map(self.buckets.get, values)
         if self.one_key_each:
@@ -285,7 +287,7 @@ class Index:
         return value is not None or self.width > 1
 
     def add_many(self, rows: Mapping[Key, Row]) -> None:
-        """Many rows with new keys appeared."""
+        """Add rows with new keys."""
         buckets = self.buckets
         self.expect_changes(len(rows))
         if self.sorted_part is not None:
@@ -306,7 +308,7 @@ class Index:
                 buckets[value] = {bucket: None, key: None}
 
     def rebuild(self) -> None:
-        """Make the parts again from the rows."""
+        """Rebuild the index from the rows."""
         self.sorted_part = None
         buckets: Buckets = {}
         for key, row in self.store.rows.items():
@@ -343,7 +345,7 @@ class PrimaryIndex(Index):
         return [value]
 
     def gone_keys(self, value: Any) -> list[Key]:
-        """None besides what `keys` gives."""
+        """Return no keys, because `keys` covers all versions."""
         return []
 
     def gone_values(self) -> list[Any]:
@@ -368,7 +370,7 @@ class PrimaryIndex(Index):
             self.sorted_part.add(self.order.entry(key))
 
     def add_many(self, rows: Mapping[Key, Row]) -> None:
-        """Many rows with new keys appeared; the table has not taken them in yet."""
+        """Add rows with new keys, before the table stores them."""
         if self.sorted_part is None:
             return
         if len(rows) > 64 and len(rows) * BULK_SHARE > len(self.store.rows):
@@ -387,7 +389,7 @@ class PrimaryIndex(Index):
 
 
 def column_part(table: Table, column: IndexColumn) -> KeyPart:
-    """What the order of an index must know of one of its columns."""
+    """Return the sort properties of an index column."""
     definition = table.column(column.name)
     in_key = table.primary_key is not None and column.name in table.primary_key.columns
     return KeyPart(

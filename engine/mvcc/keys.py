@@ -1,14 +1,14 @@
-"""Keys of tables and indexes: read from rows, compared, put in order.
+"""Extraction, comparison and ordering of table and index keys.
 
-The value of an index over one column is that column's bare value; over several, a tuple. Two peculiarities of SQL need care:
+A single-column key is the bare value. A multicolumn key is a tuple. Two SQL values need special handling:
 
-- NULLs sort last (first where descending) unless the index says otherwise, and are never equal in a unique key. Python cannot compare None at all. An index of one
-  column keeps NULLs out of its order (:mod:`exdbsql.engine.mvcc.index` lists them apart); one of several wraps them.
-- NaN equals NaN and sorts after every number. A NaN read from a row becomes the canonical object of its class, since dictionaries find
-  an object that is not equal to itself only by identity.
+- By default, NULLs sort last (first if descending) and are distinct in a unique key. Python cannot order None. A
+  single-column index lists NULLs separately (:mod:`exdbsql.engine.mvcc.index`), and a multicolumn index wraps them.
+- NaN equals NaN and sorts after every number. A dict finds NaN only by identity, so each NaN is replaced by the
+  canonical object of its class.
 
-Where neither can occur (and directions are not mixed) an entry of the order is the value itself, compared at C speed.
-Otherwise it is ``(comparable, value)``.
+If neither can occur and all directions agree, a sort entry is the value itself. Otherwise it is ``(comparable,
+value)``.
 """
 
 from collections.abc import Callable, Sequence
@@ -22,7 +22,7 @@ from exdbsql.schema.values.special_numbers import DECIMAL_NAN, NAN
 
 
 class KeyPart(NamedTuple):
-    """What an order must know of one column of a key."""
+    """The sort properties of one key column."""
 
     may_be_null: bool
     may_be_nan: bool
@@ -163,7 +163,7 @@ class KeyOrder:
         return comparable if self.plain else (comparable,)
 
     def bounded_columns(self, low: Any, high: Any) -> int:
-        """How many leading columns `low` and `high` speak of: a row with NULL in one of them is out of any range."""
+        """Count the leading columns that the bounds constrain. NULL in any of them excludes a row."""
         if self.width == 1:
             return 0 if low is None and high is None else 1
         return max(len(low or ()), len(high or ()))

@@ -1,4 +1,4 @@
-"""Rough accounting of memory: what a row costs, so that a database can refuse to grow past its limit.
+"""Estimates row sizes for the memory limit.
 
 The estimate is a constant per table (tuple, dictionary entry, values of fixed size, index entries) plus the lengths of
 text and bytes and the contents of documents, arrays and long numerics. A delete subtracts what the insert of the same

@@ -1,7 +1,7 @@
-"""Keys and unique values that a prepared commit has set aside in one table until its outcome is known.
+"""Keys and unique values that prepared commits reserve until their outcome is known.
 
-Between prepare and outcome no other transaction may commit a change of these keys, nor claim these values (R1); it gets a
-ConflictError, since waiting for an outcome that needs a quorum could take for ever.
+No other transaction may commit a change to a reserved key or use a reserved value (R1). It gets a ConflictError instead
+of waiting, because an outcome that needs a quorum may never arrive.
 """
 
 from collections.abc import Iterable
@@ -11,7 +11,7 @@ from exdbsql.engine.mvcc.versions import Key
 
 
 class Reservations:
-    """What is set aside in one table, and by which holder."""
+    """The reservations in one table, with their holders."""
 
     __slots__ = ("keys", "relied", "values")
 
@@ -24,12 +24,12 @@ class Reservations:
         return bool(self.keys)
 
     def key_taken(self, key: Key, holder: object) -> bool:
-        """Whether another holder has set `key` aside."""
+        """Whether another holder has reserved `key`."""
         found = self.keys.get(key)
         return found is not None and found is not holder
 
     def value_taken(self, index: str, value: Any, holder: object) -> bool:
-        """Whether another holder has set `value` of the unique index aside."""
+        """Whether another holder has reserved `value` in the unique index."""
         found = self.values.get((index, value))
         return found is not None and found is not holder
 
@@ -39,16 +39,16 @@ class Reservations:
         return found is not None and any(other is not holder for other in found)
 
     def rely(self, holder: object, key: Key) -> None:
-        """Set aside that the row of `key` stays what it is; several holders may."""
+        """Take a shared reservation that prevents changes to the row of `key`."""
         self.relied.setdefault(key, {})[holder] = None
 
     def take(self, holder: object, keys: Iterable[Key], values: Iterable[tuple[str, Any]]) -> None:
-        """Set keys and (index name, value) pairs aside."""
+        """Reserve keys and (index name, value) pairs."""
         self.keys.update(dict.fromkeys(keys, holder))
         self.values.update(dict.fromkeys(values, holder))
 
     def release(self, holder: object) -> None:
-        """Give back all that `holder` has set aside."""
+        """Release all reservations of `holder`."""
         self.keys = {key: other for key, other in self.keys.items() if other is not holder}
         for key, holders in list(self.relied.items()):
             holders.pop(holder, None)

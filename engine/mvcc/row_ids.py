@@ -1,8 +1,8 @@
-"""Hidden row ids: keys of tables that have no primary key.
+"""Allocates hidden row ids for tables without a primary key.
 
-They must be unique over all nodes without asking. A database alone counts from 1, which keeps the numbers small. In a cluster
-an id is (node id + 1) << 52, plus milliseconds since 2025 << 12 at the start of the process, plus a count: a restarted
-node would have to have inserted more than 4,096 rows in every millisecond of its former life to meet its own ids again.
+Ids must be unique across nodes without coordination. A standalone database counts from 1. In a cluster, an id is the
+sum of ``(node id + 1) << 52``, the process start time in milliseconds since 2025 ``<< 12``, and a counter. A restarted
+node could repeat an id only if its previous incarnation averaged more than 4,096 inserts per millisecond.
 """
 
 import time
@@ -18,7 +18,7 @@ _EPOCH_2025_MS: Final = 1_735_689_600_000
 
 
 class RowIds:
-    """Gives out row ids, from any thread."""
+    """A thread-safe row id allocator."""
 
     __slots__ = ("_lock", "_next")
 
@@ -27,14 +27,14 @@ class RowIds:
         self._next = 1
 
     def take(self, number: int) -> int:
-        """The first of `number` consecutive ids that nobody else gets."""
+        """Allocate `number` consecutive ids and return the first."""
         with self._lock:
             first = self._next
             self._next = first + number
         return first
 
     def follow(self, stores: "Iterable[TableStore]") -> None:
-        """Go on behind the ids that rows of these tables have: a database alone has been read from its files."""
+        """Continue after the highest id in these tables, following recovery of a standalone database."""
         known = [max(store.rows, default=0) for store in stores if store.key_of is None]
         known += [
             max(store.distributed.by_key, default=0) for store in stores if store.key_of is None and store.distributed
@@ -43,7 +43,7 @@ class RowIds:
             self._next = max([self._next, *(key + 1 for key in known)])
 
     def enter_cluster(self, node_id: int) -> None:
-        """Give ids that no other node and no former process of this node has given, from now on."""
+        """Switch to ids that are unique across nodes and incarnations."""
         since = max(int(time.time() * 1000) - _EPOCH_2025_MS, 0)
         with self._lock:
             self._next = max(self._next, ((node_id + 1) << 52) + (since << 12))

@@ -1,21 +1,18 @@
-"""Rows and columns of a table as lists, kept from one scan to the next.
+"""Caches the rows and columns of a table as lists for sequential scans.
 
-A scan goes faster over a list of one column than over the rows: nothing is touched but the values that are asked for. Making
-such a list costs what one scan of the rows costs, so it is made for the scan that asks, and the next one finds it.
+Scanning a column list is faster than scanning rows. Building it costs one row scan, so it is built on first use.
 
-The lists are shared: whoever gets one must not change it. Commits note what they change in a table that has lists; the next
-scan copies the list that it wants and changes the copy in the places of these rows (:mod:`exdbsql.engine.mvcc.scan_replay`). After many changes the
-lists are dropped, so that they do not keep long what the rows do not hold any more.
+The lists are shared and must not be modified. Commits record their changes, and the next scan applies them to a copy of
+the list (:mod:`exdbsql.engine.mvcc.scan_replay`). After many changes the lists are dropped, so they do not retain dead
+values.
 
-A list is made by one call that runs in C from end to end, atomic for other threads (:mod:`exdbsql.engine.mvcc.table`). It is right for every
-snapshot from `changed_at` on if that was published before the list was begun, and is the same after: no commit was under way,
-and none has begun. What commits have noted up to then is complete for that version, since they note it before they
-publish.
+One atomic C call builds a list (:mod:`exdbsql.engine.mvcc.table`). The list is valid for all snapshots from
+`changed_at` on, provided that this version was published before the call and is unchanged after it. The recorded
+changes are then complete, because commits record before they publish.
 
-Numbers are copied, so that they lie side by side in memory: a loop over those of the rows waits for the memory twice as long
-as it computes (measured: 28 and 14 ns a row). So a column of numbers costs 32 bytes per row while it is kept, any other
-list 8. Under a memory limit they count like rows, are not kept where there is no room, and go where rows want the room. A
-NaN stays what it is, since it is found by identity (:mod:`exdbsql.engine.mvcc.keys`).
+Numbers are copied for memory locality (measured: 14 ns per row instead of 28). NaN is not copied, because it is found
+by identity (:mod:`exdbsql.engine.mvcc.keys`). A numeric column takes 32 bytes per row, and any other list 8. The lists
+count towards the memory limit, are cached only if they fit, and are evicted when rows need the space.
 """
 
 from array import array
@@ -47,14 +44,14 @@ _NUMBER: Final = 32
 
 
 class ScanCache:
-    """The lists of a table at one version.
+    """The cached lists of a table at one version.
 
     Attributes:
-        version: `changed_at` of the table then.
-        keys: of the rows, in the order of all lists; None where nobody can know later what changed.
-        steps: what has happened to the rows since the oldest of the lists was made.
-        lists: by position of the column: how many of the steps it has gone along with, and the list.
-        fixed: by position: a list of numerics, the same as integers, and whether that was tried (:mod:`exdbsql.engine.mvcc.fixed_point`).
+        version: the table's `changed_at` for these lists.
+        keys: the row keys in list order; None if later changes cannot be applied.
+        steps: the row changes since the oldest list was built.
+        lists: by column position, the number of steps applied and the list.
+        fixed: by column position, a numeric list, its scaled integers, and whether conversion was attempted.
     """
 
     __slots__ = ("fixed", "keys", "lists", "steps", "version")
@@ -67,7 +64,7 @@ class ScanCache:
         self.fixed: dict[int, tuple[list[Any], list[int] | None, bool]] = {}
 
     def size(self) -> int:
-        """Rough bytes that the lists take."""
+        """Estimated bytes that the lists take."""
         lists = list(self.lists.values())
         numbers = sum(len(values) for _, values in lists if values and type(values[0]) in (int, float))
         kept = sum(len(values) for _, values in lists) + len(self.keys or ())
@@ -79,7 +76,7 @@ class ScanCache:
 
 
 def note_change(store: "TableStore", version: int, key: Key, is_new: bool, row: Row | None) -> None:
-    """One row of a table that has lists was changed."""
+    """Record one row change for the scan cache."""
     changes = store.scan_changes
     if len(changes) >= MOST_CHANGES:
         scans = store.scans
@@ -93,7 +90,7 @@ def note_change(store: "TableStore", version: int, key: Key, is_new: bool, row: 
 
 
 def note_changes(store: "TableStore", version: int, writes: Mapping[Key, Row | None]) -> None:
-    """Rows of a table that has lists will be changed."""
+    """Record upcoming row changes for the scan cache."""
     if len(writes) > MOST_CHANGES:
         forget(store, version)
         return
@@ -112,7 +109,7 @@ def forget(store: "TableStore", version: int) -> None:
 
 
 def shared_rows(store: "TableStore", snapshot: int, room: int | None = None) -> list[Row] | None:
-    """All rows as `snapshot` sees them; None where the table has changed since it was taken.
+    """All rows as `snapshot` sees them; None if the table has changed since it was taken.
 
     `room`: bytes that may be kept; None for any number.
     """
@@ -123,7 +120,9 @@ def shared_rows(store: "TableStore", snapshot: int, room: int | None = None) -> 
 def shared_columns(
     store: "TableStore", snapshot: int, positions: Sequence[int], room: int | None = None
 ) -> list[list[Any]] | None:
-    """The columns at `positions`, all in the same order of rows, as `snapshot` sees them; None and `room` as for `shared_rows`."""
+    """The columns at `positions`, all in the same order of rows, as `snapshot` sees them; None and `room` as for
+    `shared_rows`.
+    """
     found = _shared(store, snapshot, positions, room)
     return None if found is None else found[1]
 
@@ -182,7 +181,7 @@ def _shared(
 
 
 def kept_rows(store: "TableStore") -> list[Row] | None:
-    """The list of all rows, as they are or were a while ago, where there is one."""
+    """Return the cached row list, if any. It may be stale."""
     scans = store.scans
     kept = None if scans is None else scans.lists.get(ROWS)
     return None if kept is None else kept[1]

@@ -1,8 +1,7 @@
-"""Changes of rows done again to the lists that scans keep (:mod:`exdbsql.engine.mvcc.scan_cache`).
+"""Applies row changes to the lists in :mod:`exdbsql.engine.mvcc.scan_cache`.
 
-A dictionary keeps its keys in order: a changed row stays where it is, a new one comes last, the ones behind one that goes move up. So a
-list of all rows, or of one column of them, follows the dictionary by the same steps. Where a row lies is found by bisection
-if the keys ascend, as they mostly do, and otherwise by a search at C speed, which is done a few times only.
+The lists follow dict order: an updated row stays in place, a new row is appended, and a deletion closes the gap. Rows
+are located by bisection if the keys ascend, and otherwise by a limited number of linear searches.
 """
 
 from bisect import bisect_left
@@ -23,7 +22,7 @@ _MOST_SEARCHES: Final = 4
 
 
 def replayed(keys: list[Key], changes: Sequence[ChangedRow]) -> tuple[list[Key], Steps] | None:
-    """The keys after some changes, and the changes as steps; None where making the lists anew is quicker."""
+    """The keys after some changes, and the changes as steps; None if making the lists anew is quicker."""
     steps: list[Step] = []
     made, searches = keys, 0
     for _, key, is_new, row in changes:

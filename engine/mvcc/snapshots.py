@@ -1,10 +1,11 @@
-"""Which snapshots are open, and from which version on somebody still looks.
+"""Tracks open snapshots and the oldest version that they may read.
 
-Opening a snapshot takes no lock. It registers first and reads the database's version afterwards, so that a commit that
-does not see the registration cannot have been missed by the version. What is registered is a *floor*, a version read before
-registering. The registry is a dictionary in order of registration; the floor of its first entry is not above the snapshot of
-any entry, registered by now or later: every snapshot was read after its own registration, thus after the first one's, thus
-after the first one's floor was read. So the oldest floor costs one look, however many transactions are open.
+Opening a snapshot takes no lock. The transaction registers first and reads the database version second. A commit that
+misses the registration is therefore included in the snapshot.
+
+The registered value is a *floor*: a version read before registration. The registry is a dict in registration order.
+Every snapshot is read after its own registration, and hence after the first entry's floor was read. That floor is a
+lower bound for all current and future snapshots, and is found in constant time.
 """
 
 from typing import Protocol
@@ -29,7 +30,7 @@ class SnapshotRegistry:
         return len(self.holders)
 
     def oldest_floor(self) -> int | None:
-        """A version that no open snapshot is older than; None where none is open."""
+        """A version that no open snapshot is older than; None if none is open."""
         while self.holders:
             try:
                 return next(iter(self.holders.values()))
@@ -38,7 +39,7 @@ class SnapshotRegistry:
         return None
 
     def all_open(self) -> list[int] | None:
-        """Every open snapshot, ascending; None where one is just being opened and its version is not known."""
+        """Every open snapshot, ascending; None if one is just being opened and its version is not known."""
         snapshots = [holder.snapshot for holder in list(self.holders)]
         if snapshots and min(snapshots) < 0:
             return None

@@ -1,15 +1,16 @@
-"""A sorted set that one thread changes while others read it, without locks.
+"""A lock-free sorted set for one writer and many readers.
 
-The shape is that of ``sortedcontainers.SortedList`` (a list of sorted blocks), with three rules that make a reader safe:
+The set is a list of sorted blocks, like ``sortedcontainers.SortedList``. Three rules protect readers:
 
-1. Blocks and fences are reached through one attribute, `top`; a split replaces it, and never changes the old blocks.
-2. A fence is at no moment below an entry of its block, nor above one of the next block. So it is raised before an
-   insert, and not lowered by a removal.
-3. Within a block, insert and removal are single list operations, and a copy is atomic (:mod:`exdbsql.engine.mvcc.atomic` says which).
-   A search is not: what it finds in the block itself, or its IndexError, means nothing where a commit has come meanwhile.
+1. Blocks and fence keys are reached through one attribute, `top`. A split replaces it and leaves the old blocks
+   unchanged.
+2. A fence is never below an entry of its block or above an entry of the next. It is raised before an insert and is not
+   lowered by a removal.
+3. An insert or removal is a single list operation, and a copy is atomic (:mod:`exdbsql.engine.mvcc.atomic`). A search
+   in a live block is not atomic: after a concurrent commit, its result or IndexError is meaningless.
 
-So a reader that captured `top` finds every entry that was there when it did and was not removed since. Entries that were
-removed meanwhile are the caller's matter (:mod:`exdbsql.engine.mvcc.index` keeps them where an older snapshot needs them).
+A reader that holds `top` finds every entry that existed when it read `top` and has not been removed since.
+:mod:`exdbsql.engine.mvcc.index` retains removed entries for older snapshots.
 """
 
 from array import array

@@ -1,18 +1,18 @@
-"""A table in memory: the newest committed rows in a dictionary, and beside it what older snapshots need.
+"""In-memory table storage: a dict of the newest committed rows, and version chains for older snapshots.
 
-The protocol between one committing thread (it holds the commit lock) and any number of readers (they hold nothing):
+A commit holds the commit lock and takes these steps in order:
 
-1. The commit sets `changed_at` of every table that it touches to its version.
-2. It stores the preimage of each key in `chains` (and values that indexes lose in their `gone`).
-3. It changes `rows` and the indexes.
-4. It publishes the version; snapshots opened from here on see it.
+1. Set `changed_at` of every affected table to the new version.
+2. Store each key's preimage in `chains`, and lost index values in `gone`.
+3. Change `rows` and the indexes.
+4. Publish the version to new snapshots.
 
-A reader does the steps the other way round: it reads `rows` (or an index) first, with one call that is atomic in the interpreter
-(``dict.get``, ``list(d.values())``; see :mod:`exdbsql.engine.mvcc.atomic`), and `changed_at` afterwards. Where that is not above its snapshot, nothing that it read
-can have been newer. Otherwise it looks its keys up in `chains`, where it finds every preimage that it needs. So the check for
-visibility costs one comparison per call, and no reader waits.
+Readers hold no lock and use the reverse order. They read `rows` or an index in one atomic call
+(:mod:`exdbsql.engine.mvcc.atomic`), then read `changed_at`. If it is not above the snapshot, the result is valid.
+Otherwise `chains` has every preimage they need. A visibility check thus costs one comparison per call.
 
-Chains are always stored, since a snapshot may open at any moment, and dropped right after the commit where none did.
+A snapshot may open at any time, so chains are always stored. They are dropped after the commit if no snapshot needs
+them.
 """
 
 import hashlib
@@ -64,24 +64,27 @@ class TableStore:
         definition: the table of the dictionary.
         kind: how its rows reach other nodes.
         rows: newest committed rows by key. Read it with atomic calls only.
-        commit_row: commits the change of one row (:mod:`exdbsql.engine.txn.single_row`), made when first wanted for these indexes.
+        commit_row: commits the change of one row (:mod:`exdbsql.engine.txn.single_row`), made on first use for these
+            indexes.
         scans: lists that scans have made (:mod:`exdbsql.engine.mvcc.scan_cache`), or None.
         scan_changes: what commits have changed since, all of it after the version `changes_from`.
         chains: what older snapshots need, by key (:mod:`exdbsql.engine.mvcc.versions`).
         changed_at: version of the newest commit that touches it.
-        key_of: reads the key from a row; None where the key is a hidden row id.
-        primary: the primary key as an index; None where there is none.
+        key_of: reads the key from a row; None if the key is a hidden row id.
+        primary: the primary key as an index; None if there is none.
         indexes: the other indexes by name, those of unique constraints among them.
         unique_indexes: those that claim uniqueness, the primary key not among them.
         deferrable_keys: those of its unique keys whose check may wait until the commit.
-        checked_indexes: those that a row may be refused by: the unique ones, and those with expressions, which may fail.
-        retired: dropped indexes that somebody may still hold.
+        checked_indexes: those that a row may be refused by: the unique ones, and those with expressions, which may
+            fail.
+        retired: dropped indexes that a plan may still use.
         dropped: whether the table is gone.
-        rebuilt_at: version at which it took the place of a table of other definitions; 0 for never. It has nothing for older snapshots.
-        row_functions: a definition and what it says of rows, compiled when first wanted (:mod:`exdbsql.engine.txn.row_rules`).
-        size_of: rough bytes of a row; None where nobody counts them.
-        reserved: what prepared commits have set aside.
-        touched: replicated tables: (log position, origin node) of each key's last change, within certification memory.
+        rebuilt_at: version at which it took the place of a table of other definitions; 0 for never. It has nothing for
+            older snapshots.
+        row_functions: a definition and its row functions, compiled on first use (:mod:`exdbsql.engine.txn.row_rules`).
+        size_of: estimated bytes of a row; None without a memory limit.
+        reserved: what prepared commits have reserved.
+        touched: replicated tables: (log position, origin node) of each key's last change, within certification history.
         deep: keys whose chains want thinning.
         distributed: DISTRIBUTED tables: dots and vector (:mod:`exdbsql.engine.replication.distributed`); else None.
     """
@@ -182,7 +185,9 @@ class TableStore:
     # Commits, under the commit lock
 
     def apply(self, version: int, writes: Mapping[Key, Row | None]) -> int:
-        """Make `writes` (None deletes) the newest rows; `changed_at` is already `version`. Returns growth in rough bytes."""
+        """Make `writes` (None deletes) the newest rows; `changed_at` is already `version`. Returns growth in
+        estimated bytes.
+        """
         if self.scans is None:
             self.changes_from = version
         else:
@@ -362,16 +367,16 @@ class TableStore:
                 chains[key] = shorter
 
     def winner_of(self, key: Key) -> int | None:
-        """The node that changed `key` last, where that came through the log within certification memory."""
+        """The node that changed `key` last, where that came through the log within certification history."""
         touched = self.touched.get(key)
         return None if touched is None else touched[1]
 
     # Indexes
 
     def build_index(self, definition: IndexDef, dictionary: Dictionary) -> Index:
-        """A new index over the newest rows and the values that older snapshots see; not yet part of the table.
+        """Build a detached index over the newest rows and their older versions.
 
-        Whether it may be (:meth:`first_duplicate`, ``Index.verify``) the caller asks.
+        The caller validates it with `first_duplicate` and ``Index.verify``.
         """
         index = make_index(self, definition, dictionary)
         for key, chain in self.chains.items():
@@ -399,8 +404,7 @@ class TableStore:
     def adopt_indexes(self, indexes: Mapping[str, Index]) -> None:
         """Replace the set of indexes.
 
-        A statement that was planned before may run later and still hold a dropped index, so that is kept up, without being
-        unique any more, for as long as somebody holds it.
+        An existing plan may still use a dropped index. That index is maintained as non-unique while it is referenced.
         """
         kept = set(indexes.values())
         dropped = [index for index in self.indexes.values() if index not in kept]
@@ -416,7 +420,7 @@ class TableStore:
     # Invariants, for databases opened with is_debug
 
     def check(self) -> None:
-        """Raise InternalError where an index does not say what the rows say."""
+        """Raise InternalError if an index disagrees with the rows."""
         for index in self.indexes.values():
             expected: dict[Any, set[Key]] = {}
             for key, row in self.rows.items():

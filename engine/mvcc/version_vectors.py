@@ -1,18 +1,19 @@
-"""Dots and version vectors of one DISTRIBUTED table (DESIGN.md section 6, R10).
+"""Dots and version vectors of a DISTRIBUTED table (R10, version-vector merge; see docs/safety-rules.md).
 
-Every change of a row gets a *dot*: (origin, counter), the origin being this life of a node (node id in the lower 16 bits,
-the node's incarnation above: a diskless node that restarts has lost its rows, so its former dots are another origin's). A row carries the
-dot of its last change, a deleted row leaves a *tombstone*: a dot without a row. The *version vector* says for each origin up to which
-counter everything is here.
+Every row change gets a *dot*: (origin, counter). The origin has the node id in its lower 16 bits and the incarnation
+above, because a diskless node loses its rows when it restarts. A row carries the dot of its last change. A deleted row
+leaves a *tombstone*, a dot without a row. The *version vector* gives, for each origin, the counter up to which all
+changes are present.
 
-A log per origin keeps the dots in order of their counters, so that "what a vector does not cover" is a search and a walk over the
-result. Dots that were replaced stay in the log until they are half of it, and an origin without any that stands has no log.
+A log per origin holds the dots in counter order, so one search finds the changes that a vector does not cover. The log
+is compacted when half of it is superseded. An origin with no current dot has no log.
 
-A vector keeps an origin for ever, though, for each life of a node that changed the table. Measured: 93 bytes of memory, and 16 bytes in each
-frame that carries the vector (the target's answer, and each thousand rows of a shipment). After 10,000 lives that is 0.9 MB and 0.16 MB
-per table, and to pack and read such a vector takes 2 ms of processor time. Lives have no order, so an
-origin that is left out would look like one that was never heard of, and a node that was away while it was pruned would bring
-deleted rows back, or have conflicts where there are none. Nothing short of numbering lives by agreement makes that safe.
+A vector permanently retains every origin that changed the table. Measured cost per origin: 93 bytes of memory, and 16
+bytes in each frame with a vector (the target's reply and every thousand rows sent). With 10,000 origins, that is 0.9 MB
+and 0.16 MB per table, and 2 ms of CPU to encode and decode.
+
+Pruning is unsafe unless incarnations are numbered by consensus. They are unordered, so a pruned origin looks like an
+unknown one. A node that missed the pruning would restore deleted rows or report false conflicts.
 """
 
 from bisect import bisect_right, insort
@@ -51,7 +52,7 @@ def covers(vector: Mapping[int, int], dot: Dot) -> bool:
 
 def covers_all(vector: Mapping[int, int], other: Mapping[int, int]) -> bool:
     """Whether `vector` covers everything that `other` does."""
-    if other.items() <= vector.items():  # most often, and soon seen of thousands of lives
+    if other.items() <= vector.items():  # most often, and soon seen of thousands of origins
         return True
     return all(counter <= vector.get(origin, 0) for origin, counter in other.items())
 
@@ -86,7 +87,7 @@ class Dots:
         self._live: dict[int, int] = {}
 
     def record(self, made: KeyDots) -> None:
-        """Rows changed: these are their dots now."""
+        """Record the new dots of changed rows."""
         if len(made) > BULK:
             self._record_many(made)
             return
@@ -105,7 +106,9 @@ class Dots:
                 self._compact(origin)
 
     def _record_many(self, made: KeyDots) -> None:
-        """The same for many, in steps that the interpreter does quickly: whoever exchanges a million rows holds up all commits."""
+        """The same for many, in steps that the interpreter does quickly: whoever exchanges a million rows holds up
+        all commits.
+        """
         replaced = Counter(dot[0] for key, _ in made if (dot := self.by_key.get(key)) is not None)
         self.by_key.update(made)
         for origin, count in replaced.items():
@@ -140,11 +143,13 @@ class Dots:
     def _take_from_log(self, origin: int, count: int) -> None:
         """So many dots of an origin no longer stand."""
         self._live[origin] -= count
-        if not self._live[origin]:  # often the last trace of a life that is over: nothing of it is looked through again
+        if not self._live[
+            origin
+        ]:  # often the last trace of an ended incarnation: nothing of it is looked through again
             del self._live[origin], self._logs[origin]
 
     def forget(self, keys: Iterable[Key]) -> None:
-        """Rows are gone without a tombstone."""
+        """Remove the dots of rows without leaving tombstones."""
         for key in keys:
             self._discard(key)
 

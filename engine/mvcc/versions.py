@@ -1,15 +1,14 @@
-"""Version chains: what older snapshots still need of a row that has changed since.
+"""Version chains: the earlier row states that open snapshots may need.
 
-A table's dictionary holds the newest committed row of a key and nothing else. Only while a snapshot is open that may need
-an earlier state does a key also have a *chain*: the preimages of its changes, newest first, each with the version that
-replaced it. ``(version, preimage, older, depth)`` says: before `version`, the row was `preimage` (None: there was none).
+A table's dict holds only the newest row of each key. While older snapshots are open, a key may also have a chain of
+preimages, newest first. The link ``(version, preimage, older, depth)`` means that the row was `preimage` before
+`version`. None means that no row existed.
 
-A chain is an immutable linked tuple, so a reader on another thread that holds one sees it whole, whatever a commit does
-meanwhile; to change a chain is to store another one under the key. One link may serve many keys, so that a commit of many
-rows costs no link for each: its preimage is then a dictionary of rows by key, where what is missing was not there, and may
-have more than these keys. Nobody changes it.
+Chains are immutable tuples that are replaced as a whole, so concurrent readers are safe. A bulk commit shares one link
+between its keys. That link's preimage is a read-only dict of rows, which may contain extra keys. A missing key means
+that no row existed.
 
-Left out on purpose: versions inside the rows. Rows are the tuples that a query returns, and the common table has no chains.
+Rows contain no version fields, because queries return the stored tuples and most tables have no chains.
 """
 
 from collections.abc import Sequence

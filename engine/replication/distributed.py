@@ -1,25 +1,24 @@
-"""The DISTRIBUTED tables as the cluster exchanges them: vectors, shipments, prepare and finish.
+"""The storage side of SCATTER and GATHER on DISTRIBUTED tables.
 
-Rules of this module, for a shipment from S that arrives at T (R10):
+Rows from a source S are merged at a target T by these rules (R10, version-vector merge):
 
-1. The incoming row has the dot that T's row (or tombstone) has: nothing to do.
-2. S's vector covers T's dot (or T has neither row nor tombstone): take the incoming row.
-3. T's vector covers the incoming dot: keep T's.
-4. Neither: both sides changed the row since they last met, a conflict. The whole operation is void, unless its caller said
-   which side to keep, or both have deleted the row, so that there is nothing to choose. The row that is kept is *changed here*: it gets a dot of T's own, new when the outcome comes, which dominates both. S, and whoever has either of the two, takes it
-   when they meet next; two nodes that settle a conflict differently have a conflict with each other, and never go on with
-   different rows in silence. (Were one of the old dots kept, that would happen.)
-5. Afterwards T's vector is the maximum of both, so that it never has a gap below it.
+1. If both rows or tombstones have the same dot, nothing changes.
+2. If S's vector covers T's dot, or T has neither row nor tombstone, T takes the incoming row.
+3. If T's vector covers the incoming dot, T keeps its row.
+4. Otherwise the changes conflict. The operation aborts unless the caller chose a side or both sides deleted the row. At
+   commit, the chosen row gets a new dot from T that dominates both, so later exchanges propagate it. Two nodes that
+   resolve a conflict differently then conflict with each other. Reusing an old dot would let them diverge silently.
+5. T's vector becomes the maximum of both vectors, so it has no gaps.
 
-Several sources in one operation are taken in one after the other, each on what those before it have brought, and become
-visible in one step.
+Several sources are merged in sequence and become visible together.
 
-`prepare` validates and sets the keys and unique values aside; `finish` brings the outcome (R11). In a durable database `keep` writes down in between what is
-prepared, so that an outcome can still come when it has been started again. A shipment to a node that may
-have missed tombstones which are gone here begins with a mark, ``(None, floor, -1, 0)``: it is complete, so what it lacks
-although S's vector covers it was deleted.
+`prepare` validates the rows and reserves keys and unique values. `finish` applies the outcome (R11, atomic exchange).
+In a durable database, `keep` logs the prepared state so that it survives a restart.
 
-This class has the methods of the cluster's ``ExchangeStore`` without importing it; shipments are taken by their attributes.
+If the target may have missed tombstones that the source has removed, the shipment starts with ``(None, floor, -1, 0)``.
+Such a shipment is complete: a missing row that S's vector covers was deleted.
+
+`Exchange` implements the cluster's ``ExchangeStore`` structurally, without importing it.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -48,7 +47,7 @@ COMPLETE_ORIGIN: Final = -1
 
 
 class Shipment(Protocol):
-    """What one table sends."""
+    """The changes of one table that a source sends."""
 
     @property
     def table(self) -> str:
@@ -64,7 +63,7 @@ class Shipment(Protocol):
 
     @property
     def form(self) -> str:
-        """What the sender means by a row: `form_of` its table."""
+        """The sender's row format, from `form_of`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,7 +139,8 @@ class Exchange:
     def prepare_all(
         self, operation: str, shipped: Sequence[tuple[int, Sequence[Shipment]]], keep: str | None = None
     ) -> list[dict[str, int]]:
-        """Validate incoming rows by R10, the unique constraints and the foreign keys, and set their keys aside until the outcome.
+        """Validate incoming rows by R10, the unique constraints and the foreign keys, and reserve their keys until the
+        outcome.
 
         Args:
             operation: its name.
@@ -151,8 +151,8 @@ class Exchange:
             By source, how many rows and tombstones each table will take.
 
         Raises:
-            ConflictError: a row was changed on both sides (not retryable), or is being changed; names table, key and node. A table
-                has another form at its source.
+            ConflictError: a row was changed on both sides (not retryable), or is being changed; names table, key and
+                node. A table has another form at its source.
             IntegrityError: a row would break a constraint here.
             ProgrammingError: as `vectors`.
         """
@@ -195,8 +195,8 @@ class Exchange:
         All its rows become visible at once.
 
         Raises:
-            OperationalError: 53100, 58030: the disk refuses the rows. What is kept stays prepared then: the next life takes them, and until then
-                nobody may change them.
+            OperationalError: 53100, 58030: the disk write fails. What is kept stays prepared then: the next incarnation
+                takes them, and until then nobody may change them.
         """
         database = self._database
         with database.commit_lock:
@@ -207,12 +207,12 @@ class Exchange:
                 self._publish(pending)
                 self._write_end(operation, pending)
                 self._drop(operation)
-            elif commit:  # nothing of it outlives a failure, so neither do the keys that it has set aside
+            elif commit:  # nothing of it outlives a failure, so neither do the keys that it has reserved
                 self._drop(operation)
                 self._publish(pending)
             else:
                 self._drop(operation)
-                with suppress(OperationalError):  # the next life asks for the outcome once more, and drops it
+                with suppress(OperationalError):  # the next incarnation asks for the outcome once more, and drops it
                     self._write_end(operation, pending)
         if commit:
             database.prune()
@@ -234,10 +234,10 @@ class Exchange:
     # Prepared operations of a durable database
 
     def keep(self, operation: str) -> bool:
-        """Write down what is prepared; False where nothing is written at the moment. Syncing is the caller's.
+        """Log a prepared exchange, or return False if logging is off. The caller syncs.
 
         Raises:
-            OperationalError: 53100, 58030: the disk refuses.
+            OperationalError: 53100, 58030: the disk write fails.
         """
         database = self._database
         with database.commit_lock:
@@ -249,23 +249,23 @@ class Exchange:
             return True
 
     def kept(self) -> dict[str, int]:
-        """By operation that is prepared and written down, the node that shipped it."""
+        """Return the source node of each logged prepared exchange."""
         with self._database.commit_lock:
             return {name: pending.source for name, pending in self._pending.items() if pending.is_kept}
 
     def drop_kept(self) -> None:
-        """No outcome comes for these here, or they do not fit what the database holds from now on."""
+        """Drop logged exchanges that will get no outcome or no longer match the database."""
         for operation in self.kept():
             self.finish(operation, False)
 
     def kept_records(self) -> list[bytes]:
-        """The same for a checkpoint; the caller has the commit lock."""
+        """Return the records of logged exchanges for a checkpoint. The caller holds the commit lock."""
         position = self._database.head[1]
         kept = [(name, pending) for name, pending in self._pending.items() if pending.is_kept]
         return [shipped_record(position, name, pending.source, pending.to_wire()) for name, pending in kept]
 
     def prepare_again(self, operation: str, source: int, tables: Sequence[Any]) -> None:
-        """What `keep` has written, in the next life."""
+        """Restore an exchange that `keep` logged before a restart."""
         database = self._database
         with database.commit_lock:
             self._drop(operation)
@@ -372,7 +372,9 @@ class Exchange:
             incoming.writes.pop(key, None)
 
     def _meet(self, incoming: Incoming, key: Key, row: Row | None, keep: str | None) -> int | None:
-        """Both sides changed this row since they last met; how many rows are taken, or None where somebody has to choose."""
+        """Both sides changed this row since they last met; how many rows are taken, or None if somebody has to
+        choose.
+        """
         store = incoming.store
         here = incoming.writes[key] if key in incoming.writes else store.rows.get(key)
         both_deleted = here is None and row is None

@@ -1,6 +1,6 @@
-"""Rows that an exchange of DISTRIBUTED tables finds changed on both sides, and the one error that tells of all of them.
+"""Collects the conflicting rows of an exchange into one error.
 
-Whoever says ON CONFLICT KEEP decides about every such row of the operation, so the error says how many there are, and not only the first.
+ON CONFLICT KEEP applies to all conflicts of an operation, so the error reports their number.
 """
 
 from dataclasses import dataclass, field
@@ -16,7 +16,7 @@ NAMED: Final = 10
 
 @dataclass(slots=True)
 class Conflicts:
-    """Those of one operation.
+    """The conflicts of one exchange.
 
     Attributes:
         node_id: the node that receives.
@@ -28,13 +28,13 @@ class Conflicts:
     _named: list[tuple[str, str, int, Dot, Dot]] = field(default_factory=list)
 
     def add(self, table: str, key: str, source: int, mine: Dot, theirs: Dot) -> None:
-        """A row was changed here (`mine`) and at `source`, or where that has it from (`theirs`)."""
+        """Record a conflict between the local dot `mine` and the dot `theirs` from `source`."""
         self.count += 1
         if self.count <= NAMED:
             self._named.append((table, key, source, mine, theirs))
 
     def to_error(self) -> ConflictError:
-        """What the operation is refused with."""
+        """Return the error that aborts the exchange."""
         table, key, source, mine, theirs = self._named[0]
         by = "in this operation" if mine == SETTLED_HERE else f"by node {node_of(mine[0])}"
         others = ", ".join(f"{key} of table {table}" for table, key, *_ in self._named[1:])

@@ -1,6 +1,6 @@
-"""What an exchange of DISTRIBUTED tables will change here, between its preparation and its outcome.
+"""The pending changes of a prepared exchange.
 
-A durable database has it on the disk meanwhile, in the form of `to_wire`: the outcome may come in its next life.
+A durable database logs them in the `to_wire` format, because the outcome may arrive after a restart.
 """
 
 import itertools
@@ -21,11 +21,11 @@ SETTLED_HERE: Final[Dot] = (-2, 1)
 
 @dataclass(slots=True)
 class Incoming:
-    """What one operation will change in one table.
+    """The pending changes to one table.
 
     Attributes:
         vector: the maximum of the sources' vectors.
-        writes: rows to be written, None where one is deleted.
+        writes: rows to be written, None if one is deleted.
         dots: by key, the dots of rows that change or change their dot.
     """
 
@@ -49,7 +49,7 @@ class Incoming:
         return made
 
     def to_wire(self) -> list[Any]:
-        """For the disk."""
+        """Encode the pending changes for the write-ahead log."""
         dots = [(key, *dot) for key, dot in self.dots.items()]
         vectors = [list(vector.items()) for vector in (self.vector, self.floor)]
         return [
@@ -82,9 +82,9 @@ class PreparedExchange:
 
     Attributes:
         incoming: by table.
-        reserved_in: the tables where it has set something aside.
+        reserved_in: the tables where it has reserved something.
         source: the first node that has shipped something.
-        is_kept: the next life of a durable database has it, too.
+        is_kept: the next incarnation of a durable database has it, too.
     """
 
     incoming: dict[TableStore, Incoming] = field(default_factory=dict)
@@ -93,7 +93,7 @@ class PreparedExchange:
     is_kept: bool = False
 
     def move(self, old: TableStore, anew: TableStore, change: RowChange | None) -> None:
-        """A table was altered, and `anew` takes its place; `change` makes its rows of the former ones."""
+        """Move the pending writes from an altered table to its replacement, converting the rows."""
         incoming = self.incoming.pop(old, None)
         if incoming is not None:
             incoming.store = anew
@@ -105,5 +105,5 @@ class PreparedExchange:
         return [(one.store, one.writes) for one in self.incoming.values() if not one.store.dropped]
 
     def to_wire(self) -> list[Any]:
-        """For the disk."""
+        """Encode the pending changes for the write-ahead log."""
         return [one.to_wire() for one in self.incoming.values() if not one.store.dropped]

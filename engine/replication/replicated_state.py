@@ -1,18 +1,16 @@
-"""The replicated state as bytes: what a node that joins receives, and what it makes of it.
+"""Export and installation of state machine snapshots for joining nodes.
 
-A snapshot of the state machine is the dictionary with its ids, the rows of the replicated tables, the memory of
-certification (a node that joins must reach the same outcomes as the others at once, R2) and the log position of all that. It travels
-in chunks of bounded size::
+A snapshot contains the dictionary with its ids, the replicated rows, the log position and the certification history.
+The history lets the new node certify like the others at once (R2). The chunks have a bounded size::
 
     ["head", format, position, dictionary]
-    ["rows", table id, keys or None where rows tell them, rows]      any number
+    ["rows", table id, keys or None if rows tell them, rows]      any number
     ["memory", [[position, origin node, table id, keys], ...]]       any number, in order of positions
     ["sequences", [[id, next value], ...]]
     ["end", number of rows]
 
-It is taken as a read-only transaction, so that later entries of the log may be applied while it travels. It is taken in when all
-of it has arrived, as one commit: readers see the state before or the state after. LOCAL and DISTRIBUTED tables
-are made where they are missing; rows that they have stay.
+Export uses a read-only transaction, so later entries can be applied meanwhile. A complete snapshot is installed as one
+atomic commit. Missing LOCAL and DISTRIBUTED tables are created, and existing ones keep their rows.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
@@ -122,7 +120,9 @@ def _memory_chunks(entries: list[Any], max_bytes: int) -> Iterator[bytes]:
 
 
 def _memory_batches(memory: list[Remembered], live: set[int], max_keys: int) -> Iterator[list[Any]]:
-    """Entries about tables that are there: `live` has the identities of their `touched`, which a table made anew takes over."""
+    """Entries about tables that are there: `live` has the identities of their `touched`, which a table rebuilt takes
+    over.
+    """
     batch: list[Any] = []
     room = max_keys
     for position, origin, table_id, touched, keys in memory:
@@ -152,7 +152,7 @@ class _Arrived:
 
 
 def position_of(first_chunk: bytes) -> int | None:
-    """The log position of a snapshot; 0 of what a log begins from. None: it is the beginning of no snapshot."""
+    """Return a snapshot's log position: 0 for the initial state, or None if the data does not start a snapshot."""
     match unpack(first_chunk) if first_chunk else None:
         case ["head", _, int(position), *_]:
             return position
@@ -167,7 +167,8 @@ def import_replicated(
     Args:
         database: where to.
         chunks: the snapshot.
-        committed: of the commits that are pending here, those whose replicated part is in it: the rest of them comes with it.
+        committed: of the commits that are pending here, those whose replicated part is in it: the rest of them comes
+            with it.
 
     Raises:
         ProtocolError: the chunks are no complete snapshot; nothing has changed then.
@@ -276,7 +277,7 @@ def _difference(there: Mapping[Key, Row], wanted: dict[Key, Row]) -> dict[Key, R
 
 
 def _install_history(database: "EngineState", memory: list[tuple[int, int, int, list[Key]]]) -> None:
-    """Make the certification memory of this node that of the snapshot."""
+    """Make the certification history of this node that of the snapshot."""
     for store in database.tables.values():
         store.touched = {}
     database.certification = CertificationHistory()

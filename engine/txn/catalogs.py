@@ -29,17 +29,17 @@ class Step:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class PrivateCatalog:
-    """The catalog of one transaction; a :class:`~exdbsql.engine.mvcc.catalog.Catalog`.
+    """The immutable :class:`~exdbsql.engine.mvcc.catalog.Catalog` of a transaction that has executed DDL.
 
     Attributes:
-        base: the dictionary that the first statement was run over.
-        dictionary: what the statements made of it.
-        tables: by name; a table that the statements left alone is the database's own.
+        base: the dictionary before the first statement.
+        dictionary: the dictionary after the last statement.
+        tables: the tables by name. Unchanged ones are shared with the database.
         steps: the statements, in order.
-        copied: own tables and the tables of the database that they were made from.
+        copied: maps private tables to their originals.
         links: the foreign keys between the tables.
-        own_sequences: ids of the sequences that the statements made or restarted: nobody else uses them as they are here.
-        sequence_values: where these have got to.
+        own_sequences: the ids of created or restarted sequences, which are private.
+        sequence_values: the positions of those sequences.
     """
 
     base: Dictionary
@@ -53,12 +53,12 @@ class PrivateCatalog:
 
     @property
     def moved_sequences(self) -> dict[int, int]:
-        """By id, where the own sequences go on after the commit."""
+        """The next value of each private sequence, by id."""
         ids = {sequence.id for sequence in self.dictionary.sequences.values()} & self.own_sequences
         return {one: upcoming for one, upcoming in self.sequence_values.upcoming.items() if one in ids}
 
     def table(self, name: str) -> TableStore:
-        """The table of that name; ProgrammingError 42P01 where there is none."""
+        """The table of that name; ProgrammingError 42P01 if there is none."""
         return table_of(self.tables, name)
 
     @property
@@ -77,12 +77,12 @@ class CatalogWithForeignKeys(Catalog, Protocol):
 
 
 def no_temporary_tables() -> PrivateCatalog:
-    """What a session has to begin with."""
+    """Return the empty temporary catalog of a new session."""
     return PrivateCatalog(NO_DEFINITIONS, NO_DEFINITIONS, {})
 
 
 class SessionCatalog:
-    """What a session with temporary tables sees; follows the definitions below it.
+    """A live view that combines permanent and temporary definitions.
 
     Args:
         below: the database, or a transaction's own definitions.
@@ -123,7 +123,7 @@ class SessionCatalog:
         return both_links(self._below.links, self._temporary.links)
 
     def table(self, name: str) -> TableStore:
-        """The table of that name; ProgrammingError 42P01 where there is none."""
+        """The table of that name; ProgrammingError 42P01 if there is none."""
         return table_of(self.tables, name)
 
 

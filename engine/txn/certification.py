@@ -1,20 +1,21 @@
-"""Certification: the outcome over a write set at its place in the log (R2, R3).
+"""Certification decides whether a write set commits at its position in the replicated log.
 
-Rules of this module:
+It implements R2 (deterministic certification) and R3 (bounded certification history) of docs/safety-rules.md. A
+transaction is aborted if:
 
-1. A transaction is void if a key that it wrote was changed, by the log, after the position that its snapshot read.
-2. It is void if that position lies more than `WINDOW` before its own: beyond that nobody remembers.
-3. It is void if one of its tables is gone or has another shape.
-4. It is void if a unique value that it claims belongs to another row *at this position*. That is as deterministic as a table_reads
-   in the write set, and has no false conflicts.
-5. It is void if a foreign key would be broken among the rows *at this position* (:mod:`exdbsql.engine.txn.foreign_key_checks`).
-6. A SERIALIZABLE transaction is void if what it read was changed, by the log, after that position (:mod:`exdbsql.engine.txn.serialized_read_set`). This comes
-   before 4 and 5: a row that it looked for in vain, and that is there now, is a reason to run again and no broken constraint.
+1. The log changed a key that it wrote, after its snapshot position.
+2. Its snapshot is more than `WINDOW` positions old, and so outside the history.
+3. One of its tables was dropped or has a different shape.
+4. Another row has one of its unique values at this position. This check is deterministic and has no false conflicts.
+5. It would violate a foreign key at this position (:mod:`exdbsql.engine.txn.foreign_key_checks`).
+6. It is SERIALIZABLE, and the log changed data that it read (:mod:`exdbsql.engine.txn.serialized_read_set`). This rule
+   precedes 4 and 5, so a phantom row causes a retry instead of a constraint violation.
 
-What is looked at is the entry, the replicated tables and the memory of rule 1, which all follow from the log. Open transactions,
-LOCAL and DISTRIBUTED tables, clocks and orders of iteration that could differ between nodes are not.
-The method is that of "The Database State Machine Approach" (Pedone, Guerraoui, Schiper, 2003), with first-committer-wins in place of read
-sets below SERIALIZABLE.
+The only inputs are the entry, the replicated tables and the history, all of which derive from the log. Open
+transactions, LOCAL and DISTRIBUTED tables, clocks and node-specific iteration orders must not affect the outcome.
+
+The method follows "The Database State Machine Approach" (Pedone, Guerraoui, Schiper, 2003). Below SERIALIZABLE,
+first-committer-wins replaces read sets.
 """
 
 from collections import deque
@@ -50,7 +51,7 @@ Remembered = tuple[int, int, int, Touched, Sequence[Key]]
 
 
 class CertifiedTables(Protocol):
-    """What certification needs of a database."""
+    """The database state that certification reads."""
 
     tables_by_id: dict[int, TableStore]
     certification: "CertificationHistory"
@@ -58,14 +59,13 @@ class CertifiedTables(Protocol):
 
 
 class CertificationHistory:
-    """Which keys the last `WINDOW` positions changed; the look-up by key is each table's `touched`.
+    """The keys changed in the last `WINDOW` log positions. Each table's `touched` indexes them by key.
 
-    What is remembered is out of the collector's sight (:mod:`exdbsql.engine.mvcc.gc_tuning`): these many live for long, and are in no
-    cycle, because a `touched` leads nowhere.
+    The entries are long-lived and acyclic, so they are untracked (:mod:`exdbsql.engine.mvcc.gc_tuning`).
 
-    A key that was changed again need not be remembered with the older entry: whoever read a position before that entry, also read one before
-    the newer. So where large entries change the same rows over and over, the older ones are gone through now and then, a little
-    with each new one, and the memory grows with the rows and not with their changes.
+    Only the newest change of a key matters, because a snapshot that precedes an older change also precedes the newest.
+    Large entries are compacted incrementally, so the history grows with the number of rows instead of the number of
+    changes.
     """
 
     __slots__ = ("_held", "_kept", "_place", "entries")
@@ -82,7 +82,7 @@ class CertificationHistory:
     def remember(
         self, position: int, origin: int, changes: Sequence[tuple[TableStore, Mapping[Key, Row | None]]]
     ) -> None:
-        """An entry was applied and changed these keys."""
+        """Record the keys that an applied entry changed."""
         mark = (position, origin)
         for store, writes in changes:
             store.touched.update(zip(writes, repeat(mark)))
@@ -100,7 +100,9 @@ class CertificationHistory:
             self._held += len(keys)
 
     def may_have_changed(self, store: TableStore, position: int, most: int) -> bool:
-        """Whether entries above `position` may have changed something in a table; `most` entries are looked at to find that out."""
+        """Whether entries above `position` may have changed something in a table; `most` entries are looked at to
+        find that out.
+        """
         for changed_at, _, _, touched, _ in islice(reversed(self.entries), most):
             if changed_at <= position:
                 return False
@@ -117,7 +119,7 @@ class CertificationHistory:
                 yield origin, keys
 
     def advance(self, position: int) -> None:
-        """The log has come to `position`: forget what no snapshot that may still commit can ask for."""
+        """Advance to `position` and drop the history outside the window."""
         entries = self.entries
         while entries and entries[0][0] < position - WINDOW:
             forgotten, _, _, touched, keys = entries.popleft()
@@ -131,7 +133,9 @@ class CertificationHistory:
                     del touched[key]
 
     def _forget_repeated(self, added: int) -> None:
-        """So many keys were added by a large entry: go on through the older ones for a few times as long, where it is time for that."""
+        """So many keys were added by a large entry: go on through the older ones for a few times as long, where it
+        is time for that.
+        """
         if self._place < 0:
             if self._held <= 2 * self._kept + SPARE:
                 return
@@ -155,7 +159,7 @@ class CertificationHistory:
 
 
 def certify(database: CertifiedTables, position: int, write_set: WriteSet) -> Error | None:
-    """The outcome over `write_set` at `position`, the log before it having been applied: None, or why it is void."""
+    """Certify `write_set` after all earlier entries. Return None to commit, or the error that aborts it."""
     if write_set.snapshot_position >= position:
         return ProtocolError(f"a transaction at log position {position} read position {write_set.snapshot_position}")
     if write_set.snapshot_position < position - WINDOW:

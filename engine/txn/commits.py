@@ -1,11 +1,10 @@
-"""Commits: the last checks against the newest rows, and the publication of a new version.
+"""Commit-time validation and prepared commits.
 
-All functions here run under the database's commit lock. First committer wins: a key that another commit changed after the
-transaction's snapshot is a conflict. Unique values are checked once more, since rows that the snapshot does not see may
-have claimed them.
+Validation runs under the commit lock. The first committer wins: a key changed after the transaction's snapshot is a
+conflict. Unique values are checked again, because rows outside the snapshot may have taken them.
 
-A commit that also needs the cluster's log is prepared first: its checks are made, and its keys in LOCAL and DISTRIBUTED
-tables are set aside, because only this node knows of them and the outcome, which comes from the log, must not find them changed (R1).
+A commit that uses the replicated log is prepared first. Preparation validates it and reserves its keys in LOCAL and
+DISTRIBUTED tables. Certification cannot see those rows, so they must not change before the outcome arrives (R1).
 """
 
 from collections.abc import Iterable, Mapping
@@ -29,14 +28,14 @@ Changes = list[tuple[TableStore, Mapping[Key, Row | None]]]
 
 @dataclass(frozen=True, slots=True)
 class DefinitionChange:
-    """The DDL of a transaction, for the log.
+    """The DDL of a transaction, as proposed to the replicated log.
 
     Attributes:
-        base: of the dictionary that it was run over (:func:`exdbsql.engine.ddl.ddl_commits.fingerprint`), or "" where any
-            dictionary that the statements fit will do.
+        base: the fingerprint of the starting dictionary, or "" if any dictionary that accepts the statements is
+            allowed.
         texts: the statements, in order.
-        sequences: by id, where sequences that the transaction made or restarted go on.
-        made: what the statements make of the dictionary: the changes of own tables are of tables as they are there.
+        sequences: the next value of each created or restarted sequence, by id.
+        made: the resulting dictionary, to which the node-local writes refer.
     """
 
     base: str
@@ -46,16 +45,16 @@ class DefinitionChange:
 
 
 class PreparedCommit:
-    """A commit between its preparation and its outcome.
+    """A validated commit that awaits its outcome.
 
     Attributes:
-        write_set: its part in replicated tables, to propose.
-        local_changes: its part in LOCAL and DISTRIBUTED tables, set aside until the outcome.
-        local_reads: what a SERIALIZABLE one has read of those tables; nobody may change it until the outcome.
-        is_open: whether the outcome is still to come.
-        reserved_in: the tables where it has set something aside.
+        write_set: the writes to replicated tables.
+        local_changes: the reserved writes to LOCAL and DISTRIBUTED tables.
+        local_reads: SERIALIZABLE reads of those tables, protected until the outcome.
+        is_open: whether the outcome is pending.
+        reserved_in: the tables that hold its reservations.
         definitions: its DDL, or None.
-        packed: what `to_bytes` gave, for `is_in`.
+        packed: the result of `to_bytes`, for `is_in`.
     """
 
     # No dataclass: mypyc would leave its __init__ to the interpreter, and one is made for each commit.
@@ -78,23 +77,23 @@ class PreparedCommit:
 
     @property
     def kept_changes(self) -> Changes:
-        """Of the local ones those that a durable node keeps: not what was in temporary tables."""
+        """The node-local writes to log, which exclude temporary tables."""
         return [change for change in self.local_changes if not (change[0].dropped or change[0].definition.is_temporary)]
 
     def move(self, old: TableStore, anew: TableStore, change: RowChange | None) -> None:
-        """A table of its local changes was altered, and `anew` takes its place; `change` makes its rows of the former ones."""
+        """Move the pending writes from an altered table to its replacement, converting the rows."""
         self.local_changes = [
             (anew, changed_rows(writes, change)) if store is old else (store, writes)
             for store, writes in self.local_changes
         ]
 
     def to_bytes(self) -> bytes:
-        """What to propose to the log."""
+        """Encode the commit for the replicated log."""
         self.packed = self.write_set.to_bytes()
         return self.packed
 
     def is_in(self, command: bytes, behind: int) -> bool:
-        """Whether an entry of the log holds just the bytes of this, from a place on: then they need not be read again."""
+        """Whether a log entry contains exactly this commit from the given offset, so that decoding can be skipped."""
         packed = self.packed
         return len(packed) == len(command) - behind and command.endswith(packed)
 
@@ -102,12 +101,13 @@ class PreparedCommit:
 def check_commit(
     changes: Changes, snapshot: int, holder: object, links: ForeignKeyGraph, isolation: str = REPEATABLE_READ
 ) -> None:
-    """The checks of a transaction that read `snapshot`, against the newest rows.
+    """Validate a transaction that read `snapshot` against the newest rows.
 
-    Under READ COMMITTED that is the snapshot of the last statement; what the others wrote refers to rows that were there in former ones.
+    Under READ COMMITTED, `snapshot` belongs to the last statement. Earlier writes were checked against earlier
+    snapshots.
 
     Raises:
-        ConflictError: a key was changed since, is set aside by another holder, or its table is gone.
+        ConflictError: a key was changed since, is reserved by another holder, or its table is gone.
         IntegrityError: another row has one of the unique values; a foreign key would be broken.
     """
     for store, writes in changes:
@@ -128,7 +128,8 @@ def check_commit(
 def check_references(
     links: ForeignKeyGraph, changes: Changes, snapshot: int | None, holder: object, *, runs_again: bool = True
 ) -> None:
-    """The foreign keys, against the newest rows and what other holders have set aside. `runs_again`: see `reference_violation`.
+    """The foreign keys, against the newest rows and what other holders have reserved. `runs_again`: see
+    `reference_violation`.
 
     Raises:
         ConflictError, IntegrityError: as `check_commit`.
@@ -146,7 +147,7 @@ def check_references(
 
 
 def check_first_committer(store: TableStore, writes: Mapping[Key, Row | None], snapshot: int) -> None:
-    """Raise ConflictError where another commit after `snapshot` changed one of the keys."""
+    """Raise ConflictError if another commit after `snapshot` changed one of the keys."""
     if not store.chains:
         return
     for key in writes:
@@ -176,7 +177,8 @@ def split_by_kind(changes: Changes) -> tuple[Changes, Changes]:
 
 
 def reserve(changes: Changes, holder: object, links: ForeignKeyGraph) -> list[TableStore]:
-    """Reserve the keys and the unique values of `changes`, which passed `check_commit`, and the rows that they refer to.
+    """Reserve the keys and the unique values of `changes`, which passed `check_commit`, and the rows that they refer
+    to.
 
     Returns:
         The tables where something is reserved, for `release`.
@@ -196,6 +198,6 @@ def reserve(changes: Changes, holder: object, links: ForeignKeyGraph) -> list[Ta
 
 
 def release(stores: Iterable[TableStore], holder: object) -> None:
-    """Give back what `reserve` reserved."""
+    """Release the reservations made by `reserve`."""
     for store in stores:
         store.reserved.release(holder)

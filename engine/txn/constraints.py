@@ -1,10 +1,10 @@
-"""PRIMARY KEY and UNIQUE: the checks, and the errors that name constraint and key as PostgreSQL does.
+"""PRIMARY KEY and UNIQUE checks, and the errors for violations and conflicts.
 
-They are checked three times, against three states, so that R1 holds however transactions interleave:
+Three checks preserve constraint integrity (R1) under any interleaving:
 
-- at the end of a statement, against the transaction's own view (`check_statement`);
-- at a local commit or the preparation of one, against the newest rows and what other prepared commits have set aside;
-- for replicated tables, at the transaction's place in the log, against the state there, on every node alike.
+- At the end of a statement, against the transaction's view (`check_statement`).
+- At a local commit or a prepare, against the newest rows and other commits' reservations.
+- For replicated tables, on every node, against the state at the transaction's log position.
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -121,7 +121,7 @@ def missing_table_conflict(name: str) -> ConflictError:
 
 
 def altered_table_conflict(name: str) -> ConflictError:
-    """The table was made anew after a transaction's snapshot, whose rows it does not have."""
+    """The table was rebuilt after a transaction's snapshot, whose rows it does not have."""
     return ConflictError(
         f"table {name} was altered by another transaction after this transaction's snapshot",
         hint="Run the transaction again.",
@@ -137,7 +137,8 @@ def replaced_state_conflict() -> ConflictError:
 
 
 def check_statement(overlay: Overlay, keys: list[Key], snapshot: int, deferred: Collection[str] = ()) -> None:
-    """The unique constraints (not the primary key) for the rows that a statement wrote under `keys`, and expressions that may fail.
+    """The unique constraints (not the primary key) for the rows that a statement wrote under `keys`, and expressions
+    that may fail.
 
     Args:
         overlay: what the transaction has written to the table.
@@ -200,7 +201,8 @@ def _seen_elsewhere(overlay: Overlay, index: Index, value: Any, key: Key, snapsh
 def newest_violation(
     store: TableStore, writes: Mapping[Key, Row | None], read_position: int | None = None
 ) -> Error | None:
-    """The first unique constraint that `writes` would break among the newest rows, or what the expression of an index raises.
+    """The first unique constraint that `writes` would break among the newest rows, or what the expression of an index
+    raises.
 
     The primary key is not asked. `read_position` is the snapshot of a write set from the replicated log.
     """
@@ -270,7 +272,7 @@ def claimed_values(store: TableStore, rows: Iterable[Row]) -> list[tuple[str, An
 
 
 def check_reservations(store: TableStore, writes: Mapping[Key, Row | None], holder: object) -> None:
-    """Raise ConflictError where `writes` touch what another prepared commit has set aside."""
+    """Raise ConflictError if `writes` touch what another prepared commit has reserved."""
     reserved = store.reserved
     if not reserved:
         return

@@ -1,7 +1,7 @@
-"""Constraints whose check may wait until the commit: what SET CONSTRAINTS has said of them in a transaction.
+"""The SET CONSTRAINTS state of a transaction.
 
-Foreign keys, UNIQUE and deferrable PRIMARY KEY constraints (PostgreSQL's manual, "SET CONSTRAINTS"). Whatever is put off is checked at the
-commit, with everything else that is checked there; the state that a commit leaves never breaks a constraint.
+Foreign key, UNIQUE and PRIMARY KEY constraints may be deferrable. Deferred checks run at commit, so committed data
+never violates a constraint.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -17,7 +17,7 @@ Deferrable: TypeAlias = ForeignKey | UniqueKey
 
 
 class Deferral:
-    """Which constraints wait, in one transaction. A value: what SET CONSTRAINTS says makes another."""
+    """An immutable record of which constraints a transaction defers."""
 
     __slots__ = ("_said",)
 
@@ -32,11 +32,11 @@ class Deferral:
         return self._said.get(None, key.initially_deferred) if said is None else said
 
     def deferred_of(self, store: TableStore) -> frozenset[str]:
-        """The unique keys of a table that wait."""
+        """Return the deferred unique keys of a table."""
         return frozenset(key.name for key in store.deferrable_keys if self.is_deferred(key))
 
     def after(self, names: Sequence[str] | None, *, deferred: bool) -> "Deferral":
-        """From now on the constraints of these names (None: all that are deferrable) wait, or do not."""
+        """Return the state after SET CONSTRAINTS. None names all deferrable constraints."""
         if names is None:
             return Deferral({None: deferred})
         return Deferral({**self._said, **dict.fromkeys(names, deferred)})

@@ -1,13 +1,12 @@
-"""Foreign keys at the end of a statement: the actions, and the checks that are not put off.
+"""Referential actions and immediate foreign key checks at the end of a statement.
 
-1. For every referenced value that the statement took away, the action of each foreign key runs: CASCADE, SET NULL and SET DEFAULT change
-   the referencing rows, RESTRICT refuses. What an action changes may take away values in its turn, so this goes on until
-   nothing new comes.
-2. Then, for each foreign key that is not deferred: what NO ACTION left must not refer to a value that is gone, and every row
-   that the statement wrote must refer to one that is there.
+1. Each referenced value that the statement removed triggers its actions. CASCADE, SET NULL and SET DEFAULT change the
+   referencing rows. RESTRICT raises an error. This repeats until the actions remove no further values.
+2. Each immediate foreign key is checked. Neither a row left by NO ACTION nor a written row may reference a missing
+   value.
 
-All of it looks at the rows as the transaction sees them. What others do at the same time is seen at the commit
-(:mod:`exdbsql.engine.txn.foreign_key_checks`), and there deferred constraints are checked as well.
+Both steps use the transaction's view. Concurrent changes and deferred constraints are checked at commit
+(:mod:`exdbsql.engine.txn.foreign_key_checks`).
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -66,7 +65,9 @@ def settle_statement(transaction: "Transaction", links: ForeignKeyGraph, undo: S
 
 
 def _written_again(overlay: Overlay, entries: Sequence[UndoEntry]) -> list[Row]:
-    """Rows under keys that an earlier statement wrote or deleted. PostgreSQL checks these even if the reference stays."""
+    """Rows under keys that an earlier statement wrote or deleted. PostgreSQL checks these even if the reference
+    stays.
+    """
     first = {key: previous for buffer, keys, previous in reversed(entries) if buffer is overlay for key in keys}
     rows = (overlay.writes.get(key) for key, previous in first.items() if previous is not ABSENT)
     return [row for row in rows if row is not None]
@@ -179,7 +180,7 @@ def _change_children(
 
 
 def check_children(transaction: "Transaction", reference: Reference, gone: Gone) -> None:
-    """What referred to values that are gone must refer to one that is there again; IntegrityError 23503 otherwise."""
+    """Raise IntegrityError 23503 if a row still references a removed value."""
     really = {value: None for value in gone if not reference.parent_is_seen(transaction, value)}
     if really:
         for value, _, _ in reference.children_seen(transaction, really):
@@ -187,7 +188,7 @@ def check_children(transaction: "Transaction", reference: Reference, gone: Gone)
 
 
 def check_parents(transaction: "Transaction", reference: Reference, rows: Iterable[Row]) -> None:
-    """The rows must refer to something that is there; IntegrityError 23503 otherwise."""
+    """Raise IntegrityError 23503 if a row references a missing value."""
     for value in dict.fromkeys(map(reference.child_value, rows)):
         if reference.is_null(value):
             reference.check_match(value)

@@ -1,16 +1,16 @@
-"""Foreign keys at a commit: against the newest rows, under the commit lock, here or at the commit's place in the log (R1, R2).
+"""Foreign key checks at commit and certification (R1, R2).
 
-A transaction checked its foreign keys against its snapshot. Meanwhile another one may have taken away the row that this one refers to, or
-referred to the one that this takes away. So they are checked once more against what the commit makes of the newest rows:
+After a transaction's snapshot, another one may remove a referenced row or add a referencing row. Two rules are
+therefore checked under the commit lock, against the newest rows plus the commit's changes:
 
-1. Each row written refers to a row that is there then. One that referred to the same before needs no look, unless rule 2 has it.
-   Under NOT VALID, this includes a row that got another primary key.
-2. No row refers to a value that the commit takes away. If the action of the foreign key removes referring rows, the one that is left came
-   after the transaction's snapshot: a ConflictError, since the transaction would do better when it ran again. Otherwise it
-   is an IntegrityError, as if the two had run one after the other.
+1. Every written row references an existing row. An unchanged reference is left to rule 2. Under NOT VALID, this
+   includes a row whose primary key changed.
+2. No row references a value that the commit removes. If the referential action would have removed that row, the row is
+   newer than the snapshot, and the error is a retryable ConflictError. Otherwise it is an IntegrityError, as in a
+   serial execution.
 
-Nothing but the entry and the replicated rows is looked at, so the outcome is the same on every node. A commit whose outcome is
-still to come reserves the rows of LOCAL and DISTRIBUTED tables that it relies on (`rely`).
+Certification reads only the entry and replicated rows, so all nodes agree. A prepared commit reserves the LOCAL and
+DISTRIBUTED rows that it references (`rely`).
 """
 
 from collections import Counter
@@ -33,10 +33,10 @@ def reference_violation(
     Args:
         links: the foreign keys between the tables.
         changes: new rows by table.
-        snapshot: the version that the transaction read, where it is known: what has not changed since was checked then, if
-            the constraint cannot be deferred.
-        runs_again: the changes are those of a transaction, whose actions would see more at another try. Rows that another node
-            has shipped are what they are.
+        snapshot: the version that the transaction read, where it is known: what has not changed since was checked then,
+            if the constraint cannot be deferred.
+        runs_again: the changes are those of a transaction, whose actions would see more at another try. Rows that
+            another node has shipped are what they are.
     """
     if not links:
         return None
@@ -143,7 +143,7 @@ def _left_behind(reference: Reference, value: Value, *, deleted: bool) -> Integr
 def relied_on(
     links: ForeignKeyGraph, changes: Iterable[tuple[TableStore, Mapping[Key, Row | None]]]
 ) -> list[tuple[TableStore, Key]]:
-    """The rows that `changes` refer to, without being among them: nobody may take them away before the outcome."""
+    """Return the unchanged rows that `changes` reference, which must be reserved until the outcome."""
     found: list[tuple[TableStore, Key]] = []
     written = dict(changes)
     for store, writes in written.items():
@@ -157,7 +157,7 @@ def relied_on(
 
 
 def validate_rows(reference: Reference) -> IntegrityError | None:
-    """Whether the rows that are there fulfil a new foreign key; the first violation, or None."""
+    """Return the first violation of a new foreign key by existing rows, or None."""
     for value in dict.fromkeys(map(reference.child_value, list(reference.child.rows.values()))):
         if reference.is_null(value):
             try:

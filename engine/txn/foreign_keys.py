@@ -1,10 +1,10 @@
-"""Foreign keys as the engine knows them: which tables refer to which, and how a referenced row and the referencing rows are found.
+"""The foreign key graph, and lookups of referenced and referencing rows.
 
-`ForeignKeyGraph` is made from a dictionary and its tables, whenever one of them is replaced. The checks are elsewhere: at the end of a
-statement, with the actions, in :mod:`exdbsql.engine.txn.foreign_key_actions`; at a commit in :mod:`exdbsql.engine.txn.foreign_key_checks`.
+`ForeignKeyGraph` is rebuilt whenever the dictionary or its tables are replaced. Statement checks are in
+:mod:`exdbsql.engine.txn.foreign_key_actions`, and commit checks in :mod:`exdbsql.engine.txn.foreign_key_checks`.
 
-Both tables of a foreign key are of one kind. Otherwise a node could not know what it must: whether a row of a LOCAL table on another
-node refers to the replicated row that goes.
+Both tables of a foreign key must be of the same kind. A node that deletes a replicated row cannot know whether a LOCAL
+row on another node references it.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -67,7 +67,7 @@ class Reference:
         return len(self.child_positions)
 
     def is_null(self, value: Value) -> bool:
-        """Whether a value refers to nothing: it has a NULL (with MATCH FULL, `check_match` has seen to the rest)."""
+        """Whether the value contains NULL and so references no row. `check_match` handles MATCH FULL."""
         return has_null(value, self.width)
 
     def check_match(self, value: Value) -> None:
@@ -132,7 +132,7 @@ class Reference:
         return f"({', '.join(columns)})=({', '.join(map(str, parts))})"
 
     def missing_parent(self, value: Value) -> IntegrityError:
-        """A row refers to nothing that is there."""
+        """Return the error for a reference to a missing row."""
         return IntegrityError(
             f'insert or update on table "{self.child.name}" violates foreign key constraint "{self.key.name}"',
             sqlstate=FOREIGN_KEY_VIOLATION,
@@ -142,7 +142,7 @@ class Reference:
         )
 
     def remaining_child(self, value: Value) -> IntegrityError:
-        """A row that is referred to would go."""
+        """Return the error for removing a referenced row."""
         columns = [self.parent.definition.columns[at].name for at in self.parent_positions]
         return IntegrityError(
             f'update or delete on table "{self.parent.name}" violates foreign key constraint "{self.key.name}" '
@@ -154,7 +154,7 @@ class Reference:
         )
 
     def new_child(self, value: Value) -> ConflictError:
-        """A row that the transaction's action did not see refers to what it removed."""
+        """Return the conflict for a concurrently added row that references a removed one."""
         named = self._text(self.key.columns, value)
         return ConflictError(
             f'another transaction added a row with {named} to table "{self.child.name}", which references a row that this transaction removed',
@@ -198,7 +198,7 @@ def foreign_key_graph(
     tables: Mapping[str, TableStore],
     indexes: Mapping[TableStore, Mapping[str, Index]] | None = None,
 ) -> ForeignKeyGraph:
-    """The links between tables.
+    """Build the foreign key graph.
 
     Args:
         dictionary: names them.

@@ -1,8 +1,8 @@
-"""A publication that was interrupted half-way is finished, not left half-way.
+"""Completes the publication of a commit after an asynchronous exception.
 
-Ctrl-C, the exit of a signal's handler, or an exception that another thread sets, arrives between any two bytecodes, also while a commit changes rows. By
-then all checks have passed, so the commit goes through: what is missing is done again in a form that does not mind
-having been done, the indexes are made anew, and the interruption goes on to whoever called.
+Ctrl-C, a signal handler or another thread can raise an exception while a commit changes rows. Validation has passed by
+then, so the commit must succeed. The steps are repeated idempotently, the indexes are rebuilt, and the exception
+propagates.
 """
 
 from collections.abc import Mapping, Sequence
@@ -14,7 +14,7 @@ from exdbsql.engine.mvcc.versions import Key, Row
 
 
 class Publisher(Protocol):
-    """What this module finishes in a database."""
+    """The database state that a publication updates."""
 
     head: tuple[int, int]
     unpruned: dict[TableStore, None]
@@ -29,7 +29,7 @@ def finish_publication(
     changes: Sequence[tuple[TableStore, Mapping[Key, Row | None]]],
     dots: Sequence[StoreDots],
 ) -> None:
-    """Bring the publication of `version` to its end; further interrupts meanwhile only start this again."""
+    """Complete the publication of `version`, retrying after further interrupts."""
     while database.head != (version, position):
         try:
             _finish(database, version, position, changes, dots)

@@ -1,7 +1,7 @@
-"""What one transaction has written to one table: its buffer, and how its own reads find it there.
+"""A transaction's write buffer for one table.
 
-`writes` maps a key to the transaction's row, or to None where it deleted the row. Own indexes over it are made only for
-the indexes that the transaction reads while it has writes, kept up from then on, and dropped by a rollback to a savepoint.
+`writes` maps a key to the new row, or to None for a deletion. A private index over the buffer is built when a read
+first needs it. It is maintained until a rollback to a savepoint drops it.
 """
 
 from typing import Any, Final

@@ -1,17 +1,15 @@
-"""What a SERIALIZABLE transaction has read, in a form that can be compared with what others committed.
+"""The read set of a SERIALIZABLE transaction.
 
-Per table there are three kinds of things that a read depends on:
+A read depends on one of these parts of a table:
 
-- *keys*: rows that were looked up (there or not) or found. Whoever changes one of them changes what was read.
-- *values and ranges of an index*: a row that comes into one of them would have been found too (a phantom).
-- the *whole* table, after a scan.
+- Keys that were returned or looked up, whether or not a row existed.
+- Index values and ranges. A row that enters one is a phantom.
+- The whole table, after a scan.
 
-A row that leaves a range was found in it, so its key is here; a row that enters one is recognised by what it is now. So the newest
-rows are all that a comparison needs, and no node has to keep former ones for it: that is what makes the same comparison possible in
-the log, on every node alike (:mod:`exdbsql.engine.txn.serialized_read_set`).
+A row that leaves a range is detected by its key, and a row that enters one by its current value. Validation thus needs
+only the newest rows, so every node can perform it (:mod:`exdbsql.engine.txn.serialized_read_set`).
 
-Left out on purpose: the predicates of WHERE beyond what an index is asked for. A scan with a filter depends on the whole table here;
-an index makes the dependency as narrow as the query.
+Only index conditions are recorded. A filtered scan depends on the whole table.
 """
 
 from collections.abc import Iterable, Mapping
@@ -26,13 +24,13 @@ Range = tuple[Any, Any, bool, bool]
 
 
 class TableReads:
-    """What one transaction has read of one table.
+    """A transaction's reads of one table.
 
     Attributes:
-        whole: everything; the rest does not matter then.
-        keys: of rows that were looked up or found.
-        values: what equality was asked for, by index.
-        ranges: what ranges were asked for, by index.
+        whole: the table was scanned, so the other attributes are ignored.
+        keys: the keys looked up or returned.
+        values: equality lookups, by index.
+        ranges: range lookups, by index.
     """
 
     __slots__ = ("keys", "ranges", "values", "whole")
@@ -56,7 +54,7 @@ class TableReads:
         return len(self.keys) + sum(map(len, self.values.values())) + sum(map(len, self.ranges.values()))
 
     def first_changed(self, keys: Iterable[Key], newest: Mapping[Key, Row | None]) -> Key | None:
-        """The first of `keys`, rows that another transaction changed, that the read depends on; None where it does not.
+        """The first of `keys`, rows that another transaction changed, that the read depends on; None if it does not.
 
         `newest` has what these rows are now.
         """

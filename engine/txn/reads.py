@@ -1,8 +1,7 @@
-"""What a transaction reads: its snapshot of the committed rows, with its own writes over it.
+"""The read methods that compiled SQL calls. They see the snapshot and the transaction's own writes.
 
-What compiled SQL calls. The common case of every read is one atomic call on the table's newest rows and one comparison of
-versions (:mod:`exdbsql.engine.mvcc.table` says why that suffices); the rest of each method is for tables that changed since the
-snapshot or that the transaction has written to.
+The fast path is one atomic read of the newest rows and one version comparison (:mod:`exdbsql.engine.mvcc.table`). The
+remaining code handles tables that changed after the snapshot or have buffered writes.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -86,7 +85,7 @@ class Reads:
         return list(self._merged(store).values())
 
     def scan(self, store: TableStore) -> Sequence[Row]:
-        """As `rows`, in a list that may be shared: it must not be changed, nor given to anybody who might."""
+        """Like `rows`, but the list may be shared and must never be modified."""
         lists = self._lists(store, (ROWS,))
         return list(self._merged(store).values()) if lists is None else lists[0]
 
@@ -99,7 +98,9 @@ class Reads:
         return [list(map(itemgetter(position), rows)) for position in positions]
 
     def fixed_columns(self, store: TableStore, *lists: tuple[int, list[Any], int]) -> list[list[int]] | None:
-        """Columns that `columns` gave, as integers (:mod:`exdbsql.engine.mvcc.fixed_point`), or None; `lists` are position, values and scale."""
+        """Columns that `columns` gave, as integers (:mod:`exdbsql.engine.mvcc.fixed_point`), or None; `lists` are
+        position, values and scale.
+        """
         database = self._database
         room = None if database.memory_limit is None else database.room_for_scans()
         found = [integers(store, position, values, scale, room) for position, values, scale in lists]
@@ -115,7 +116,7 @@ class Reads:
         return rows, list(map(itemgetter(position), rows))
 
     def _lists(self, store: TableStore, positions: Sequence[int]) -> list[list[Any]] | None:
-        """Rows and columns from lists that the table keeps; None where they do not have what this transaction sees."""
+        """Rows and columns from lists that the table keeps; None if they do not have what this transaction sees."""
         database = self._database
         room = None if database.memory_limit is None else database.room_for_scans()
         overlay = self.by_table.get(store)
@@ -230,12 +231,13 @@ class Reads:
         reverse: bool = False,
         nulls: bool = True,
     ) -> Iterable[Row]:
-        """Rows whose key in `index` (a table: its primary key) lies between `low` and `high`, lazily, in the index's order.
+        """Rows whose key in `index` (a table: its primary key) lies between `low` and `high`, lazily, in the index's
+        order.
 
-        Bounds speak of values, whatever the direction of the columns; None is no bound. For an index of several columns they
-        are tuples: prefixes of its columns, equal except in their last part. A row with NULL in a column that a bound speaks of is
-        out; without bounds, NULLs sort last, or first where descending. `reverse` reads the index backwards. Without `nulls`, rows with
-        NULL in the column behind the bounds are left out.
+        Bounds speak of values, whatever the direction of the columns; None is no bound. For an index of several columns
+        they are tuples: prefixes of its columns, equal except in their last part. A row with NULL in a column that a
+        bound speaks of is out; without bounds, NULLs sort last, or first where descending. `reverse` reads the index
+        backwards. Without `nulls`, rows with NULL in the column behind the bounds are left out.
         """
         if low is not None and high is not None and not reverse:
             if isinstance(index, TableStore):
@@ -297,7 +299,9 @@ class Reads:
     def _visible_pieces(
         self, index: Index, start: Bound, stop: Bound, reverse: bool, with_keys: bool
     ) -> Iterator[list[Any]]:
-        """The range block by block: at C speed while nothing newer or own is in the way, entry by entry from then on."""
+        """The range block by block: at C speed while nothing newer or own is in the way, entry by entry from then
+        on.
+        """
         store = index.store
         blocks = index.ordered(self._database.commit_lock).between(start, stop)
         if reverse:
@@ -338,10 +342,11 @@ class Reads:
     def _merged_pieces(
         self, index: Index, blocks: list[list[Any]], start: Bound, stop: Bound, reverse: bool, with_keys: bool
     ) -> Iterator[list[Any]]:
-        """The range with vanished and own rows in it, some blocks at a time: who wants the first rows does not pay for all.
+        """The range with vanished and own rows in it, some blocks at a time: who wants the first rows does not pay for
+        all.
 
-        A block that no such row lies in is read at C speed. More and more blocks are taken together where there are vanished rows, so that
-        those are not looked through for each block.
+        A block that no such row lies in is read at C speed. More and more blocks are taken together where there are
+        vanished rows, so that those are not looked through for each block.
         """
         store = index.store
         overlay = self.by_table.get(store)
@@ -380,7 +385,9 @@ class Reads:
         return map(index.order.entry, filter(index.is_ordered, values))
 
     def _untouched(self, index: Index, entries: list[Any]) -> list[tuple[Key, Row]] | None:
-        """Committed rows of some entries, without those that the transaction has written; None where others have changed the table."""
+        """Committed rows of some entries, without those that the transaction has written; None if others have
+        changed the table.
+        """
         store = index.store
         keys = index.keys_in_order(entries)
         if store.changed_at > self.snapshot:  # they may be no keys then
@@ -400,7 +407,7 @@ class Reads:
 
 
 def primary_of(store: TableStore) -> Index:
-    """The primary key of a table as an index; ProgrammingError where it has none."""
+    """The primary key of a table as an index; ProgrammingError if it has none."""
     if store.primary is None:
         raise ProgrammingError(f"table {store.name} has no primary key", sqlstate=UNDEFINED_OBJECT)
     return store.primary

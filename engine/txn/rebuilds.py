@@ -1,11 +1,10 @@
-"""A table made anew from another: other columns, other keys, more constraints.
+"""Rebuilds a table with different columns, keys or constraints.
 
-The new table is a copy. Whoever holds the old one goes on reading it as it was; a transaction that has written to the old one
-loses at commit, because nobody can say whether its rows fit the new definition. The copy has the newest rows only, so a snapshot
-from before it was made must not be read in it (`Transaction.check_tables`).
+The new table is a copy. Readers of the old table are unaffected. Its writers fail at commit, because their rows may not
+fit the new definition. The copy has only the newest rows, so older snapshots must not read it
+(`Transaction.check_tables`).
 
-The copy keeps what the log knows of the rows: the memory of certification (shared, since the keys are the same), the dots of a
-DISTRIBUTED table. Where the key itself changed, both begin anew.
+The copy shares the certification history and keeps the dots of a DISTRIBUTED table. Both are reset if the key changes.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -80,9 +79,7 @@ def rebuilt(
     *,
     may_fail: bool = True,
 ) -> TableStore:
-    """A table of `definition`, which stands in `dictionary`, with `rows`, those of `old` that count, as `change` makes them.
-
-    `may_fail` is that of `build_index`.
+    """Build a table for `definition` from `rows` of `old`, converted by `change`. See `build_index` for `may_fail`.
 
     Raises:
         IntegrityError: two rows would share a key or a unique value.
@@ -131,12 +128,14 @@ def rekeyed(old: TableStore, store: TableStore, rows: Mapping[Key, Row], change:
 
 
 def changed_rows(writes: Mapping[Key, Row | None], change: RowChange | None) -> dict[Key, Row | None]:
-    """What is to be written to a table, as it is to be written to the one that takes its place."""
+    """Convert pending writes for a rebuilt table."""
     return {key: row if row is None or change is None else change(row) for key, row in writes.items()}
 
 
 def _row_id_of_key(key: Key) -> Key:
-    """The hidden row id of a row that had a primary key: a tuple, which no other row id is, and the same on every node."""
+    """The hidden row id of a row that had a primary key: a tuple, which no other row id is, and the same on every
+    node.
+    """
     return key if type(key) is tuple else (key,)
 
 

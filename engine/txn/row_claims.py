@@ -1,13 +1,13 @@
-"""Which rows the transactions of this process are about to change: what SKIP LOCKED passes over, and where NOWAIT gives up.
+"""Advisory row claims for SKIP LOCKED and NOWAIT.
 
-Nobody waits for a row here, and whoever commits first wins. So a claim protects nothing: it is what lets several workers that ask for "the next
-row that nobody has" get different rows, instead of the same one and a conflict at the commit. A row is taken if
+Transactions never wait for rows, and the first committer wins. A claim only lets concurrent workers choose different
+rows instead of conflicting at commit. A row is unavailable if:
 
-- another open transaction has changed it, or has got it by FOR UPDATE, which counts as a change;
-- or has claimed it by SKIP LOCKED or NOWAIT, which may be a moment before that change;
-- or a commit has changed it after the snapshot of whoever asks: that is a conflict already.
+- Another open transaction changed it or selected it FOR UPDATE.
+- Another open transaction claimed it with SKIP LOCKED or NOWAIT.
+- A commit changed it after the caller's snapshot.
 
-Claims last until the end of their transaction, and are those of one node. Between nodes there are none; there the commit decides.
+A claim lasts until its transaction ends and applies to one node. Certification resolves conflicts between nodes.
 """
 
 from typing import Final
@@ -24,7 +24,7 @@ _SOME: Final = 64
 
 
 class RowClaims:
-    """The claims of one database. Args: the open transactions."""
+    """The row claims of a database's open transactions."""
 
     def __init__(self, snapshots: SnapshotRegistry) -> None:
         self._snapshots = snapshots
@@ -33,7 +33,7 @@ class RowClaims:
         self._lock = new_lock()
 
     def take(self, transaction: Transaction, store: TableStore, key: Key) -> bool:
-        """Claim a row for a transaction; False where it is taken."""
+        """Claim a row for a transaction; False if it is taken."""
         with self._lock:
             holder = self._holders.get((store, key))
             if holder is not transaction:

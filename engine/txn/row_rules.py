@@ -1,7 +1,4 @@
-"""What a table's definition says of its rows, as functions (:mod:`exdbsql.engine.query.definitions.row_functions`), kept with the table.
-
-The query layer stands on the engine, and compiles these functions for it; so it is imported when the first one is wanted.
-"""
+"""Compiles a table's row constraints and defaults on first use, and caches them in the table."""
 
 from __future__ import annotations
 

@@ -1,17 +1,15 @@
-"""The values of sequences.
+"""Allocation of sequence values. The definitions are in the dictionary.
 
-A sequence's definition is in the dictionary; what it gives next is here. Values are given at once and for ever: a ROLLBACK does not give
-one back, as in PostgreSQL, and no two transactions meet over them.
+As in PostgreSQL, allocation is not rolled back and causes no conflicts.
 
-In a cluster every node must give other values without asking for each. So a node takes *blocks*: an entry of the log says "this node
-takes the next n values", and applying it moves the sequence on every node alike (R2). While one node writes, its blocks follow one
-another and its values are dense; where several write, each has blocks of its own, and what is left of a block when a node
-ends is never given. A block has `BLOCK` values to begin with, and twice as many each time one is used up, up to `LARGEST_BLOCK`; or
-as many as CACHE says. ``setval`` and RESTART are entries of the log too, and end the blocks that nodes hold.
+A cluster node allocates a block of values with one log entry, which advances the sequence on every node (R2). A single
+writer gets consecutive values. The unused part of a block is lost when its node stops. The block size starts at `BLOCK`
+and doubles up to `LARGEST_BLOCK`, unless CACHE sets it. ``setval`` and RESTART are also log entries, and invalidate all
+blocks.
 
-A durable database writes ahead too: where a start would go on, for `AHEAD` values at a time.
+A durable database logs its restart position `AHEAD` values in advance.
 
-A sequence that a transaction has made itself is its own until it commits; where it has got to goes with the commit.
+A sequence created in a transaction is private until the commit, which also carries its position.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -38,19 +36,19 @@ AHEAD: Final = 32
 
 
 class SequenceLog(Protocol):
-    """What moves sequences on all nodes of a cluster; each call is an entry of the log."""
+    """Replicates sequence changes. Each call is one log entry."""
 
     def take(self, sequence_id: int, number: int) -> range:
         """The next values, at most `number`."""
         ...
 
     def set(self, sequence_id: int, upcoming: int) -> None:
-        """Have the sequence go on from `upcoming`."""
+        """Set the next value of the sequence."""
         ...
 
 
 class Detached:
-    """The log of a node that is outside of its cluster: it uses up its blocks, and gets no more."""
+    """The sequence log of a detached node, which can use its remaining blocks but cannot allocate more."""
 
     def take(self, sequence_id: int, number: int) -> range:
         """Always refused: other nodes might give the same values."""
@@ -71,7 +69,9 @@ def _no_values() -> OperationalError:
 
 @dataclass(slots=True)
 class _Block:
-    """Values that this node may give, as the log gave them: who asks may still know a former INCREMENT. The next block has `size`."""
+    """Values that this node may give, as the log gave them: who asks may still know a former INCREMENT. The next
+    block has `size`.
+    """
 
     values: Iterator[int] = field(default_factory=lambda: iter(()))
     size: int = BLOCK
@@ -79,7 +79,8 @@ class _Block:
 
 @dataclass(slots=True, eq=False)
 class _Kept:
-    """What the log of a durable database knows of a sequence: `left` more values may be given before it has to hear of it again.
+    """What the log of a durable database knows of a sequence: `left` more values may be given before it has to hear of
+    it again.
 
     After a start it goes on from `upcoming`, which is behind these; None: the log has not heard of it.
     """
@@ -89,12 +90,12 @@ class _Kept:
 
 
 class SequenceValues:
-    """Where the sequences of a database have got to; any thread may ask.
+    """The sequence positions of a database. Thread-safe.
 
     Attributes:
-        upcoming: by id, the value that a sequence gives next; it starts where the definition says if it is not here.
-        keep: writes down where a sequence of a durable database goes on after a start (id, next value), if `is_promised` says so under the
-            commit lock; called under no lock. None in memory.
+        upcoming: the next value by id. A missing sequence is at its start value.
+        keep: logs a restart position (id, next value) if `is_promised` confirms it under the commit lock. It is called
+            with no lock held. None if the database is not durable.
     """
 
     def __init__(self) -> None:
@@ -153,19 +154,19 @@ class SequenceValues:
                         kept.left = len(ahead)
 
     def is_promised(self, sequence_id: int, upcoming: int) -> bool:
-        """Whether that is still where a sequence goes on after a start: it may have been set or altered meanwhile."""
+        """Whether this restart position is still current. The sequence may have been set or altered."""
         with self._lock:
             kept = self._kept.get(sequence_id)
             return kept is not None and kept.upcoming == upcoming
 
     def as_kept(self) -> list[tuple[int, int]]:
-        """By id, where each sequence would go on after a start now."""
+        """Return the restart position of each sequence, by id."""
         with self._lock:
             promised = {one: kept.upcoming for one, kept in self._kept.items() if kept.upcoming is not None}
             return sorted({**self.upcoming, **promised}.items())
 
     def keep_exactly(self) -> None:
-        """A durable database is closed in good order: the values that were written down ahead are not skipped."""
+        """Log the exact positions at a clean shutdown, so that no values are skipped."""
         with self._lock:
             exact = [
                 (one, self.upcoming[one]) for one, kept in self._kept.items() if kept.left and one in self.upcoming
@@ -181,7 +182,7 @@ class SequenceValues:
         return None if block is None else next(block.values, None)
 
     def take(self, sequence: Sequence, number: int) -> range:
-        """Move the sequence by at most `number` values, which are these; for the log.
+        """Allocate and return at most `number` values for a log entry.
 
         Raises:
             DataError: 2200H, the sequence is at its end.
@@ -206,14 +207,14 @@ class SequenceValues:
         return range(first, first + there * sequence.increment, sequence.increment)
 
     def set(self, sequence_id: int, upcoming: int) -> None:
-        """Have the sequence go on from `upcoming`; blocks of it are void."""
+        """Set the next value of the sequence and invalidate its blocks."""
         with self._lock:
             self.upcoming[sequence_id] = upcoming
             self._blocks.pop(sequence_id, None)
             self._kept.pop(sequence_id, None)
 
     def follow(self, before: Dictionary, after: Dictionary) -> None:
-        """Other definitions are in force: forget the sequences that are gone, and the blocks of those that changed."""
+        """After DDL, remove dropped sequences and the blocks of altered ones."""
         if before.sequences == after.sequences:
             return
         ids = {sequence.id for sequence in after.sequences.values()}
@@ -227,7 +228,7 @@ class SequenceValues:
                     del known[gone]
 
     def replace(self, upcoming: Mapping[int, int]) -> None:
-        """Take over where another node says that the sequences are."""
+        """Install the sequence positions from another node."""
         with self._lock:
             self.upcoming = dict(upcoming)
             self._blocks.clear()

@@ -1,13 +1,12 @@
-"""SERIALIZABLE transactions: reads are remembered, and at commit they must still be what they were.
+"""SERIALIZABLE transactions, which record their reads and validate them at commit.
 
-The method is optimistic validation at commit (Kung and Robinson, "On Optimistic Methods for Concurrency Control", 1981,
-backward validation): a transaction that changes something commits only if nothing that it read was changed by a commit
-after its snapshot. So it could as well have run, as a whole, at the moment of its commit, and the order of commits is a serial order.
-A transaction that changes nothing read one state of that order, its snapshot, and needs no check: with `read_only` it is an
+The method is backward validation (Kung and Robinson, "On Optimistic Methods for Concurrency Control", 1981). A writing
+transaction commits only if nothing that it read changed after its snapshot. The commit order is therefore a serial
+order. A transaction without writes sees one state of that order and needs no validation. With `read_only`, it is an
 ordinary transaction.
 
-The class is one of its own, so that the reads of the other levels do not pay for what they do not need. What commits change is
-listed (:class:`RecentChanges`) only while a transaction of this kind is open.
+A separate class keeps this cost out of the other isolation levels. `RecentChanges` records commits only while a
+SERIALIZABLE transaction is open.
 """
 
 from collections import deque
@@ -57,7 +56,7 @@ class RecentChanges:
                 self.entries = deque()
 
     def leave(self, transaction: "SerializableTransaction") -> None:
-        """The transaction has ended: forget what nobody else needs."""
+        """Unregister a transaction and drop the changes that no other one needs."""
         with self.lock:
             self._open.pop(transaction, None)
             if not self._open:
@@ -108,7 +107,7 @@ class SerializableTransaction(Transaction):
             super().open_snapshot()
 
     def end(self) -> None:
-        """Give the snapshot back."""
+        """Release the snapshot."""
         super().end()
         self._database.recent.leave(self)
 
@@ -275,11 +274,11 @@ def check_reads(database: "EngineState", transaction: SerializableTransaction) -
 
 
 def check_pending(pending: Iterable[ReadSet], own: Changed, reads: ReadSet | None, holder: object) -> None:
-    """Rows of LOCAL and DISTRIBUTED tables against the pending commits of this node, which the log does not know of.
+    """Check LOCAL and DISTRIBUTED rows against this node's pending commits.
 
-    A pending commit may still commit, at a place in the log that comes after the transaction which is being checked. So nobody may
-    change what a pending SERIALIZABLE commit has read, and a commit that becomes pending (`reads` given) may not have read
-    what a pending one changes.
+    A pending commit may be ordered after this transaction. The transaction must therefore not write what a pending
+    SERIALIZABLE commit has read. If it becomes pending itself (`reads` is given), it must not have read what a pending
+    commit writes.
 
     Raises:
         ConflictError: naming the row.
@@ -300,5 +299,5 @@ def check_pending(pending: Iterable[ReadSet], own: Changed, reads: ReadSet | Non
 
 
 def local_part(reads: ReadSet) -> ReadSet:
-    """What was read of tables that the log does not know."""
+    """Return the reads of non-replicated tables."""
     return {store: read for store, read in reads.items() if store.kind is not TableKind.REPLICATED}

@@ -1,15 +1,14 @@
-"""Guards: what a SERIALIZABLE transaction read of replicated tables, as part of its write set.
+"""The serialized read set: a SERIALIZABLE transaction's reads of replicated tables, sent with its write set.
 
-A table_reads travels with the write set and is compared at the write set's place in the log, by every node, with the keys that the log changed
-since the transaction's snapshot (the memory of certification) and with what those rows are at this place. Nothing else is looked at, so the
-outcome is the same everywhere (R2), and it needs no memory beyond that of certification (R3). Rules:
+Each node compares it with the keys changed since the snapshot, and with those rows' values at the entry's position. The
+outcome is deterministic (R2) and needs only the certification history (R3). The transaction is aborted if:
 
-1. A row that was looked up or found was changed since: void.
-2. A row that was changed since lies now in a range, or has a value, that was asked for: void (a phantom).
-3. The whole table was read, and any row of it was changed since: void.
+1. A row that it looked up or found has changed.
+2. A changed row now matches a value or range that it read (a phantom).
+3. It scanned a table in which any row has changed.
 
-Indexes are named by their columns, not by name, because another entry of the log may have dropped or replaced them. What becomes too
-long to send is sent as "the whole table": more conflicts, never a wrong outcome.
+Indexes are identified by their columns, because another entry may have dropped or replaced them. An oversized read set
+is sent as a whole-table read, which can add conflicts but never hides one.
 """
 
 from collections.abc import Iterable, Mapping
@@ -26,7 +25,7 @@ from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.table import IndexColumn, TableKind
 
 MAX_GUARDED: Final = 10_000
-"""Keys, values and ranges of one table; above that the table_reads is for the whole table."""
+"""Keys, values and ranges of one table; above that the whole table counts as read."""
 
 Columns = tuple[tuple[int, bool], ...]
 """(position in the row, whether descending) of each column of an index."""
@@ -34,14 +33,14 @@ Columns = tuple[tuple[int, bool], ...]
 
 @dataclass(frozen=True, slots=True)
 class SerializedReads:
-    """What was read of one table.
+    """The serialized reads of one table.
 
     Attributes:
-        table_id, shape: which table, and which form of it.
-        whole: everything; the rest is empty then.
-        keys: of rows that were looked up or found.
-        values: (columns of an index, values that were asked for).
-        ranges: (columns of an index, ranges that were asked for).
+        table_id, shape: the table and its row format.
+        whole: the table was scanned, and the remaining attributes are empty.
+        keys: the keys looked up or returned.
+        values: pairs of index columns and the values looked up.
+        ranges: pairs of index columns and the ranges read.
     """
 
     table_id: int
@@ -52,12 +51,12 @@ class SerializedReads:
     ranges: tuple[tuple[Columns, tuple[Range, ...]], ...] = ()
 
     def to_wire(self) -> list[Any]:
-        """The table_reads as the codec packs it."""
+        """Encode the reads for the codec."""
         return [self.table_id, self.shape, self.whole, list(self.keys), list(self.values), list(self.ranges)]
 
 
 def serialize_reads(reads: ReadSet) -> tuple[SerializedReads, ...]:
-    """The read_set for what was read of replicated tables."""
+    """Serialize the reads of replicated tables."""
     return tuple(_guard(store, read) for store, read in reads.items() if store.kind is TableKind.REPLICATED)
 
 
@@ -71,7 +70,7 @@ def _guard(store: TableStore, read: TableReads) -> SerializedReads:
 
 
 def _columns(index: Index) -> Columns | None:
-    """The columns of an index; None where its values are something else, which other nodes could not name."""
+    """The columns of an index; None if its values are something else, which other nodes could not name."""
     named = {column.name for column in index.store.definition.columns}
     if index.is_computed or not named.issuperset(index.columns):
         return None
@@ -81,7 +80,7 @@ def _columns(index: Index) -> Columns | None:
 
 
 def reads_from_wire(packed: Any) -> SerializedReads:
-    """The table_reads that `to_wire` gave; TypeError or ValueError where it is none."""
+    """Decode the result of `to_wire`. Invalid input raises TypeError or ValueError."""
     table_id, shape, whole, keys, values, ranges = packed
     return SerializedReads(
         int(table_id),
@@ -107,7 +106,7 @@ def _range(packed: Any) -> Range:
 
 
 class ChangedKeys(Protocol):
-    """The memory of certification, as this module reads it."""
+    """The read interface of the certification history."""
 
     def changed_since(self, table_id: int, position: int) -> Iterable[tuple[int, Iterable[Key]]]:
         """(origin node, keys of the table) of entries above `position`, newest first."""
@@ -116,7 +115,7 @@ class ChangedKeys(Protocol):
 def certify_reads(
     table_reads: SerializedReads, tables: Mapping[int, TableStore], memory: ChangedKeys, snapshot_position: int
 ) -> ConflictError | None:
-    """Whether what was read is still so at the place in the log that was reached; None, or why not."""
+    """Return a conflict if the data read has changed by the current log position, or None."""
     store = tables.get(table_reads.table_id)
     if store is None:
         return constraints.missing_table_conflict(f"number {table_reads.table_id}")

@@ -1,6 +1,6 @@
-"""nextval, currval, lastval and setval, as a statement calls them: through its transaction.
+"""The SQL functions nextval, currval, lastval and setval, and their session state.
 
-A name may be written as a regclass would be: ``seq``, ``"Seq"``, ``public.seq``.
+Names use regclass syntax: ``seq``, ``"Seq"``, ``public.seq``.
 """
 
 from collections.abc import Iterator
@@ -44,14 +44,14 @@ class SessionSettings(Protocol):
 
 
 class SessionValues:
-    """What nextval gave in one session.
+    """The sequence values and settings that a session's statements can read.
 
     Attributes:
         by_id: the last value of each sequence.
-        last: the id of the last sequence.
-        former: by sequence, what a statement that runs again got of it before, as far as it has not got that again.
-        settings: those of the session, if there is one. A statement that runs again sees them as they were.
-        statement: by sequence, the values of the statement that runs, where it may have to run again; else None.
+        last: the id of the sequence used last.
+        former: by sequence, earlier values that a re-executed statement has yet to reuse.
+        settings: the session's settings, if any. A re-executed statement sees the original ones.
+        statement: by sequence, the current statement's values if it may be re-executed; otherwise None.
     """
 
     __slots__ = ("_copy", "by_id", "former", "last", "settings", "statement")
@@ -65,14 +65,15 @@ class SessionValues:
         self.former: dict[int, Iterator[Any]] = {}
 
     def copy(self) -> "SessionValues":
-        """What was given until now. Not to be changed: the same one for as long as nothing is given."""
+        """Return a read-only copy, which is reused until the state changes."""
         if self._copy is None:
             self._copy = self.again({})
         return self._copy
 
     def again(self, statement: dict[int, list[Any]]) -> "SessionValues":
-        """For a statement that runs again after what was given until now: it gets the same values again, for its program may know them by
-        currval, and nobody else has them."""
+        """Return the state for re-executing a statement. It reuses the same values, which the client may know from
+        currval.
+        """
         given = SessionValues()
         given.by_id.update(self.by_id)
         given.last = self.last
@@ -81,7 +82,7 @@ class SessionValues:
         return given
 
     def note(self, sequence_id: int, value: int) -> None:
-        """Nextval gives this."""
+        """Record a result of nextval."""
         self.by_id[sequence_id] = value
         self.last = sequence_id
         self._copy = None
@@ -96,7 +97,7 @@ class SessionValues:
         return value
 
     def set(self, sequence_id: int, value: int) -> None:
-        """Currval gives this from now on."""
+        """Set the result of currval."""
         self.by_id[sequence_id] = value
         self._copy = None
 
@@ -105,7 +106,7 @@ class SessionValues:
         self._copy = None
 
     def forget(self) -> None:
-        """Nothing was given."""
+        """Discard the recorded values."""
         self.by_id.clear()
         self.last = self._copy = None
 
@@ -144,7 +145,7 @@ class Sequences:
         return value
 
     def current(self, name: str) -> int:
-        """currval; OperationalError 55000 where nextval was not called in the session."""
+        """currval; OperationalError 55000 if nextval was not called in the session."""
         sequence = self._find(name)
         value = self._transaction.given_values.by_id.get(sequence.id)
         if value is None:
@@ -155,7 +156,7 @@ class Sequences:
         return value
 
     def last(self) -> int:
-        """lastval; OperationalError 55000 where nextval was not called in the session."""
+        """lastval; OperationalError 55000 if nextval was not called in the session."""
         given = self._transaction.given_values
         if given.last is None:
             raise OperationalError(

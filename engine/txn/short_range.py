@@ -1,8 +1,7 @@
-"""A narrow range of an index, read in one go: the short form of :meth:`exdbsql.engine.txn.reads.Reads.range`.
+"""The fast path of :meth:`exdbsql.engine.txn.reads.Reads.range` for ranges within a few index blocks.
 
-No generator, no overlay, no older version: the newest rows between two bounds, if the range lies in a few blocks of the ordered part.
-The caller looks at `changed_at` afterwards and throws the rows away where somebody has changed the table meanwhile; so it
-does not matter here that a block may be changed between the search and the cut.
+It returns the newest rows at once, ignoring buffered writes and old versions. The caller then checks `changed_at` and
+discards the result if the table changed, so a concurrent change to a block is harmless.
 """
 
 from bisect import bisect_left, bisect_right
@@ -22,7 +21,7 @@ FEW: Final = 32
 def rows_between(index: Index, low: Any, high: Any, low_inclusive: bool, high_inclusive: bool) -> list[Row] | None:
     """The newest rows from `low` to `high`, ascending, for an ascending index of one column without wrapped entries.
 
-    None where the range is not narrow, or the order was not made yet.
+    None if the range is not narrow, or the order was not made yet.
     """
     ordered = index.sorted_part
     if ordered is None:
@@ -52,7 +51,9 @@ def rows_between(index: Index, low: Any, high: Any, low_inclusive: bool, high_in
 
 
 def few_between(index: Index, low: Any, high: Any, low_inclusive: bool, high_inclusive: bool) -> list[Row] | None:
-    """As `rows_between`, for a reader who may want but the first rows: None also for more than a few, or over the end of a block."""
+    """As `rows_between`, for a reader who may want but the first rows: None also for more than a few, or over the
+    end of a block.
+    """
     ordered = index.sorted_part
     if ordered is None:
         return None
@@ -87,7 +88,9 @@ def _rows(index: Index, entries: list[Any]) -> list[Row] | None:
 def _over_blocks(
     blocks: list[list[Any]], fences: list[Any], first: int, start: int, high: Any, inclusive: bool
 ) -> list[Any] | None:
-    """Entries from `start` in block `first` up to `high`, which is not below that block's fence; None for too many blocks."""
+    """Entries from `start` in block `first` up to `high`, which is not below that block's fence; None for too many
+    blocks.
+    """
     last = bisect_right(fences, high, first) if inclusive else bisect_left(fences, high, first)
     if last - first >= MOST_BLOCKS:
         return None

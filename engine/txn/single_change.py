@@ -1,10 +1,11 @@
-"""A transaction that has changed one row by its key, and nothing else yet: most that are committed one by one are no more than that.
+"""A lightweight transaction whose only action so far is to change one row by key.
 
-Its statement is a shortcut (:mod:`exdbsql.engine.query.codegen.write_fast_path`): it takes the snapshot, which is registered as any other, and
-notes the change. Where the commit comes next and nobody has changed the table, the row is committed as if it had been a
-transaction of its own (:mod:`exdbsql.engine.txn.single_row`), or where its table is replicated in a cluster, prepared for the log as one. Anything else that is asked of it makes it the transaction that it stands for, with
-the same snapshot and a buffer that has the change: its attributes have no values before, and Python asks
-`__getattr__` for those.
+The statement's fast path (:mod:`exdbsql.engine.query.codegen.write_fast_path`) registers a snapshot and records the
+change. If COMMIT follows and the table is unchanged, :mod:`exdbsql.engine.txn.single_row` commits the row. For a
+replicated table in a cluster, the row is prepared for the log instead.
+
+Any other use reads an unset attribute. `__getattr__` then converts the object into a full `Transaction` with the same
+snapshot and change.
 """
 
 from contextlib import suppress
@@ -27,7 +28,7 @@ _OF_ANY_TRANSACTION: Final = ("by_table", *(name for name in Transaction.__slots
 
 
 class SingleChange(Transaction):
-    """Such a transaction. It is made without `__init__`, which would cost what this is to save; `single` is its change."""
+    """A transaction with one change, held in `single`. It is created without `__init__` to save that cost."""
 
     __slots__ = ()
 
@@ -40,11 +41,11 @@ class SingleChange(Transaction):
 
     @property
     def has_writes(self) -> bool:
-        """It has. Other threads ask this too, and they must not make it general under its owner's hands."""
+        """Always true. Other threads read this, so it must not trigger the conversion."""
         return True
 
     def become_general(self) -> None:
-        """Become the transaction that this stands for. Best done where no statement can be cancelled."""
+        """Convert to a full `Transaction`, preferably while no statement can be cancelled."""
         change: Change = self.single
         _, _, store, key, _, after = change
         general = Transaction(self._database, False, REPEATABLE_READ)
@@ -65,7 +66,7 @@ class SingleChange(Transaction):
         self.__class__ = Transaction  # type: ignore[assignment]  # of the same layout
 
     def commit(self) -> None:
-        """As that of any transaction."""
+        """Commit through the single-row fast path if possible."""
         database = self._database
         dictionary, commit, store, key, before, after = self.single
         with database.commit_lock:

@@ -1,11 +1,11 @@
-"""A commit of one row, the short form of :meth:`exdbsql.engine.database.Database.publish`.
+"""The single-row fast path of :meth:`exdbsql.engine.txn.state.EngineState.publish`.
 
-A statement that changes one row by its key, and is a transaction of its own, needs no snapshot, no buffer and no check of who
-came first: it reads the newest row and replaces it under the commit lock, so nobody can have come between. What is left is the protocol
-of :mod:`exdbsql.engine.mvcc.table`, step by step in the same order, because readers depend on it, and on nothing else.
+An autocommit statement that changes one row by key reads and replaces it under the commit lock. It needs no snapshot,
+buffer or conflict check. It must still follow the steps in :mod:`exdbsql.engine.mvcc.table` in order, because readers
+depend on them.
 
-Whatever is more than that gives None before anything has changed, and goes the general way: tables whose commits pass through
-the log, keys that are set aside, a value that a unique index has already.
+For commits that need the replicated log, reserved keys and duplicate unique values, the fast path returns None before
+changing anything. The caller then uses the general path.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -32,7 +32,7 @@ Committer = Callable[..., int | None]
 - `key` of the row; `before`, its newest row, read under the lock; `after`, what it becomes, None to delete. `after` has the
   same key, and has passed all checks but those of uniqueness.
 - `holder`: the transaction that made the change, whose snapshot ends with this.
-- `entry`: position of the entry of the log that made the change; what is set aside, for the log to decide about, is not in its way.
+- `entry`: position of the entry of the log that made the change; what is reserved, for the log to decide about, is not in its way.
 
 Gives 1, or None where nothing was done and the general way has to be taken.
 """
@@ -114,8 +114,10 @@ def row_committer(database: "EngineState", store: "TableStore", indexes: "tuple[
 def apply_from_log(
     database: "EngineState", position: int, origin_node: int, snapshot_position: int, writes: "TableWrites"
 ) -> bool:
-    """Certify and apply an entry of the log that changed one row, under the commit lock, where it is to be committed and has no
-    other checks than those made here; whether it was done. The rules are those of :mod:`exdbsql.engine.txn.certification`.
+    """Try to certify and apply a single-row entry under the commit lock, and return whether it committed.
+
+    The rules are those of :mod:`exdbsql.engine.txn.certification`. Aborts and further checks are left to the general
+    path.
     """
     store = database.tables_by_id.get(writes.table_id)
     if store is None or store.shape != writes.shape or store.kind is not REPLICATED:
@@ -145,7 +147,9 @@ def apply_from_log(
 def commit_transaction(
     database: "EngineState", transaction: "Transaction", store: "TableStore", writes: Mapping[Key, Row | None]
 ) -> bool:
-    """Commit a transaction that has changed one row, where nobody has changed the table since its snapshot; whether it was done."""
+    """Commit a transaction that has changed one row, where nobody has changed the table since its snapshot; whether
+    it was done.
+    """
     if len(writes) != 1 or database.memory_limit is not None or database.links or store.distributed is not None:
         return False
     ((key, after),) = writes.items()

@@ -37,32 +37,31 @@ from exdbsql.schema.model.dictionary import Dictionary
 
 
 class EngineState:
-    """An in-memory database.
+    """The tables, snapshots and commit lock of a database. `Database` implements the abstract methods.
 
     Attributes:
-        dictionary: the definitions in force.
-        tables: the tables by name; replaced, never changed, by DDL.
-        in_force: dictionary and tables as one value; None while DDL replaces them and the tables' indexes.
-        name: what current_database() gives.
-        links: the foreign keys between them; replaced with them.
-        sequences: where the sequences have got to.
-        sequence_log: in a cluster, what moves them on all nodes.
-        head: (version, log position) that a new snapshot sees.
-        snapshots: the open ones.
-        claims: rows that open transactions have claimed by SKIP LOCKED or NOWAIT.
-        unpruned: tables that hold something for older snapshots.
-        prune_wanted: a snapshot ended while a commit was running, which has to prune when it has given back the lock.
-        is_debug: whether each commit is followed by a check of what it touched.
-        commit_lock: held while a commit checks and publishes; readers never take it.
+        dictionary: the current definitions.
+        tables: the tables by name. DDL replaces the mapping and never modifies it.
+        in_force: `dictionary` and `tables` as one value; None while DDL replaces them and the indexes.
+        name: the result of current_database().
+        links: the foreign keys, replaced together with `tables`.
+        sequences: the sequence positions.
+        sequence_log: replicates sequence changes in a cluster.
+        head: the (version, log position) that a new snapshot sees.
+        snapshots: the open snapshots.
+        claims: rows claimed by SKIP LOCKED or NOWAIT.
+        unpruned: tables that retain old row versions.
+        prune_wanted: a snapshot ended during a commit, which must prune after it releases the lock.
+        is_debug: whether each commit verifies the tables it changed.
+        commit_lock: held while a commit validates and publishes. Readers never wait for it.
         node_id: this node's id in its cluster, or 0.
-        memory_limit: rough bytes that rows may take, or None.
-        memory_used: rough bytes that they take; counted only where there is a limit.
-        state_replaced_at: version at which another node's state was last taken in; 0 for never.
-        rebuilt_at: version at which a table was last made anew; 0 for never.
-        exchange: the DISTRIBUTED tables, as the cluster sees them.
-        recent: what commits changed while a SERIALIZABLE transaction was open.
-        pending_reads: prepared SERIALIZABLE commits that have read LOCAL or DISTRIBUTED tables.
-        redo: writes changes before they are published; None in memory.
+        memory_limit: the limit on estimated row bytes, or None.
+        memory_used: estimated row bytes, counted only if there is a limit.
+        state_replaced_at: the version of the last snapshot installation, or 0.
+        rebuilt_at: the version of the last table rebuild, or 0.
+        recent: the changes committed while a SERIALIZABLE transaction was open.
+        pending_reads: prepared SERIALIZABLE commits that read LOCAL or DISTRIBUTED tables.
+        redo: logs changes before they are published; None if the database is not durable.
     """
 
     def __init__(self, dictionary: Dictionary, node_id: int, memory_limit: int | None, debug: bool) -> None:
@@ -126,7 +125,7 @@ class EngineState:
         return transaction
 
     def table(self, name: str) -> TableStore:
-        """The table of that name; ProgrammingError 42P01 where there is none."""
+        """The table of that name; ProgrammingError 42P01 if there is none."""
         return table_of(self.tables, name)
 
     def close(self) -> None:
@@ -139,7 +138,7 @@ class EngineState:
         return self.head[1]
 
     def close_prepared(self, prepared: PreparedCommit) -> None:
-        """The outcome is known: give back what is set aside; the caller holds the commit lock."""
+        """Release the reservations of a finished commit. The caller holds the commit lock."""
         if prepared.is_open:
             prepared.is_open = False
             self.pending_reads.pop(prepared, None)
@@ -194,11 +193,13 @@ class EngineState:
                 store.check()
 
     def check_memory(self, overlays: Iterable[Overlay], bound: int) -> None:
-        """Raise OperationalError 53200 where these writes, at most `bound` bytes, would pass the limit."""
+        """Raise OperationalError 53200 if these writes, at most `bound` bytes, would pass the limit."""
         self.check_growth([(overlay.store, overlay.writes) for overlay in overlays], bound)
 
     def check_rewrite(self, before: Iterable[TableStore], after: Iterable[TableStore], changes: Changes) -> None:
-        """Raise OperationalError 53200 if replacing the tables `before` by `after`, with `changes`, would pass the limit."""
+        """Raise OperationalError 53200 if replacing the tables `before` by `after`, with `changes`, would pass the
+        limit.
+        """
         if self.memory_limit is None:
             return
         old, new = set(before), set(after)
@@ -210,7 +211,9 @@ class EngineState:
         self.check_growth(changes, self.memory_limit + 1, growth)
 
     def check_growth(self, changes: Changes, bound: int, growth: int = 0) -> None:
-        """Raise OperationalError 53200 if `changes` and `growth` more bytes, at most `bound` in all, would pass the limit."""
+        """Raise OperationalError 53200 if `changes` and `growth` more bytes, at most `bound` in all, would pass the
+        limit.
+        """
         limit = self.memory_limit
         if limit is None:
             return
@@ -228,21 +231,21 @@ class EngineState:
 
     @property
     def scan_bytes(self) -> int:
-        """Rough bytes of the lists that scans keep."""
+        """The estimated size of the scan caches."""
         return sum(scans.size() for store in list(self.tables.values()) if (scans := store.scans) is not None)
 
     def room_for_scans(self) -> int:
-        """How many more bytes of lists may be kept; there is a memory limit."""
+        """Return the bytes still available to scan caches. Requires a memory limit."""
         assert self.memory_limit is not None
         return self.memory_limit - self.memory_used - self.scan_bytes
 
     def forget_scans(self) -> None:
-        """Drop the lists that scans keep: they are made again when somebody asks, and there is room."""
+        """Evict all scan caches."""
         for store in list(self.tables.values()):
             store.scans = None
 
     def prune(self) -> None:
-        """Drop what no open snapshot needs; leaves it to the commit that runs, where one does."""
+        """Remove row versions that no snapshot needs, or leave that to a commit in progress."""
         self.prune_wanted = True
         while self.prune_wanted and not self.commit_lock.locked():
             with self.commit_lock:
@@ -263,7 +266,7 @@ class EngineState:
         self.unpruned = kept
 
     def set_sequence(self, sequence_id: int, upcoming: int) -> None:
-        """Have a sequence go on from `upcoming`, on all nodes."""
+        """Set the next value of a sequence on all nodes."""
         log = self.sequences_through
         if log is None:
             with self.commit_lock:
@@ -275,5 +278,5 @@ class EngineState:
 
     @property
     def sequences_through(self) -> SequenceLog | None:
-        """What values of sequences have to go through: None where the database is alone."""
+        """The log that replicates sequence changes, or None in a standalone database."""
         return self.sequence_log if self.in_cluster or self.sequence_log is None else Detached()

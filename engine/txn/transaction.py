@@ -1,8 +1,8 @@
-"""A transaction: a snapshot, a buffer of own writes, and the reads (:mod:`exdbsql.engine.txn.reads`) that see both.
+"""Transactions: a snapshot, buffered writes and savepoints. The read methods are in :mod:`exdbsql.engine.txn.reads`.
 
-Writes go into overlays. An undo log remembers what the buffer held before; a savepoint is a length of that log. A statement ends with
-`end_statement`, which checks uniqueness (so that ``UPDATE t SET k = k + 1`` may pass through duplicates) and, where that fails,
-undoes the statement alone.
+Writes go into per-table overlays. An undo log records the previous contents, and a savepoint is a position in that log.
+Uniqueness is checked by `end_statement`, so ``UPDATE t SET k = k + 1`` may create transient duplicates. A failed check
+undoes only the statement.
 
 One thread at a time may use a transaction; any number of transactions may run on any number of threads.
 """
@@ -42,7 +42,7 @@ REPEATABLE_READ: Final = "repeatable read"
 
 
 class Savepoint(NamedTuple):
-    """A savepoint: how long the undo log was, which constraints waited, and what DDL had come before."""
+    """The undo log length, deferred constraints and catalogs that a rollback restores."""
 
     length: int
     deferral: Deferral = AS_DEFINED
@@ -51,21 +51,21 @@ class Savepoint(NamedTuple):
 
 
 class Transaction(Reads):
-    """One transaction on a database; made by ``Database.begin``.
+    """A transaction, created by ``Database.begin``.
 
     Attributes:
-        is_read_only: whether writes are refused.
+        is_read_only: whether writes are rejected.
         isolation: "read committed", "repeatable read" or "serializable".
-        bytes_bound: rough bytes of its writes, at most; counted where the database has a memory limit.
-        is_open: whether it was neither committed nor rolled back.
-        catalog: what it sees after DDL of its own, or None.
-        temporary: the temporary tables of its session, as it has left them, or None.
-        deferral: which constraints wait for its commit.
-        former: while it runs the statements of another transaction again, to take its place: that one; its claims of rows are also this one's.
-        given_values: what nextval gave in its session.
-        arbiters: tables, and the unique constraints of each, that an ON CONFLICT of its has looked at; none named: all.
-        began_at: what now() gives in it; None until it is asked for.
-        single: its change, while it is but one (:mod:`exdbsql.engine.txn.single_change`).
+        bytes_bound: an upper estimate of the size of its writes, counted only under a memory limit.
+        is_open: whether it has neither committed nor rolled back.
+        catalog: its private catalog after DDL, or None.
+        temporary: its view of the session's temporary tables, or None.
+        deferral: the deferred constraints.
+        former: the transaction whose statements it is re-executing and whose row claims it shares, or None.
+        given_values: the session's sequence values and settings.
+        arbiters: the tables and unique constraints that ON CONFLICT consulted. No names means all constraints.
+        began_at: the value of now(); None until first use.
+        single: the change of a :class:`~exdbsql.engine.txn.single_change.SingleChange`.
     """
 
     single: Any
@@ -171,7 +171,9 @@ class Transaction(Reads):
             self._moved[store, key] = new_key
 
     def update_many(self, store: TableStore, rows: dict[Key, Row]) -> None:
-        """Replace the visible rows of these keys; as `update`, but at bulk speed. The dictionary is the transaction's from now on."""
+        """Replace the visible rows of these keys; as `update`, but at bulk speed. The dictionary is the
+        transaction's from now on.
+        """
         overlay = self._writable(store)
         stay = store.key_of is None or list(map(store.key_of, rows.values())) == list(rows)
         if not stay or (overlay.writes and not overlay.writes.keys().isdisjoint(rows)):
@@ -201,7 +203,9 @@ class Transaction(Reads):
             self._checks_wanted = True
 
     def claim(self, store: TableStore, key: Key) -> bool:
-        """Claim a row that is going to be changed; False where another transaction has it (:mod:`exdbsql.engine.txn.row_claims`)."""
+        """Claim a row that is going to be changed; False if another transaction has it
+        (:mod:`exdbsql.engine.txn.row_claims`).
+        """
         return self._database.claims.take(self, store, key)
 
     def keep_change(self, store: TableStore, key: Key, row: Row | None) -> None:
@@ -225,7 +229,7 @@ class Transaction(Reads):
     # Statements and savepoints
 
     def check_tables(self, names: Iterable[str]) -> None:
-        """Ask this before a statement on these tables: refuse one that was made anew since the snapshot.
+        """Before a statement, reject tables that were rebuilt after the snapshot.
 
         Raises:
             ConflictError: another transaction has altered a table, and what the snapshot saw of it is gone.
@@ -311,7 +315,9 @@ class Transaction(Reads):
         self.temporary = mark.temporary
 
     def discard_writes_outside(self, catalog: PrivateCatalog | None) -> None:
-        """Drop what was written to tables that nobody else has ever seen and that are not in `catalog`: their DDL is undone."""
+        """Drop what was written to tables that nobody else has ever seen and that are not in `catalog`: their DDL is
+        undone.
+        """
         kept = set() if catalog is None else set(catalog.tables.values())
         self.by_table = {
             store: overlay
@@ -379,11 +385,11 @@ class Transaction(Reads):
         return self.definitions.links
 
     def moved_to(self, store: TableStore, key: Key) -> Key | None:
-        """The key that the statement gave to the row of `key`, or None where it gave none."""
+        """The key that the statement gave to the row of `key`, or None if it gave none."""
         return self._moved.get((store, key))
 
     def row_rules(self, store: TableStore) -> "RowFunctions":
-        """What the definition of a table says of its rows."""
+        """Return the compiled row constraints and defaults of a table."""
         return row_rules(store, self.definitions)
 
     def set_constraints(self, names: Sequence[str] | None, *, deferred: bool) -> None:
@@ -456,22 +462,22 @@ class Transaction(Reads):
         return {overlay.store.kind for overlay in self.by_table.values() if overlay.writes}
 
     def table(self, name: str) -> TableStore:
-        """The table of that name; ProgrammingError 42P01 where there is none."""
+        """The table of that name; ProgrammingError 42P01 if there is none."""
         return self.definitions.table(name)
 
     def use_temporary(self, temporary: PrivateCatalog | None) -> None:
-        """Before its first statement: it sees these temporary tables."""
+        """Set the visible temporary tables, before the first statement."""
         self.temporary = self.temporary_before = temporary
 
     def refresh(self) -> None:
         """Take a new snapshot, for the next statement under READ COMMITTED; own writes stay.
 
-        Where others have changed a table that this transaction has altered, it keeps its snapshot: its copy of the table is of that, and
-        a change of the same row must be found at the commit.
+        Where others have changed a table that this transaction has altered, it keeps its snapshot: its copy of the
+        table is of that, and a change of the same row must be found at the commit.
 
         Raises:
-            ConflictError: a row that this transaction has written was changed by another commit meanwhile, or a unique value of it taken,
-                or its table altered.
+            ConflictError: a row that this transaction has written was changed by another commit meanwhile, or a unique
+                value of it taken, or its table altered.
         """
         database = self._database
         if database.head[0] == self.snapshot:
@@ -502,10 +508,10 @@ class Transaction(Reads):
         self.open_snapshot()
 
     def open_snapshot(self) -> None:
-        """Register, then read the version: :mod:`exdbsql.engine.mvcc.snapshots` says why in this order.
+        """Register the snapshot, then read the version. :mod:`exdbsql.engine.mvcc.snapshots` explains the order.
 
-        Not part of `__init__`: the interpreter may deliver an interrupt right after a constructor, and what it had registered
-        would stay for ever. After a plain method call it does not, before the caller has stored what was returned.
+        This is separate from `__init__` because an interrupt right after a constructor would leak the registration.
+        After a plain method call, the interpreter delivers no interrupt until the caller has stored the result.
         """
         database = self._database
         self.snapshot = -1
@@ -532,7 +538,7 @@ class Transaction(Reads):
         self.end()
 
     def end(self) -> None:
-        """Give the snapshot back."""
+        """Release the snapshot."""
         if self.is_open:
             self.is_open = False
             database = self._database

@@ -1,8 +1,8 @@
-"""The write set: what a transaction changed in replicated tables, as every node will certify and apply it.
+"""The write set: a transaction's changes to replicated tables, which every node certifies and applies.
 
-It holds keys and new rows only, never statements: a statement may read clocks or local tables. Tables are named by id
-and shape, so that an entry which overtook a DROP or an ALTER is recognised as void on every node alike (R2). That of a SERIALIZABLE
-transaction also has read_set: what it read.
+It contains keys and rows instead of statements, because a statement may read clocks or local tables. Tables are
+identified by id and shape, so all nodes abort an entry that a DROP or ALTER invalidated (R2). A SERIALIZABLE
+transaction also includes its read set.
 """
 
 from collections.abc import Iterable, Mapping
@@ -21,7 +21,7 @@ class TableWrites:
 
     Attributes:
         table_id, shape: which table, and which form of it, the rows are for.
-        rows: key -> new row, or None where the row is deleted; in the order of the transaction's writes.
+        rows: key -> new row, or None if the row is deleted; in the order of the transaction's writes.
     """
 
     # No named tuples, here and below: every node makes them for each commit, and of these the interpreter makes each.
@@ -42,7 +42,7 @@ class TableWrites:
 
 
 class WriteSet:
-    """All changes of one transaction, the log position of the snapshot that it read, and the read_set of what it read."""
+    """The changes, snapshot position and serialized read set of one transaction."""
 
     __slots__ = ("read_set", "snapshot_position", "tables")
 
@@ -62,7 +62,7 @@ class WriteSet:
 
     @staticmethod
     def from_bytes(data: bytes | bytearray | memoryview) -> "WriteSet":
-        """The write set that `to_bytes` gave; ProtocolError where `data` is none."""
+        """Decode a write set. Invalid data raises ProtocolError."""
         try:
             unpacked = _array(unpack_tuples(data))
             tables = tuple([_table_writes(_array(table)) for table in _array(unpacked[1])])
@@ -83,7 +83,9 @@ def key_from_wire(key: Any) -> Key:
 
 
 def rows_by_key(keys: Any, rows: Any) -> dict[Key, Row | None]:
-    """Keys, and the row of each or None, as `unpack_tuples` gives them back. Raises what garbage raises, or ProtocolError."""
+    """Keys, and the row of each or None, as `unpack_tuples` gives them back. Raises what garbage raises, or
+    ProtocolError.
+    """
     is_one = isinstance(keys, tuple) and isinstance(rows, tuple) and len(rows) == 1 == len(keys)
     if is_one and type(rows[0]) is tuple:  # most often
         return {keys[0]: rows[0]}
