@@ -158,7 +158,7 @@ def test_ddl_and_the_statements_about_the_cluster(cluster: Cluster, query: Query
 
 
 def test_the_worked_example_of_scatter_and_gather(cluster: Cluster, query: Query) -> None:
-    """REFERENCE section 3, step by step, with the rows that travel."""
+    """Each SCATTER and GATHER sends only the rows that the receiver lacks."""
     a, b, c = (cluster.connect(node_id) for node_id in range(3))
     for con in (a, b, c):
         con.autocommit = True

@@ -1,4 +1,4 @@
-"""REFERENCE section 2 through the public face: members that join, and ids that are taken. (Detach: ``test_detach.py``.)"""
+"""Joining members and duplicate node IDs, through the public API."""
 
 import threading
 from pathlib import Path
