@@ -27,6 +27,8 @@ import exdbsql
 import forked
 from local_cluster import EXDBSQL
 
+ROOT = Path(__file__).parent.parent.parent
+DOCUMENTS = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
 BLOCK = re.compile(r"^```(\w+)[^\n]*\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 CHECKER = doctest.OutputChecker()
 COMPARE = doctest.ELLIPSIS | doctest.NORMALIZE_WHITESPACE

@@ -1,4 +1,4 @@
-"""Every command and snippet of README.md and docs/ runs, and prints what the document says."""
+"""The console, python and sql blocks of README.md and docs/ run and print the documented output."""
 
 import fcntl
 import tempfile
@@ -9,11 +9,9 @@ from pathlib import Path
 import pytest
 
 import exdbsql
-from documents import Block, Session, blocks_of, check_output, commands_of, session
+from documents import DOCUMENTS, ROOT, Block, Session, blocks_of, check_output, commands_of, session
 from loopback import ports_free
 
-ROOT = Path(__file__).parent.parent.parent
-DOCUMENTS = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
 DEFAULT_PORTS = [5500, 5501, 5502, 5600, 5601, 5602]
 SET_UP = {"make demo", "make test"}  # the demo has a test of its own; the tests cannot run themselves
 

@@ -1,4 +1,4 @@
-"""docs/sql.md is true: each section has an example that runs, each function it lists exists, and each that exists is listed."""
+"""Each section of docs/sql.md has an example that runs, and docs/functions.md lists exactly the existing functions."""
 
 import re
 from pathlib import Path
@@ -15,9 +15,11 @@ from exdbsql.engine.query.prepare import Planner
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
 
-DOCUMENT = (Path(__file__).parents[3] / "docs" / "sql.md").read_text(encoding="utf-8")
+DOCS = Path(__file__).parents[3] / "docs"
+DOCUMENT = (DOCS / "sql.md").read_text(encoding="utf-8")
+FUNCTION_PAGE = (DOCS / "functions.md").read_text(encoding="utf-8")
 LISTED = set(
-    re.findall(r"`(\w+)`", DOCUMENT.partition("<!-- functions -->")[2].partition("<!-- end of functions -->")[0])
+    re.findall(r"`(\w+)`", FUNCTION_PAGE.partition("<!-- functions -->")[2].partition("<!-- end of functions -->")[0])
 )
 WRITTEN_OTHERWISE = {"interval", "row", "overlaps"}
 """What has a syntax of its own, though the engine has it as a function."""
@@ -45,7 +47,7 @@ def test_each_section_has_an_example_that_runs() -> None:
         blocks = re.findall(r"^```sql\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)
         for block in blocks:
             con.execute(block)
-        if title not in ("Queries", "Changes", "Expressions", "Functions", "Functions of your own", "What is left out"):
+        if title not in ("Queries", "Statements", "Types and expressions", "Unsupported features"):
             assert blocks, f"the section {title} has no example"
 
 

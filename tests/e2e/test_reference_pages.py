@@ -1,0 +1,96 @@
+"""The reference pages cover the public interface, and the links of the manual resolve."""
+
+import dataclasses
+import inspect
+import re
+import tomllib
+from pathlib import Path
+
+import click
+import pytest
+from pydantic import BaseModel
+
+import exdbsql
+from documents import BLOCK, DOCUMENTS, ROOT, blocks_of
+from exdbsql.client.options import ClientOptions
+from exdbsql.cluster.parameters import SslParameters, TcpParameters
+from exdbsql.commands.setting_definitions import SETTINGS
+from exdbsql.daemon import config
+from exdbsql.shell.cli import main
+from exdbsql.shell.render.settings import BY_NAME as SHELL_SETTINGS
+
+
+def prose_of(document):
+    return BLOCK.sub("", document.read_text(encoding="utf-8"))
+
+
+def undocumented(names, page):
+    """The names that occur in no code span of the page."""
+    assert names
+    spans = re.findall(r"`([^`]+)`", prose_of(ROOT / "docs" / page))
+    return set(names) - set(re.findall(r"[\w-]+", " ".join(spans)))
+
+
+def links_of(document):
+    text = re.sub(r"`[^`]+`", "", prose_of(document))
+    return [link for link in re.findall(r"\]\(([^)\s]+)\)", text) if "://" not in link]
+
+
+def resolves(link, document):
+    path, _, anchor = link.partition("#")
+    target = document.parent / path if path else document
+    if not anchor or not target.is_file():
+        return target.exists()
+    headings = re.findall(r"^#+ (.+)", prose_of(target), re.MULTILINE)
+    return anchor in {re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings}
+
+
+def test_every_public_name_and_connection_member_is_documented():
+    members = [name for name in dir(exdbsql.Connection) if not name.startswith("_")]
+    assert not undocumented([*exdbsql.__all__, *members], "python-api.md")
+
+
+@pytest.mark.parametrize("name", ["connect", "init_runtime", "load_dictionary", "open_database", "discover"])
+def test_every_argument_is_documented(name):
+    assert not undocumented(inspect.signature(getattr(exdbsql, name)).parameters, "python-api.md")
+
+
+def test_every_configuration_key_and_setting_is_documented():
+    sections = [c for _, c in inspect.getmembers(config, inspect.isclass) if BaseModel in c.__mro__[1:]]
+    keys = [f.alias or name for section in sections for name, f in section.model_fields.items() if not f.exclude]
+    assert "max_connections" in keys
+    for parameters in (exdbsql.ClusterParams, TcpParameters, SslParameters, ClientOptions):
+        keys += [field.name for field in dataclasses.fields(parameters) if field.init]
+    assert not undocumented([*keys, *SETTINGS], "configuration.md")
+
+
+def test_the_sample_configuration_is_valid():
+    (sample,) = [block for block in blocks_of(ROOT / "docs/configuration.md") if block.language == "toml"]
+    assert len(config.check_config(tomllib.loads(sample.text), Path("node.toml")).cluster.nodes) == 3
+
+
+def test_every_command_line_option_and_shell_setting_is_documented():
+    options = [p for command in main.commands.values() for p in command.params if isinstance(p, click.Option)]
+    flags = [flag for option in options for flag in option.opts]
+    assert not undocumented([*main.commands, *flags, *SHELL_SETTINGS], "shell.md")
+
+
+def test_every_run_time_dependency_is_documented():
+    required = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]["dependencies"]
+    assert not undocumented([re.match(r"[\w-]+", line)[0] for line in required], "dependencies.md")
+
+
+@pytest.mark.parametrize("document", DOCUMENTS, ids=lambda path: path.name)
+def test_relative_links_resolve(document):
+    assert [link for link in links_of(document) if not resolves(link, document)] == []
+
+
+def test_the_readme_links_to_every_page():
+    readme, *pages = DOCUMENTS
+    assert set(pages) - {ROOT / link for link in links_of(readme)} == set()
+
+
+def test_a_missing_name_page_or_heading_is_detected():
+    assert undocumented(["connect", "conn"], "python-api.md") == {"conn"}
+    assert not resolves("docs/missing.md", ROOT / "README.md")
+    assert not resolves("docs/sql.md#missing", ROOT / "README.md")
