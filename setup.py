@@ -1,6 +1,6 @@
-"""Builds exdbsql; with ``EXDBSQL_COMPILE=1`` what a commit passes through is compiled with mypyc (docs/compiled.md).
+"""Builds exdbsql; with ``EXDBSQL_COMPILE=1`` the commit path is compiled with mypyc (docs/compiled.md).
 
-All else about the package stands in pyproject.toml.
+All other package metadata is in pyproject.toml.
 """
 
 import os
@@ -29,14 +29,14 @@ COMPILED = {
     "exdbsql/schema/types": "codec",
     "exdbsql/session": "commits concurrency_guard consistency definitions session transaction_block",
 }
-"""Folder → modules. Those that declare named tuples which are checked by their types stay as they are, and so do those that the
-application's objects inherit from."""
+"""Modules by folder. Modules that declare named tuples validated by their annotations are not compiled. Neither are
+modules with classes that applications subclass."""
 
 
 class CompiledBuild(build_ext):
-    """Has mypyc write the extension when it is to be built, and no earlier: pip asks for metadata several times before.
+    """Runs mypyc only at build time, because pip requests the metadata several times before that.
 
-    The files are compiled side by side, where setuptools takes one after another.
+    The C files are compiled in parallel, which setuptools does not do.
     """
 
     def run(self) -> None:
@@ -62,7 +62,7 @@ class CompiledBuild(build_ext):
 
 
 def extensions() -> list[Extension]:
-    """What the modules above become."""
+    """The extension modules built from COMPILED."""
     from mypyc.build import mypycify
 
     files = [f"{folder}/{name}.py" for folder, names in COMPILED.items() for name in names.split()]

@@ -1,1 +1,4 @@
-"""The cluster: one replicated log by ranked consensus, membership, exchange, transports."""
+"""The cluster: a log replicated by ranked consensus, membership, row exchange and transports.
+
+This package may import `schema`. The labels R1 to R11 in it refer to the rules in docs/safety-rules.md.
+"""

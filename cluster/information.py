@@ -1,8 +1,4 @@
-"""What a node tells about the cluster: plain values, safe to keep and to compare.
-
-:class:`NodeInfo` and :class:`ClusterInfo` are REFERENCE section 2's; :class:`QuorumReport` is the arithmetic behind
-"why can't I write?" (section 8.4), node by node and rank by rank.
-"""
+"""Immutable values that describe a cluster to applications: nodes, counters, state, quorum and exchange results."""
 
 from dataclasses import dataclass, field
 
@@ -18,7 +14,10 @@ class NodeInfo:
 
 @dataclass(frozen=True, slots=True)
 class ClusterInfo:
-    """Counters of one node. ``rtrans_*`` count transactions that came from other nodes; bytes are of all connections."""
+    """Counters of one node.
+
+    ``rtrans_*`` count transactions that came from other nodes; bytes are of all connections.
+    """
 
     node_id: int
     n_active_nodes: int
@@ -65,9 +64,10 @@ class MemberInfo:
     """One member as this node sees it now.
 
     Attributes:
-        state: "active" (connected, or this node itself), "offline", or "unknown" (address not known here, or this node is detached).
-        counts: its rank counts in the quorum now. An active node's does not where it came back without memory and too few
-            others remember (R6).
+        state: "active" (connected, or this node itself), "offline", or "unknown" (address not known here, or this node
+            is detached).
+        counts: its rank counts in the quorum now. An active node's does not where it came back without memory and too
+            few others remember (R6).
         silent_s: for how long a node has not answered that counts as active still, in s; else 0.
     """
 

@@ -1,14 +1,10 @@
-"""The parameters of a cluster node, checked when they are made.
+"""Parameters of a cluster node, validated on construction. docs/configuration.md describes their effects.
 
-What: :class:`ClusterNodeParams`, :class:`ClusterParams` and :class:`ClusterWindow` with the names and defaults of
-REFERENCE section 1, and :class:`TcpParameters`, the checked form of the ``nwparams`` dictionary.
+:class:`TcpParameters` is the validated form of the ``nwparams`` dictionary. A wrong type, an unknown key or a value out
+of range raises :class:`InvalidParameterError`, which names the parameter, the given value and the valid ones. TLS files
+are read later, by the transport.
 
-Why so strict: a misspelt key that is ignored costs its author a day. Every wrong type, unknown key and value out of
-range is an :class:`InvalidParameterError` that names the parameter, says what it got, and what would be right.
-
-The values are immutable: a running node replaces its window as a whole, so no thread sees half of a change.
-
-Left out: what the values do. TLS material is read by the transport, ranks are summed by the core.
+The values are immutable. A running node replaces its window as a whole, so no thread sees a partial change.
 """
 
 from collections.abc import Callable, Mapping, Sequence

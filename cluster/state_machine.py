@@ -1,8 +1,7 @@
-"""What the cluster knows of the database: two small protocols.
+"""The two interfaces through which the cluster uses the database.
 
-The cluster orders commands and ships rows; it never looks into them. The database implements :class:`StateMachine`
-(commands of the replicated log) and :class:`ExchangeStore` (rows of DISTRIBUTED tables); tests implement them with
-models of a few lines.
+The cluster treats commands and rows as opaque. :class:`StateMachine` applies the commands of the replicated log.
+:class:`ExchangeStore` holds the rows of DISTRIBUTED tables. Tests implement both with small models.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -19,7 +18,7 @@ Change = tuple[Any, Sequence[Any] | None, int, int]
 
 
 class Origin(NamedTuple):
-    """Names one proposal for ever (R4)."""
+    """The unique identifier of a proposal (R4)."""
 
     node_id: int
     incarnation: int
@@ -52,7 +51,10 @@ class StateMachine(Protocol):
         ...
 
     def restore(self, chunks: Iterator[bytes]) -> None:
-        """Replace the replicated state, and the certification memory (R3), by a snapshot's. Atomic: on error nothing changed."""
+        """Replace the replicated state, and the certification memory (R3), by a snapshot's.
+
+        Atomic: on error nothing changed.
+        """
         ...
 
     def dictionary_text(self) -> str:
@@ -60,7 +62,10 @@ class StateMachine(Protocol):
         ...
 
     def dictionary_difference(self, other: str, sides: Sides) -> list[str]:
-        """What differs between this dictionary and another node's text, a line each; empty when they agree. `sides`: where the two are, in words."""
+        """What differs between this dictionary and another node's text, a line each; empty when they agree.
+
+        `sides`: where the two are, in words.
+        """
         ...
 
 
@@ -110,14 +115,14 @@ class ExchangeStore(Protocol):
             By source, how many rows each table will take.
 
         Raises:
-            ConflictError: a row was changed on both sides (not retryable), or is being changed; names table, key and node. The
-                table has another form here.
+            ConflictError: a row was changed on both sides (not retryable), or is being changed; names table, key and
+                node. The table has another form here.
             IntegrityError: a row would break a constraint here.
         """
         ...
 
     def keep(self, operation: str) -> bool:
-        """Before its origin hears that this operation is prepared: a durable node has it prepared in its next incarnation, too.
+        """Make a prepared operation durable, on a durable node, before it is acknowledged to its origin.
 
         Returns:
             False where that cannot be at the moment, and is to be asked for again.
@@ -128,7 +133,10 @@ class ExchangeStore(Protocol):
         ...
 
     def kept(self) -> Mapping[str, int]:
-        """The operations that are prepared here and will be in the node's next incarnation, and the origin of each. None in memory."""
+        """The operations that are prepared here and will be in the node's next incarnation, and the origin of each.
+
+        None in memory.
+        """
         ...
 
     def finish(self, operation: str, commit: bool) -> None:

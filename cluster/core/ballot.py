@@ -1,9 +1,9 @@
-"""The votes of one candidacy, and their confirmation (R6 b and b').
+"""Counts and confirms the votes of one candidacy (diskless recovery, R6 b and b').
 
-A vote that is still travelling when its voter forgets everything is what makes plain elections unsafe without disks
-(shared/model/R6.md has the schedule). So votes that suffice only allow a *question*; the candidate leads when voters
-that suffice again have confirmed, each in the incarnation that voted, all in reply to one question that was sent
-after the last of the counted votes had arrived. A vote that comes later needs a new question with a new number.
+Without disks, plain Raft elections are unsafe: a voter can restart and forget a vote that is still in flight. Enough
+votes therefore only allow the candidate to request confirmation. It becomes leader when enough voters have confirmed,
+each in the incarnation that voted. All confirmations must answer one request, sent after the last counted vote arrived.
+A later vote requires a new request with a new number.
 """
 
 from dataclasses import dataclass, field
@@ -44,7 +44,7 @@ class Ballot:
         return self.electable(rule, configuration, set(self.votes))
 
     def ask(self) -> int:
-        """Open a new question, for all votes counted so far; earlier confirmations count no more."""
+        """Start a new confirmation request for all counted votes, discarding earlier confirmations."""
         self.question += 1
         self.confirmed = {self.candidate}
         return self.question
@@ -56,5 +56,5 @@ class Ballot:
             self.confirmed.add(voter)
 
     def won(self, rule: QuorumRule, configuration: Configuration) -> bool:
-        """R6 (b'): voters that suffice have confirmed."""
+        """Whether enough voters have confirmed (R6 b')."""
         return self.question > 0 and self.electable(rule, configuration, self.confirmed)

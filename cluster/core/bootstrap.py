@@ -1,26 +1,26 @@
-"""R8: the first start. Is there a cluster to join, is one to be founded, or is there something to wait for?
+"""Decides whether a starting node joins a cluster, founds one or waits (single bootstrap, R8).
 
-A node that is in no cluster (*waiting*), or that has a marker and no log (*asking*), asks everybody it reaches what they
-are, in numbered rounds. By the answers:
+A node that is in no cluster (phase `waiting`), or has a membership marker but no log (`asking`), polls all reachable
+nodes in numbered rounds. The answers decide:
 
-1. Somebody is in a cluster, or has a marker of one → this node belongs to that cluster's *asking* nodes (recovery.py).
-2. Nobody has a marker or state, everybody known has had time to answer, and nodes with the same list as this one are a
-   quorum of it → the one with the lowest id among them (and a rank) founds: it makes up an id, and the others agree.
-   Who agrees keeps a marker from then on, and *votes in one cluster only*; the founder needs a quorum of agreements, then
-   stands in an ordinary election. Two clusters from one list would need a node that voted in both.
-3. A cluster's marker, but nobody has state: when all members of all lists that may count are there, nothing is left to lose, and
-   *one of them, always the same*, founds anew: the first of the list before any change that was under way. "None has state"
-   must be true of all at one moment: two rounds of questions, the second asked after all answers to the first had arrived, and every
-   node in both in the same incarnation and asking. Within an incarnation a node with state never becomes stateless, so between the rounds all
-   were. The founder writes down that it has founded before it tells anybody; so no cluster ever has two that come after it.
-4. Who has a marker of a cluster that another one came after goes over to that one (lineage.py).
-5. Anything else waits, and says for whom. So does, with rule 2, who left a cluster in good order and comes back: it has forgotten that cluster, but
-   the application has not, and wants no other (`ReplicaConfig.founds`).
+1. If a node is in a cluster or has its marker, this node enters that cluster in phase `asking` (recovery.py).
+2. If no node has a marker or state, all known nodes have had time to answer, and the nodes with this node's member list
+   are a quorum of it, the ranked node with the lowest id among them founds a cluster. It proposes a cluster id. A node
+   that agrees writes a marker and votes only in that cluster. With a quorum of agreements, the founder starts an
+   ordinary election. Two clusters from one list would require a node that voted in both.
+3. If markers exist but no node has state, and all members of all possibly valid lists are present, no data is left to
+   lose. One fixed node founds a successor: the first member of the list before any pending change. All nodes must have
+   been stateless at the same moment. Two rounds prove this if the second starts after all answers to the first, and
+   each node answers both in the same incarnation and in phase `asking`: a node never loses its state within an
+   incarnation. The founder records the successor before announcing it, so a cluster has at most one.
+4. A node whose marker names the predecessor of another cluster moves to that cluster (lineage.py).
+5. Otherwise the node waits and reports for which nodes. A node that left a cluster cleanly and returns also waits
+   instead of applying rule 2, because its application expects the same cluster (`ReplicaConfig.founds`).
 
-Who has agreed to found and has done nothing yet has that in its marker, and is where it was after a crash. Who is alone with a cluster in which
-nothing ever happened, because those who voted have forgotten it, forgets it too: then rule 3 applies.
+The marker records an agreement to found, so the node resumes after a crash. If a cluster never committed anything and
+its other voters have forgotten it, the remaining node forgets it too, and rule 3 applies.
 
-Ids are made from the founder's incarnation, which is random; a node with another cluster's marker is not taken in.
+Cluster ids derive from the founder's random incarnation. A node with the marker of an unrelated cluster is refused.
 """
 
 from __future__ import annotations
@@ -43,14 +43,14 @@ SPREAD: Final = 0x9E3779B97F4A7C15
 
 
 class Fact(NamedTuple):
-    """What a node told, and in which round of questions."""
+    """A node's reported state, and the round in which it was reported."""
 
     hello: Hello
     round: int
 
 
 class Bootstrap:
-    """The decision of R8, and the messages that it takes."""
+    """Runs the bootstrap protocol (R8) for one node."""
 
     def __init__(self, core: Core) -> None:
         self.core = core
@@ -75,11 +75,11 @@ class Bootstrap:
     # ---- asking and telling ----
 
     def greet(self, node_id: int) -> None:
-        """A connection opened: tell what this node is, and (where that matters) ask what the other is."""
+        """Send this node's state on a new connection, and request the peer's if needed."""
         self._tell(node_id, self.round, False)
 
     def forget(self, node_id: int) -> None:
-        """The connection is gone: what was told may be true no more."""
+        """Discard the reported state of a disconnected node."""
         self.facts.pop(node_id, None)
         self.told.pop(node_id, None)
         self._begun.discard(node_id)
@@ -153,7 +153,7 @@ class Bootstrap:
     # ---- deciding ----
 
     def decide(self) -> None:
-        """Act on what is known by now."""
+        """Apply the bootstrap rules to the answers received so far."""
         c = self.core
         if c.phase == WAITING:
             self._join_or_found()
@@ -171,7 +171,9 @@ class Bootstrap:
         return self.core.now >= self._founded_ms + 8 * self.core.config.election_ms
 
     def _is_bound(self) -> bool:
-        """Whether somebody may have voted in the cluster that this node has agreed to found: then it is that one, or none."""
+        """Whether somebody may have voted in the cluster that this node has agreed to found: then it is that one, or
+        none.
+        """
         here = (f.hello for f in self.facts.values() if f.hello.cluster == self.core.cluster)
         return any(hello.phase == ASKING or hello.phase in IN_CLUSTER for hello in here)
 
@@ -199,8 +201,9 @@ class Bootstrap:
     def _go_over(self) -> bool:
         """Rule 4 of this module: whether this node asks in another cluster from now on.
 
-        One without a marker was no member of the cluster that it was told of first, and nobody may be there any more: that word came late, or
-        its last node was forced to go on. It goes where others are, or remember that they were."""
+        One without a marker was no member of the cluster that it was told of first, and nobody may be there any more:
+        that word came late, or its last node was forced to go on. It goes where others are, or remember that they were.
+        """
         c = self.core
         others = [f.hello for f in self.facts.values() if f.hello.configuration.members and f.hello.cluster]
         others = [hello for hello in others if hello.phase == ASKING or hello.phase in IN_CLUSTER]
@@ -283,8 +286,10 @@ class Bootstrap:
         return {i: one for i, one in lists.items() if one.members}
 
     def _everyone(self) -> set[int]:
-        """All who may hold state by the lists that count: those of this node's list, of their lists, and so on. (The list of a
-        stranger, who was taken off long ago, says nothing.)"""
+        """All who may hold state by the lists that count: those of this node's list, of their lists, and so on.
+
+        (The list of a stranger, who was taken off long ago, says nothing.)
+        """
         lists = self._lists()
         mine = lists.get(self.core.id)
         todo = set(mine.ids()) if mine is not None else {i for one in lists.values() for i in one.ids()}
@@ -296,8 +301,11 @@ class Bootstrap:
         return everyone
 
     def _common_list(self, everyone: set[int]) -> tuple[Member, ...]:
-        """The list before the change that was under way when all lost their memory, if there was one. All come to the same list, and so to the
-        same founder, also those who never heard of that change (docs/consensus.md)."""
+        """The list before the change that was under way when all lost their memory, if there was one.
+
+        All come to the same list, and so to the same founder, also those who never heard of that change
+        (docs/consensus.md).
+        """
         newest = max((one for i, one in self._lists().items() if i in everyone), key=lambda one: one.place)
         return newest.members if newest.outgoing is None else newest.outgoing
 
@@ -325,7 +333,7 @@ class Bootstrap:
     # ---- founding ----
 
     def new_id(self) -> int:
-        """A cluster id that nobody else makes up."""
+        """Return a new, unique cluster id."""
         self._attempts += 1
         return (self.core.incarnation + self._attempts * SPREAD) % 2**64 or 1
 
@@ -341,18 +349,19 @@ class Bootstrap:
     def _propose(self, proposal: Found) -> None:
         """Ask everybody heard of, each in the incarnation that was heard of.
 
-        At a first start nobody but this node could have stood yet. Anew, others may have gone on without it: then who comes without a
-        marker may have been a member, and left, but not if he was there before."""
+        At a first start nobody but this node could have stood yet. Anew, others may have gone on without it: then who
+        comes without a marker may have been a member, and left, but not if he was there before.
+        """
         for node_id, fact in self.facts.items():
             incarnation = self._heard.get(node_id, 0) if proposal.anew else fact.hello.incarnation
             self.core.send(node_id, proposal._replace(receiver_incarnation=incarnation))
 
     def found_alone(self, member: Member) -> None:
-        """An operator's word (R8)."""
+        """Found a single-node cluster for forced recovery (R8)."""
         self._found((member,), (), True)
 
     def resume(self, marker: Marker) -> None:
-        """After a crash: this node has agreed to found, and has done nothing in the cluster."""
+        """Resume a bootstrap that this node agreed to before a crash."""
         c = self.core
         c.adopted, c.configurations = EMPTY, [marker.configuration]
         c.enter(FOUNDED)
@@ -368,9 +377,12 @@ class Bootstrap:
             self._stand_if_agreed()
 
     def _forget_if_nothing_happened(self) -> None:
-        """This node holds nothing of its cluster, and those who found it, or were in it, have forgotten too much to elect anybody. When all
-        are there and nobody holds anything, it forgets that it has nothing to forget, and they found anew. (As after a crash: R6 allows
-        that to any node without a disk.)"""
+        """This node holds nothing of its cluster, and those who found it, or were in it, have forgotten too much to
+        elect anybody.
+
+        When all are there and nobody holds anything, it forgets that it has nothing to forget, and they found anew. (As
+        after a crash: R6 allows that to any node without a disk.)
+        """
         c = self.core
         if c.phase not in (FOUNDED, NORMAL) or c.leader is not None or c.log.last_index or c.config.durable:
             return
@@ -410,7 +422,9 @@ class Bootstrap:
             c.send(sender, FoundReply(m.cluster, m.incarnation))
 
     def _may_agree(self, m: Found) -> bool:
-        """Whether this node is free for that cluster: in none, or in one that it comes after, or was to found one that came to nothing."""
+        """Whether this node is free for that cluster: in none, or in one that it comes after, or was to found one that
+        came to nothing.
+        """
         c = self.core
         if m.anew:
             return c.phase == WAITING or (c.phase in (ASKING, FOUNDED) and c.cluster in m.lineage)

@@ -1,7 +1,7 @@
-"""Who is in the cluster: members with their ranks, and the list of them that is in force.
+"""Members, their ranks, and the member list in force.
 
-A change of members or ranks is *joint* (R7): while it is under way a set of nodes must satisfy the old and the new list. Every
-question therefore goes to a :class:`Configuration`, never to a bare list of ranks.
+During a joint membership change (R7), a set of nodes must satisfy both the old and the new list. Quorum checks
+therefore take a :class:`Configuration`, never a bare list of ranks.
 """
 
 from typing import NamedTuple
@@ -46,7 +46,7 @@ class Configuration(NamedTuple):
         return frozenset(every)
 
     def member(self, node_id: int) -> Member | None:
-        """The member with this id, the new list's word first."""
+        """The member with this id. The new list takes precedence."""
         for group in (self.members, self.outgoing or ()):
             for m in group:
                 if m.node_id == node_id:

@@ -1,4 +1,4 @@
-"""One line for every message and every state: for traces, failing simulations and the log."""
+"""Formats messages and node states as single lines, for traces, simulator failures and log output."""
 
 from __future__ import annotations
 

@@ -1,12 +1,12 @@
-"""Elections: pre-vote, vote, confirmation.
+"""Leader election: pre-vote, vote and confirmation.
 
-1. A node that hears no leader asks for *pre-votes*, which change nothing, so that a node that was cut off does not
-   disturb the others with a high term. Who heard a leader lately refuses.
-2. With enough of them it stands: a new term, its own vote, vote requests.
-3. With enough votes it asks for confirmation (R6 b', see ballot.py), and leads when enough have confirmed.
+1. A node that hears from no leader requests pre-votes. They change no state, so a partitioned node cannot disrupt the
+   cluster with a high term. A node that recently heard from a leader refuses.
+2. With enough pre-votes, the node starts a new term, votes for itself and requests votes.
+3. With enough votes, it requests confirmation (ballot.py). With enough confirmations, it becomes leader.
 
-Recovering nodes vote (and say that they are recovering) but do not stand. A leader that hands over tells its successor
-to stand at once; voters then do not wait for the leader's silence.
+Recovering nodes vote and flag their votes, but do not become candidates. In a leadership transfer the successor starts
+an election immediately, and voters do not wait for the election timeout.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ class Elections:
     # ---- the candidate ----
 
     def can_stand(self) -> bool:
-        """Not recovering, a member with a say, and connected to enough others that it could win."""
+        """Whether this node is a voting member, is not recovering, and has enough connections to win."""
         c = self.core
         # Who is off the newest list is still needed while that is not committed (Ongaro's thesis, 4.2.2).
         open_lists = [x for x in c.configurations if x.log_index > c.commit]
@@ -53,7 +53,7 @@ class Elections:
         return c.phase == NORMAL and has_say and c.rule.is_quorum(c.configuration, {c.id, *c.present})
 
     def time_out(self) -> None:
-        """Nothing was heard of a leader: ask whether an election would make sense."""
+        """Start a pre-vote after the election timeout."""
         c = self.core
         c.reset_deadline()
         c.become_follower(None)
@@ -110,7 +110,7 @@ class Elections:
                 self.count_votes()
 
     def count_votes(self) -> None:
-        """Enough votes: ask everyone who voted to confirm; a late vote makes it a new question."""
+        """Request confirmation once there are enough votes. A late vote starts a new request."""
         c = self.core
         if not self.ballot.voted(c.rule, c.configuration):
             return

@@ -1,7 +1,7 @@
-"""Entries of the replicated log, and the messages that every commit takes: to the leader, to a follower, and back.
+"""Log entries and the messages on the commit path: Propose, Append and AppendReply.
 
-The rules of :mod:`.messages` hold for them too. They are values, and nobody changes one. They are neither named tuples nor frozen, and their
-``__init__`` is written out, because only so does the compiled build make them, and read their fields, without the interpreter.
+The rules of :mod:`.messages` apply. Instances must not be modified. They are plain classes with an explicit
+``__init__``, because the compiled build needs the interpreter to create and read named tuples and frozen dataclasses.
 """
 
 from dataclasses import dataclass
@@ -110,7 +110,7 @@ class Append:
         self.prev_leader = prev_leader
 
     def repeats(self, other: "Append") -> bool:
-        """Whether it surely says the same as another one, as far as that shows without a look into the entries."""
+        """Whether this certainly equals another message, judged without comparing entry contents."""
         return (
             self.entries is other.entries
             and self.prev_index == other.prev_index

@@ -1,9 +1,9 @@
-"""The follower's side: entries, heartbeats and snapshots of a leader.
+"""The follower role: handles a leader's entries, heartbeats and snapshots.
 
-R5 lives here: entries that contradict what is committed are not taken; the node halts, keeps its data, and says so.
+If an entry contradicts a committed one, the node halts, keeps its data and reports it (committed-log preservation, R5).
 
-A follower that is a quorum together with its leader knows that a command is committed as soon as it holds it, and tells the leader so with
-its acknowledgement. So a commit takes a follower's client one round trip, as it does the leader's own.
+A follower that forms a quorum with its leader knows that a command is committed as soon as it holds it, and reports
+this in its acknowledgement. A commit at such a follower takes one round trip, as it does at the leader.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ TAKEN, REFUSED = -1, -2
 
 
 class Follower:
-    """Takes what a leader sends."""
+    """Handles the messages of a leader."""
 
     def __init__(self, core: Core) -> None:
         self.core = core
@@ -72,10 +72,13 @@ class Follower:
         self._reply(sender, True, match)
 
     def _is_committed_by(self, leader: int, m: Append) -> bool:
-        """Whether this node and the leader are a quorum for what has just come: then it is committed, one message before the leader
-        can say so. That is the leader's own rule (an entry of its term, held by a quorum), counted here.
+        """Whether this node and the leader are a quorum for what has just come: then it is committed, one message
+        before the leader can say so.
 
-        For what clients wait for alone; the cluster's own entries take effect when the leader says so. A durable node has not saved them yet.
+        That is the leader's own rule (an entry of its term, held by a quorum), counted here.
+
+        For what clients wait for alone; the cluster's own entries take effect when the leader says so. A durable node
+        has not saved them yet.
         """
         c = self.core
         return (

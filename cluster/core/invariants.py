@@ -1,12 +1,10 @@
-"""What must hold of a core after every turn, whatever came from the network: for nodes with ``is_debug``, and for every simulated one.
+"""Invariants of the core, checked after every turn in the simulator and on nodes with ``is_debug``.
 
-Rules:
-
-1. What is applied is committed, what is committed is in the log, and no entry is of a later term than the node's own.
-2. A leader is a normal member, follows itself, and believes of nobody that he holds more than it does.
-3. The lists in the log stand in order, and neighbours share one (R7), but where an operator has forced a node to go on alone (R8).
-4. Marks and lists that are committed have taken effect.
-5. A durable node applies only what its own disk has: the database writes what it changes by itself behind that.
+1. Applied entries are committed, committed entries are in the log, and no entry has a later term than the node.
+2. A leader is a normal member and its own leader. No follower's match index exceeds the leader's log.
+3. Configurations are in log order. Consecutive ones share a member list (R7), except after forced recovery (R8).
+4. Committed recovery entries and configurations have taken effect.
+5. A durable node applies only entries that are on its disk, because the database logs node-local writes after them.
 """
 
 from itertools import pairwise
@@ -21,7 +19,7 @@ if TYPE_CHECKING:
 
 
 def check(core: "Core") -> None:
-    """Raise InternalError where one of them does not hold; names it. (Plain comparisons: it runs after every turn.)"""
+    """Raise InternalError naming a violated invariant. It runs after every turn, so it must be cheap."""
     log = core.log
     last, applied = log.last_index, core.applied
     if not log.base_index <= applied <= core.commit <= last:

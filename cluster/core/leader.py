@@ -1,21 +1,20 @@
-"""The leader's side: entries to everybody, acknowledgements, the commit rule, handing over.
+"""The leader role: log replication, the commit rule and leadership transfer.
 
-Appends are made in `flush`, once per turn of the host: everything proposed in between travels in one message per node.
+`flush` builds Appends once per turn of the host, so all proposals of a turn share one message per follower.
 
-The commit rule is Raft's: an entry of the leader's own term that a quorum holds is committed, and all before it. Acks
-of recovering nodes count (R6 b). A node that reports itself as recovering gets a RECOVERY entry that names its
-incarnation; when that is committed there, its recovery is over: the leader surely appended it after the node asked.
+The commit rule is Raft's: an entry of the leader's term that a quorum holds is committed, with all earlier entries.
+Acknowledgements of recovering nodes count (R6 b). For a recovering node, the leader appends a RECOVERY entry that names
+its incarnation. Recovery ends when that entry is committed on the node, since it was appended after the node restarted.
 
-Entries go at once to as many followers as commit them together with the leader, those that were the first to answer last
-time; to the others a moment later, in fewer and larger messages (:data:`LAG`), where a host is `lazy` (settings). If the
-quick ones do not answer, the host's next `tell` or tick sends everything to everybody, and others are the quick ones then.
+With the `lazy` setting, entries go immediately only to the followers needed for a quorum, chosen by which answered
+first last time. The others receive them later, in larger batches (:data:`LAG`). If the chosen followers do not answer,
+the next `tell` or tick sends to all followers, and the choice changes.
 
-That something is committed is news to a follower. It travels with the next entries; by itself, at once, if it is about
-the cluster's own entries or about what the follower itself proposed, for there somebody waits. For the rest a host may
-be `lazy` (settings): then it goes by itself when the host says so, or with the next tick.
+The commit index is sent with the next entries. It is sent immediately if it covers an internal entry or a proposal of
+that follower, because a caller is waiting. Otherwise, with `lazy`, it waits at most until the next `tell` or tick.
 
-A snapshot is made by the thread that carries the commits. So while there are any it is *paced*: a little with each tick. That ends when the log,
-which has to be kept behind the snapshot, outgrows its bounds: the node would never catch up otherwise.
+Snapshots are produced by the thread that handles commits, so under load only a little is produced per tick. This
+throttling ends when the log retained behind the snapshot exceeds its bounds, or the follower would never catch up.
 """
 
 from __future__ import annotations
@@ -52,7 +51,7 @@ PIECE_OVERHEAD: Final = 16 * 1024
 
 
 class Leader:
-    """What a node does while it leads; idle otherwise."""
+    """The state and behaviour of a leader. Inactive in other roles."""
 
     def __init__(self, core: Core) -> None:
         self.core = core
@@ -79,7 +78,7 @@ class Leader:
     # ---- beginning and end ----
 
     def start(self) -> None:
-        """The election is won: an entry of the own term, so that what is older can be committed."""
+        """Start leading. Append an entry of the new term, so that older entries can be committed."""
         c = self.core
         self.progress = {}
         self.handing_to = None
@@ -100,7 +99,7 @@ class Leader:
         self.core.membership.forget_requests()
 
     def append(self, kind: int, data: bytes) -> int:
-        """An entry of the leader's own."""
+        """Append an entry that originates at the leader."""
         c = self.core
         c.append(Entry(c.term, kind, c.id, c.incarnation, 0, 0, data))
         self._urgent = c.log.last_index
@@ -115,7 +114,7 @@ class Leader:
         self._asking.add(node_id)
 
     def sync_members(self) -> None:
-        """Feed the members and those who join; one who was taken off until it knows of it, or is gone."""
+        """Replicate to members and joining nodes, and to a removed node until it learns of its removal or disconnects."""
         c = self.core
         wanted = c.configuration.ids().union(c.membership.joiners, c.membership.farewells) - {c.id}
         for node_id in wanted.difference(self.progress):
@@ -141,7 +140,7 @@ class Leader:
                 self._learn(p, incarnation)
 
     def on_disconnected(self, node_id: int) -> None:
-        """Without a quorum of connections there is nothing to lead."""
+        """Step down if the connected nodes are no longer a quorum."""
         c = self.core
         self._quick = frozenset()
         if node_id in self.progress:
@@ -152,7 +151,7 @@ class Leader:
             self.handing_to = None
 
     def learn_incarnation(self, node_id: int, incarnation: int) -> None:
-        """R6 (c): a node was heard to have started again."""
+        """Record that a node has restarted (R6 c)."""
         p = self.progress.get(node_id)
         if p is not None:
             self._learn(p, incarnation)
@@ -190,7 +189,7 @@ class Leader:
             self.hand_over(None)
 
     def answering(self) -> set[int]:
-        """Who has answered lately, and this node."""
+        """The nodes that answered recently, including this one."""
         recent = self.core.now - 2 * self.core.config.election_ms
         return {self.core.id} | {i for i, p in self.progress.items() if p.heard_ms >= recent}
 
@@ -237,7 +236,7 @@ class Leader:
             self._hand_over_if_ready()
 
     def on_heartbeat_reply(self, sender: int, m: HeartbeatReply) -> None:
-        """Alive; and if nothing that it acknowledges has moved for a while, what was sent is lost."""
+        """Mark the follower as alive, and resend if its acknowledgements have stalled."""
         p = self.progress.get(sender)
         if not self._for_me(m.term) or p is None:
             return
@@ -290,7 +289,9 @@ class Leader:
         self.telling = False
 
     def _prefer_asking(self) -> None:
-        """Who waits for entries of its own is sent them first, where that is a quorum: it commits them as soon as it has them."""
+        """Who waits for entries of its own is sent them first, where that is a quorum: it commits them as soon as it
+        has them.
+        """
         asking = [i for i in self._asking if self.core.is_quorum_with(i)]
         self._asking.clear()
         if asking and self._quick:
@@ -314,7 +315,9 @@ class Leader:
         return True
 
     def _is_spared(self, to: int, p: Progress) -> bool:
-        """Whether a follower is sent what it lacks later: it is up to date but for the newest, and does not wait for that."""
+        """Whether a follower is sent what it lacks later: it is up to date but for the newest, and does not wait for
+        that.
+        """
         c = self.core
         return (
             to not in self._quick
@@ -431,7 +434,7 @@ class Leader:
         p.state = SNAPSHOT
 
     def begin_snapshots(self) -> None:
-        """The state machine is about to stand still: who lacks what is compacted away, or may lack it, could not be given it later."""
+        """Start snapshots for followers that may need one, before the state machine becomes unavailable."""
         c = self.core
         for node_id, p in self.progress.items():
             if node_id in c.present and p.match < c.log.base_index and p.transfer is None:
@@ -469,7 +472,7 @@ class Leader:
         return lowest
 
     def snapshot_bytes(self) -> int:
-        """Size of the largest snapshot that a connected follower is being sent, or has been sent and lacks much still."""
+        """The size of the largest snapshot sent to a connected follower that has not caught up yet."""
         present = self.core.present
         return max((p.snapshot_bytes() for i, p in self.progress.items() if i in present), default=0)
 
@@ -498,7 +501,7 @@ class Leader:
             c.send(self.handing_to, TimeoutNow(c.cluster, c.term))
 
     def flush_farewell(self) -> None:
-        """This node leads and is taken off the list: the others should hear that it is committed."""
+        """Tell the followers that this leader's removal is committed."""
         c = self.core
         if c.role == LEADER:
             for node_id, p in self.progress.items():

@@ -1,14 +1,14 @@
-"""Where a cluster comes from (R8): what tells a node whose marker is of another cluster whether it belongs to this one all the same.
+"""Cluster ancestry: decides whether a node with another cluster's marker may join (single bootstrap, R8).
 
-The *lineage* of a cluster is a tuple of numbers, the latest last:
+A lineage is a tuple of numbers, oldest first:
 
-- founded at a first start: one number, made from the list that its founders were started with;
-- founded anew when nobody held anything any more: the lineage of the cluster before, then that cluster's id;
-- made by an operator's word: empty. Nobody follows there by himself.
+- After a first bootstrap, it is one number derived from the founders' member list.
+- After a bootstrap that follows the loss of all state, it is the predecessor's lineage and then the predecessor's id.
+- After forced recovery, it is empty. No node joins such a cluster automatically.
 
-Of the clusters with one parent (the last number) only one ever has a leader: of those of one list because their founders vote in one of
-them only, of those founded anew because there is only one founder for each cluster. So whoever has a marker of the parent, or
-of a sibling in which nothing has happened, may go over.
+Among clusters with the same parent (the last number), at most one ever has a leader: founders from one list vote in
+only one cluster, and only one node can found a successor. A node may therefore move over if its marker names the
+parent, or a sibling that never committed anything.
 """
 
 from collections.abc import Iterable
@@ -24,13 +24,13 @@ LONGEST: Final = 16
 
 
 def of_list(members: Iterable[Member]) -> Lineage:
-    """Of a cluster that is founded at a first start with this list; ids and ranks count."""
+    """The lineage of a first bootstrap with these member ids and ranks."""
     text = repr(sorted((m.node_id, m.rank) for m in members))
     return (int.from_bytes(sha256(text.encode()).digest()[:8]),)
 
 
 def after(cluster: int, lineage: Lineage) -> Lineage:
-    """Of the one that is founded anew out of this cluster."""
+    """The lineage of this cluster's successor."""
     return (*(lineage or (0,)), cluster)[-LONGEST:]
 
 
@@ -45,5 +45,5 @@ def are_siblings(one: Lineage, other: Lineage) -> bool:
 
 
 def are_kin(cluster: int, lineage: Lineage, other: int, others_lineage: Lineage) -> bool:
-    """Whether nodes of these two clusters have something to say to each other."""
+    """Whether the two clusters are related, so that their nodes may communicate."""
     return cluster in others_lineage or other in lineage or are_siblings(lineage, others_lineage)

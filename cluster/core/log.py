@@ -1,7 +1,7 @@
-"""The replicated log of one node: entries behind a compacted prefix.
+"""One node's copy of the replicated log: the entries after a compacted prefix.
 
-Indexes count from 1. Entries up to `base_index` are gone, their effect is in the state machine; `base_term` is the
-term of the last of them, which is what the next entry is checked against.
+Indexes start at 1. Entries up to `base_index` have been applied and discarded. `base_term` is the term of the last
+discarded entry, against which the next entry is checked.
 """
 
 from collections.abc import Iterable
@@ -15,7 +15,7 @@ ENTRY_OVERHEAD: Final = 120
 
 
 class Log:
-    """A list of entries that knows its place, its terms and its size."""
+    """A list of entries with its base index, terms and size."""
 
     __slots__ = ("_batch", "_entries", "base_index", "base_term", "size")
 
@@ -103,7 +103,7 @@ class Log:
         self._batch = ((0, 0, 0, 0), ())
 
     def first_within(self, max_entries: int, max_bytes: int, drop_to: int) -> int:
-        """From which index on the log is within these bounds; the one behind `drop_to` where it is not even then."""
+        """The first index from which the log fits these bounds, at most `drop_to` + 1."""
         entries, drop_to = self._entries, drop_to - self.base_index
         size, place = self.size, 0
         while place < drop_to and (size > max_bytes or len(entries) - place > max_entries):

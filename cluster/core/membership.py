@@ -1,11 +1,11 @@
-"""R7: changes of members and ranks, always joint.
+"""Changes members and ranks by joint consensus (joint membership change, R7).
 
-A change is an entry (old list, new list); from the moment it is in a node's log, that node counts quorums in both. When
-it is committed, the leader appends the new list alone, and the change is over when that is committed. One change at a
-time, and only after the leader has committed an entry of its own term; several wishes go into one change.
+A change starts with an entry that holds the old and the new list. A node requires quorums of both as soon as the entry
+is in its log. Once it is committed, the leader appends the new list alone; committing that completes the change. One
+change runs at a time, and only after the leader has committed an entry of its term. Pending requests are combined.
 
-A node that joins is fed first and listed when it has caught up, so that its rank does not enter the sum while it could
-not acknowledge anything. A node that leaves stays until the change is committed: of two nodes, both must agree.
+A joining node is listed only after it has caught up, so its rank does not count while it cannot acknowledge entries. A
+leaving node takes part until the change is committed, because a two-node cluster needs both nodes to commit it.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 
 class Membership:
-    """Wishes for changes: of this node towards the leader, and of all nodes at the leader."""
+    """Pending membership requests: this node's own and, on the leader, those of all nodes."""
 
     def __init__(self, core: Core) -> None:
         self.core = core
@@ -53,10 +53,11 @@ class Membership:
             self._tell_wishes()
 
     def ask_to_join(self) -> None:
-        """Not listed, or with another address: ask everybody, whoever leads will hear.
+        """Broadcast a join request if this node is unlisted or listed with another address.
 
-        A recovering node that hears no leader asks too: the change that listed it may have come to nothing. One that sees
-        itself taken off, by a change that it does not know to be committed, waits: it will end by it, or be listed again.
+        A recovering node that hears no leader asks too: the change that listed it may have come to nothing. One that
+        sees itself taken off, by a change that it does not know to be committed, waits: it will end by it, or be listed
+        again.
         """
         c = self.core
         if c.phase == NORMAL and c.configuration.log_index > c.commit and c.id not in c.configuration.ids():
@@ -69,7 +70,10 @@ class Membership:
         self._to_leader(Join(c.cluster, c.incarnation, member))
 
     def wish(self, wish: Join | Leave) -> None:
-        """An operator's wish; the newest for a node replaces older ones, but not that of this node itself to leave."""
+        """Record an operator's request.
+
+        It replaces earlier ones for the node, except this node's own request to leave.
+        """
         if self.leaving and isinstance(wish, Join) and _subject(wish) == self.core.id:
             return
         self._wishes = [w for w in self._wishes if _subject(w) != _subject(wish)]
@@ -77,7 +81,7 @@ class Membership:
         self._tell_wishes()
 
     def withdraw(self, node_id: int) -> None:
-        """An operator has waited long enough: this member is to stay as it is, unless its change is under way."""
+        """Withdraw an operator's request, unless the change has already started."""
         c = self.core
         self._wishes = [w for w in self._wishes if _subject(w) != node_id]
         listed = c.configuration.member(node_id)
@@ -93,13 +97,12 @@ class Membership:
         self.wish(Leave(c.cluster, c.id))
 
     def stay(self) -> None:
-        """This node no longer wishes to leave."""
+        """Withdraw this node's request to leave."""
         self.leaving = False
         self._wishes = [w for w in self._wishes if _subject(w) != self.core.id]
 
     def on_committed(self, configuration: Configuration) -> None:
-        """This list is committed. Whoever an operator wished off it is, and may come back at once, without being taken off again; whose
-        rank was to change has it, and may be given another one at once, without being given the former again."""
+        """Drop the requests that this committed list fulfils, so that they cannot undo a later join or rank change."""
         lists = (configuration, self.core.configurations[-1])
 
         def is_open(wish: Join | Leave) -> bool:
@@ -192,14 +195,14 @@ class Membership:
             self.goers.discard(m.member.node_id)
 
     def see_off(self, node_id: int) -> None:
-        """A node that is no member believes to be one: feed it until it knows."""
+        """Replicate to a removed node until it learns of its removal."""
         c = self.core
         if node_id not in c.configuration.ids() and node_id not in self.joiners and c.role == LEADER:
             self.farewells.add(node_id)
             c.leading.sync_members()
 
     def forget_requests(self) -> None:
-        """No longer the leader: whoever still wishes something will tell the next one."""
+        """Drop other nodes' requests on losing leadership. They resend them to the next leader."""
         self.farewells.clear()
         self.joiners.clear()
         self.goers.clear()
@@ -239,14 +242,18 @@ class Membership:
             self.goers.intersection_update(members)
 
     def _is_bearable(self, members: dict[int, Member]) -> bool:
-        """Whether the nodes that answer, sound and up to date could go on with this list and the present one: else the change must wait."""
+        """Whether the nodes that answer, sound and up to date could go on with this list and the present one: else the
+        change must wait.
+        """
         c = self.core
         others = c.leading.answering() & c.present.keys()
         sound = {c.id} | {i for i in others if self._caught_up(i)}
         return c.rule.is_quorum(Configuration(0, tuple(members.values()), c.configuration.members), sound)
 
     def _bearable_part(self, wanted: dict[int, Member]) -> dict[int, Member]:
-        """Of the changes that lead to this list, those that need not wait: a wish that cannot be granted keeps no node from joining."""
+        """Of the changes that lead to this list, those that need not wait: a wish that cannot be granted keeps no node
+        from joining.
+        """
         now, aim = self.core.configuration, Configuration(0, tuple(wanted.values()))
         members = {m.node_id: m for m in now.members}
         for node_id in sorted(members | wanted, key=lambda i: now.rank(i) - aim.rank(i)):  # weight is taken away last

@@ -1,11 +1,9 @@
-"""Messages of the cluster as msgpack-able lists, and back.
+"""Converts consensus messages to and from lists that msgpack can encode.
 
-``to_wire`` makes a list (a number for the kind, then the fields); ``from_wire`` checks kind, number of fields, and the type and
-range of each, and raises :class:`~exdbsql.schema.errors.ProtocolError` for anything else: what comes from the network is never
-trusted. The types are those that the classes of :mod:`exdbsql.cluster.core.messages` are declared with.
+``to_wire`` returns the number of the message kind followed by the fields. ``from_wire`` does not trust its input. It
+checks the kind, the field count, and each field's range and declared type (:mod:`.messages`), and raises ProtocolError.
 
-What every commit takes (:mod:`.entries`) has a short way, which passes what is plainly right. All else goes the long one, which finds
-the field that is wrong.
+Valid messages of the commit path (:mod:`.entries`) take a fast path. The general path identifies the invalid field.
 """
 
 from collections.abc import Callable, Sequence

@@ -1,14 +1,13 @@
-"""What nodes say to each other: named tuples of plain values, which :mod:`.message_codec` packs and checks.
+"""Consensus messages: named tuples of plain values, encoded and validated by :mod:`.message_codec`.
 
-Rules of this module:
+1. Every message except :class:`Hello` and :class:`Found` starts with the cluster id. A node drops messages of other
+   clusters.
+2. Diskless recovery (R6) needs each of these tags. An answer echoes the asker's incarnation. A vote carries the voter's
+   incarnation and recovering flag, and the candidate's incarnation. A confirmation carries the term, the request number
+   and both incarnations.
+3. Cluster ids and incarnations are random numbers of up to 64 bits; 0 means none. Terms and log indexes start at 1.
 
-1. All messages but :class:`Hello` and :class:`Found` carry the cluster's id first; a node drops those of another one.
-2. What R6 (diskless restart) needs is in the messages, tag by tag as the model check asks: an answer echoes the
-   asker's incarnation; a vote carries the voter's incarnation, its "recovering" flag, and the candidate's incarnation;
-   a confirmation carries term and number of the question and both incarnations.
-3. Ids of clusters and incarnations are random numbers of up to 64 bits, 0 means none. Terms and log indexes count from 1.
-
-Those that carry entries of the log are in :mod:`.entries`.
+Messages that carry log entries are in :mod:`.entries`.
 """
 
 from typing import Final, NamedTuple
@@ -22,7 +21,7 @@ MAX_NUMBER: Final = 2**60
 
 
 class Hello(NamedTuple):
-    """What a node is, told when a connection opens and, while it is in no cluster, again and again (R8)."""
+    """A node's state, sent on connection and repeatedly while the node is in no cluster (R8)."""
 
     incarnation: int
     cluster: int
@@ -59,7 +58,7 @@ class Answer(NamedTuple):
 
 
 class PreVote(NamedTuple):
-    """Would you vote for me in this term? Changes nothing at the receiver."""
+    """Asks whether the receiver would grant a vote in this term. It changes no state."""
 
     cluster: int
     term: int
@@ -97,7 +96,7 @@ class Vote(NamedTuple):
 
 
 class ConfirmRequest(NamedTuple):
-    """R6 (b'): did you vote for me, and are you still the one who did?"""
+    """Asks a voter to confirm that its current incarnation voted for the sender (R6 b')."""
 
     cluster: int
     term: int

@@ -1,11 +1,10 @@
-"""What a durable node still has to save, and what it begins with when it starts from its disk.
+"""Tracks the state that a durable node must save, and restores it at startup.
 
-1. What is promised is saved before anybody hears of it: term, vote, entries, snapshots go into the `Ready` that sends the answers.
-2. A node that recovers saves nothing: after a crash it must ask again (R6), and not go on as if its recovery had come to an end.
-   When that has ended, everything is saved at once.
-3. How far the log is committed goes along with what is saved, and by itself a moment after the last of it: a node that starts again
-   shows its rows at once, whoever else is there. That promises nothing.
-4. What is saved says which cluster it belongs to. So a node whose marker is lost, and whose disk is not, goes on.
+1. Term, vote, entries and snapshots are saved in the same `Ready` that sends the replies depending on them.
+2. A recovering node saves nothing, so a crash restarts its recovery (R6). It saves everything when recovery ends.
+3. The commit index is included in each save, and saved alone shortly after the last one. A restarted node can then show
+   its rows without other nodes. Safety does not depend on this.
+4. Saved state includes the cluster id, so a node that loses only its membership file can continue.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ if TYPE_CHECKING:
 
 
 class Persistence:
-    """Between a core and its disk; idle where there is none."""
+    """Tracks the core's unsaved state. Inactive on in-memory nodes."""
 
     def __init__(self, core: Core) -> None:
         self.core = core
@@ -30,7 +29,7 @@ class Persistence:
         self._saved_ms = 0
 
     def load(self) -> bool:
-        """Take up what the disk holds. Whether that is something to go on from."""
+        """Load the saved state, and return whether the node can continue from it."""
         c, saved, marker = self.core, self.core.config.saved, self.core.config.marker
         if saved is None:
             return False
@@ -59,7 +58,7 @@ class Persistence:
         return True
 
     def take(self, *, last: bool = False) -> Save | None:
-        """What is not saved yet, for a durable node; `last`: it ends, and nothing will come after this."""
+        """Return a durable node's unsaved state. `last` marks the final save before shutdown."""
         c = self.core
         if not c.config.durable or not c.holds_what_it_promised:
             return None
@@ -73,7 +72,7 @@ class Persistence:
         return save
 
     def since_applied(self) -> Save:
-        """All that the state at the applied index does not tell."""
+        """The state to save in addition to a snapshot at the applied index."""
         return self._since(self.core.applied + 1)._replace(snapshot=None)
 
     def _since(self, first: int) -> Save:
@@ -83,7 +82,7 @@ class Persistence:
         return Save(*hard, first, c.log.entries_from(first), c.unsaved_snapshot, c.commit, c.cluster)
 
     def saved(self, save: Save) -> None:
-        """The host has synced this; what was replaced in the log since does not count."""
+        """Record a synced save, ignoring entries that were replaced in the meantime."""
         c = self.core
         for index in range(save.first_index + len(save.entries) - 1, c.stable, -1):
             if index < save.first_index or c.log.term_at(index) == save.entries[index - save.first_index].term:
@@ -91,7 +90,7 @@ class Persistence:
                 return
 
     def repeat(self) -> None:
-        """The replica goes on after it had ended: what was taken last may not have come to the disk."""
+        """Save again after the replica resumes, because the last save may not have reached the disk."""
         c = self.core
         c.hard_changed = True
         if c.stable < c.log.last_index:

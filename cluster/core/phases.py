@@ -1,4 +1,4 @@
-"""Names of a node's phases and roles, and which phases belong together."""
+"""Constants for a node's phases and roles, and groups of related phases."""
 
 from typing import Final
 

@@ -1,11 +1,8 @@
-"""What a leader knows of one other node, and how it feeds it.
+"""The leader's replication state for one follower, which is in one of three modes.
 
-probe
-    One Append at a time, to find where the logs agree.
-replicate
-    Appends stream ahead of their acknowledgements, up to a bound.
-snapshot
-    The node lacks entries that are compacted away; it gets the state in pieces first, a few at a time.
+- probe: one Append at a time, to find where the logs match.
+- replicate: Appends are pipelined, up to a limit.
+- snapshot: the follower needs compacted entries, so it first receives a snapshot, a few chunks at a time.
 """
 
 from collections.abc import Iterator
@@ -58,7 +55,9 @@ class Transfer:
         self.sent = max(self.sent, self.wanted)
 
     def rewind(self) -> bool:
-        """Send again from the first piece that is not acknowledged; False where the receiver lacks one that was, and is not kept."""
+        """Send again from the first piece that is not acknowledged; False where the receiver lacks one that was, and is
+        not kept.
+        """
         is_lost = 0 <= self.asked < self.wanted
         self.sent, self.asked = self.wanted, -1
         return not is_lost
@@ -98,7 +97,8 @@ class Progress:
         mark: index of the last RECOVERY entry that the leader appended for it, 0 for none.
         is_far_behind: the last Append was as large as may be, and there is more.
         moved_ms: when `match`, `commit` or its snapshot last moved, or nothing was on its way.
-        resend_heartbeats: for how many heartbeats nothing may move, with something on its way, before that is taken for lost.
+        resend_heartbeats: for how many heartbeats nothing may move, with something on its way, before that is taken for
+            lost.
         taken_bytes: size of the last snapshot that it has taken.
     """
 
@@ -120,7 +120,7 @@ class Progress:
     taken_bytes: int = 0
 
     def restart(self, incarnation: int, next_index: int) -> None:
-        """R6 (c): a new incarnation may have forgotten everything; find out from where on to feed it."""
+        """Probe the log of a new incarnation, which may have lost all entries (R6 c)."""
         self.incarnation = incarnation
         self.match = self.commit = self.mark = self.taken_bytes = 0
         self.next = next_index
@@ -137,23 +137,23 @@ class Progress:
         self.is_far_behind = False
 
     def snapshot_bytes(self) -> int:
-        """How much it has been sent of a snapshot, as long as it lacks much; else 0."""
+        """The snapshot bytes sent to this follower while it is far behind, otherwise 0."""
         if self.transfer is not None:
             return self.transfer.made_bytes
         return self.taken_bytes if self.state == PROBE or self.is_far_behind else 0
 
     def owes_answer(self) -> bool:
-        """Whether it has not said yet that it has all that it was sent."""
+        """Whether any data sent to the follower is unacknowledged."""
         if self.transfer is not None:
             return self.transfer.wanted < self.transfer.sent
         return self.waiting or self.match < self.next - 1 or self.commit < self.sent_commit
 
     def has_lost(self, now_ms: int, heartbeat_ms: int) -> bool:
-        """Asked when it was heard of and something is on its way: whether that is to be sent again.
+        """Whether to resend the data in flight. Called when the follower answers.
 
-        It need not be lost. A follower that applies large entries reads nothing meanwhile, and then answers several heartbeats
-        before the next entries; to send those again would keep it busy for longer. So the timeout grows each time, until it
-        has answered all.
+        It need not be lost. A follower that applies large entries reads nothing meanwhile, and then answers several
+        heartbeats before the next entries; to send those again would keep it busy for longer. So the timeout grows each
+        time, until it has answered all.
         """
         if now_ms - self.moved_ms < self.resend_heartbeats * heartbeat_ms:
             return False

@@ -1,11 +1,10 @@
-"""What counts as a quorum.
+"""Quorum arithmetic.
 
-A *quorum* is a set of nodes whose ranks sum to strictly more than half of all ranks. *Half* is the other threshold of
-R6: ranks of at least half; such a set meets every quorum in a node outside its own complement. The second is derived
-from the first (a set is half exactly when what it leaves out is no quorum), so that an application's own quorum rule
-serves for both.
+A *quorum* is a set of nodes with strictly more than half of the total rank. Diskless recovery (R6) also uses *half*: a
+set with at least half of the total rank, which intersects every quorum. A set is half exactly when its complement is
+not a quorum, so an application's quorum callback defines both.
 
-Left out: weights that are not integers; quorums that differ between reading and writing.
+Fractional ranks and separate read and write quorums are not supported.
 """
 
 from collections.abc import Callable, Collection
@@ -38,8 +37,8 @@ class QuorumRule:
     def is_half(self, configuration: Configuration, ids: Collection[int]) -> bool:
         """Whether these nodes weigh at least half (R6 a and b): the nodes they leave out are no quorum.
 
-        A callback always counts this node in, so it may call what is left out a quorum where it is none; if this node is
-        in the set, a quorum will do as well, for it meets every other one.
+        A callback always counts this node in, so it may call what is left out a quorum where it is none; if this node
+        is in the set, a quorum will do as well, for it meets every other one.
         """
         if self.callback is not None and self.node_id in ids and self.is_quorum(configuration, ids):
             return True

@@ -1,17 +1,17 @@
-"""The consensus core of one node: Raft with ranks, diskless restart, joint membership, founding. Sans-IO.
+"""The consensus core: Raft with ranks, diskless recovery, joint membership and bootstrap. It performs no I/O.
 
-Rules (DESIGN.md section 5), and where they live:
+These modules implement the rules of docs/safety-rules.md:
 
-R5   a committed entry is never truncated                follower.py
-R6   diskless restart: (a) recovery.py, (b) (b') ballot.py and elections.py, (c) leader.py
-R7   changes of members and ranks are joint              membership.py, quorum.py
-R8   first start                                         bootstrap.py
+- R5, committed-log preservation: follower.py
+- R6, diskless recovery: (a) recovery.py, (b) and (b') ballot.py and elections.py, (c) leader.py
+- R7, joint membership change: membership.py and quorum.py
+- R8, single bootstrap: bootstrap.py
 
-What a durable node saves, and begins with, is in persistence.py.
+persistence.py handles a durable node's saved state.
 
-This module holds what these share: phase, term, vote, log, configuration, commit index, who is connected; and the
-dispatch of messages. It has no clock (time comes with `tick`), no random source (a seed comes with the settings), no
-thread and no socket. What is to be sent collects in `out`, what is to be told in `events`.
+This module dispatches messages and holds the shared state: phase, term, vote, log, configuration, commit index and
+connected nodes. Time comes from `tick` and randomness from a seed in the settings. Outgoing messages accumulate in
+`out`, and notifications in `events`.
 
 Phases of a node::
 
@@ -20,7 +20,7 @@ Phases of a node::
        └──────> asking ──> recovering ──> normal ──> left | stopped
                   ^ a marker, no log                 halted (R5): from any phase with a log
 
-Left out: leases, reads without the log (a read mark is an entry), flow control across several leaders.
+There are no leases, no reads that bypass the log (a read mark is an entry), and no flow control across leaders.
 """
 
 import random
@@ -95,7 +95,7 @@ class SnapshotPort(Protocol):
 
 
 class Core:
-    """Shared state and dispatch; the parts do the work."""
+    """The shared consensus state, and the dispatch of messages to the roles."""
 
     def __init__(self, config: ReplicaConfig, port: SnapshotPort) -> None:
         self.config = config
@@ -210,7 +210,7 @@ class Core:
     # ---- what happens ----
 
     def tick(self, now_ms: int) -> None:
-        """Time passed. A gap longer than a third of the election time-out counts as just that (a host held up)."""
+        """Advance the clock by at most a third of the election timeout, so that a stalled host causes no election."""
         if self._last_tick is not None:
             self.now += max(0, min(now_ms - self._last_tick, self.config.election_ms // 3))
         self._last_tick = now_ms
@@ -228,7 +228,7 @@ class Core:
             self.elections.time_out()
 
     def step(self, sender: int, message: Message) -> None:
-        """A message of a verified sender."""
+        """Handle a message from a verified sender."""
         if self.phase in ENDED or sender == self.id:
             return
         if self.phase == NORMAL and isinstance(message, (Append, AppendReply)):  # nearly all: the same, in short
@@ -259,7 +259,10 @@ class Core:
         self.refresh_presence()
 
     def disconnected(self, node_id: int) -> None:
-        """It no longer does. A leader without quorum steps down at once; a follower stands soon."""
+        """Handle a lost connection.
+
+        A leader without a quorum steps down; a follower that lost its leader campaigns soon.
+        """
         self.present.pop(node_id, None)
         self.bootstrap.forget(node_id)
         if self.role == LEADER:
@@ -272,7 +275,7 @@ class Core:
         self.refresh_presence()
 
     def flush(self) -> None:
-        """What collects between two turns goes out together: commit, and the appends for everybody."""
+        """Advance the commit index and send the appends accumulated in this turn."""
         if self.role == LEADER:
             self.leading.flush()
         else:
@@ -283,7 +286,7 @@ class Core:
         return {m.node_id for m in self.config.members if m.addr or m.node_id == self.id} | {self.id}
 
     def learn_peer(self, member: Member) -> None:
-        """A node that is to be connected with was heard of."""
+        """Record a node to connect to."""
         if self.known.get(member.node_id) != member:
             self.known[member.node_id] = member
             self.events.append(MembersChanged(self.configuration.members))
@@ -299,7 +302,7 @@ class Core:
         self.out.append((to, message))
 
     def broadcast(self, message: Message) -> None:
-        """To everyone who is connected."""
+        """Send a message to all connected nodes."""
         for node_id in self.present:
             self.out.append((node_id, message))
 
@@ -375,7 +378,7 @@ class Core:
         return number
 
     def fork(self) -> str:
-        """An operator's word that the rest is gone for good: a cluster of this node alone, under a new id (R8)."""
+        """Force recovery: continue as a single-node cluster with a new id (R8)."""
         if self.phase in (LEFT, STOPPED):
             raise ClusterStoppedError(f"this node is {self.phase}: start it again first")
         alone = self.me._replace(rank=max(1, self.me.rank))
@@ -491,8 +494,10 @@ class Core:
         return len(self.log) <= self.config.compact_entries and self.log.size <= self.config.compact_bytes
 
     def compact(self) -> None:
-        """Keep the log within its bounds. What connected followers still need is kept, up to four times as much, or up to the size of a
-        snapshot that one of them is sent: without what is written meanwhile it would need another one, as long as somebody writes.
+        """Compact the log to its bounds.
+
+        Entries that connected followers need are kept up to four times the bounds, or up to the size of a snapshot
+        being sent. Under continuous writes, a follower would otherwise need one snapshot after another.
         """
         log, config = self.log, self.config
         if self.is_log_within_bounds:
@@ -580,8 +585,9 @@ class Core:
         return self.configuration.is_joint or self.configuration.log_index > self.commit
 
     def has_quorum(self) -> bool:
-        """In a cluster, and connected (itself included) to nodes that are a quorum, and could elect a leader if there is none
-        for some time."""
+        """In a cluster, and connected (itself included) to nodes that are a quorum, and could elect a leader if there
+        is none for some time.
+        """
         if self.phase not in IN_CLUSTER:
             return False
         if self.leader is not None and any(self.is_quorum_with(i) for i in self.present):
@@ -602,15 +608,18 @@ class Core:
         return answer
 
     def counting(self) -> set[int]:
-        """Nodes that are there and count, this one among them. Those that came back without memory do not where nobody has
-        led for a while: they have a vote again only when enough others tell them of terms (R6 a)."""
+        """The present nodes that count towards a quorum, including this one.
+
+        Without a recent leader, nodes that lost their state are excluded until enough others have reported their terms
+        (R6 a).
+        """
         if not self._is_leaderless():
             return {self.id, *self.present}
         told = self.bootstrap.told
         return {self.id, *(i for i in self.present if i not in told or told[i] in VOTING)}
 
     def remembering(self) -> set[int]:
-        """Of these, the ones that do not recover: without half of them there is no election (R6 b)."""
+        """The given nodes that are not recovering. An election needs half of the total rank from these (R6 b)."""
         phases = self.bootstrap.told | {self.id: self.phase}
         return {i for i in self.counting() if phases.get(i) != RECOVERING}
 

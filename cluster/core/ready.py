@@ -1,8 +1,7 @@
-"""What a replica hands to its host: one :class:`Ready` value per turn, until it has no more.
+"""The output of a replica: one :class:`Ready` per turn, with the state to save, messages, outcomes and events.
 
-The host carries a Ready out in the order of its fields: write the marker, save, remove the marker, send, report. The order
-matters: a node may not answer before what it promises is where its promises live (the disk of a durable node, the marker of
-every node), and nobody may hear of an outcome that a crash could still take back.
+The host processes the fields in order: write the marker, save, remove the marker, send, report. This order ensures that
+no reply is sent before the state it depends on is durable, and that a crash cannot undo a reported outcome.
 """
 
 from collections.abc import Iterator, Sequence
@@ -68,8 +67,7 @@ class Save(NamedTuple):
 
 
 class Checkpoint(NamedTuple):
-    """The replicated state at one place of the log, to be written little by little while the node goes on; when all of it is on
-    the disk, whatever was saved before is not needed any more."""
+    """The replicated state at one log position, written incrementally. Once complete, it replaces earlier saves."""
 
     log_index: int
     term: int
@@ -140,8 +138,9 @@ class VerdictReached(NamedTuple):
 
 
 class Refused(NamedTuple):
-    """The cluster does not take this node: "duplicate" (the id is taken), "full" (it has too many members), "cluster" (another
-    cluster's id), "removed" (it was taken off the list), "snapshot" (the state could not be taken)."""
+    """The cluster does not take this node: "duplicate" (the id is taken), "full" (it has too many members), "cluster"
+    (another cluster's id), "removed" (it was taken off the list), "snapshot" (the state could not be taken).
+    """
 
     reason: str
     text: str
@@ -182,7 +181,8 @@ class Ready:
     Attributes:
         marker: write it (synced) before anything else.
         save: for durable nodes; afterwards call `Replica.saved(save)`.
-        remove_marker: a cluster without disks ended in good order, or this node left: erase what was saved, then remove the marker.
+        remove_marker: a cluster without disks ended in good order, or this node left: erase what was saved, then remove
+            the marker.
         messages: (receiver, message). A receiver that is not connected: drop it. Pieces of a snapshot go over the
             connection for bulk data. Messages to one receiver should keep their order, but need not.
         outcomes: (number that `submit` gave, result): what `StateMachine.apply` returned on this node for a command, or

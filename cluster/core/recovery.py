@@ -1,12 +1,12 @@
-"""R6 (a): what a node does that comes without its log, and how the others answer.
+"""Restores a safe term on a node that starts without its log (diskless recovery, R6 a).
 
-It asks everybody. Only nodes that are not recovering answer, with their term and the member list that they know, and
-echo the incarnation that asked. The newest of these lists, by term and index, is the one by which the answers are
-counted (R7 together with R6, argued in docs/consensus.md); the list of the marker only says whom to ask: it may be one
-that never was committed. When the answers weigh half, the node takes the highest term and counts as having voted in it.
-It is then *recovering* until the entry that a leader appended for this incarnation is committed here.
+The node asks all others. Those that are not recovering answer with their term, their member list and the asker's
+incarnation. Answers are counted against the newest of these lists by term and index (docs/consensus.md). The marker's
+list only says which nodes to ask, because it may never have been committed. When the answers reach half of the total
+rank, the node adopts the highest term and counts as having voted in it. It is then `recovering` until the entry that a
+leader appends for this incarnation is committed locally.
 
-A node that joins a cluster goes the same way: it, too, may have been here before and forgotten it.
+A joining node does the same, because it may have been a member before and lost its state.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 class Recovery:
-    """Asking and answering."""
+    """Sends and answers recovery requests."""
 
     def __init__(self, core: Core) -> None:
         self.core = core
@@ -39,7 +39,7 @@ class Recovery:
         self.core.enter(ASKING)
 
     def forget(self) -> None:
-        """No answers yet."""
+        """Discard all answers."""
         self.answers.clear()
         self.newest = None
 
@@ -83,7 +83,7 @@ class Recovery:
         return self.newest is not None and c.rule.is_half(self.newest, self.answers.keys() - {c.id})
 
     def complete(self) -> None:
-        """The highest term, and as if this node had voted in it."""
+        """Adopt the highest reported term and count as having voted in it."""
         c = self.core
         c.term = max(self.answers.values())
         c.vote_for(UNKNOWN, 0)

@@ -1,4 +1,4 @@
-"""What a replica is started with; nothing here changes afterwards."""
+"""The immutable settings of a replica."""
 
 from dataclasses import dataclass
 
@@ -29,11 +29,12 @@ class ReplicaConfig:
         compact_entries, compact_bytes: the log keeps at most about so much of what is applied.
         snapshot_pace_bytes: of a snapshot for one node between two ticks, while others commit (``leader.py``).
         max_outstanding: submitted and not yet settled; `submit` beyond it raises.
-        lazy: a leader tells followers which nobody waits at of what is committed with the next entries, when the host calls
-            `tell`, or at the next tick; else at once.
+        lazy: a leader tells followers which nobody waits at of what is committed with the next entries, when the host
+            calls `tell`, or at the next tick; else at once.
         debug: check what must hold (``invariants.py``) after every turn.
         quorum_callback: replaces the rank rule; gets the ids of the other nodes in question.
-        founds: takes part in founding a cluster where it finds none. False: it comes back to the one that it left, and waits for that.
+        founds: takes part in founding a cluster where it finds none. False: it comes back to the one that it left, and
+            waits for that.
         founds_after: it founds only when all of these have answered, and are in no cluster.
     """
 

@@ -1,36 +1,32 @@
-"""Scatter and gather: rows of DISTRIBUTED tables shipped between nodes, all or nothing (DESIGN.md section 6, R10, R11).
+"""Coordinates SCATTER and GATHER, which ship rows of DISTRIBUTED tables between nodes atomically.
 
-Sans-IO: :class:`ExchangeCoordinator` is one node's part in all operations under way, as origin and as the other side. It is
-called from the listener's thread, and sends through its :class:`ExchangeHost`.
+It implements version-vector merge (R10) and atomic exchange (R11). :class:`ExchangeCoordinator` runs in the listener
+thread and performs no I/O; it sends through an :class:`ExchangeHost`.
 
-A scatter, step by step:
+A scatter is a two-phase commit:
 
-1. The origin asks each target for its version vectors; a target whose vectors cover everything here takes no part.
-2. It ships to each what that one's vectors do not cover, and the target *prepares*: every row is checked by R10 and the
-   constraints, and its key is reserved.
-3. When all have prepared, the origin proposes "commit" as an entry of the replicated log. The first verdict for an
-   operation counts, on every node; on it, targets take or drop the rows, and tell the origin.
-4. If anything failed before 3, the origin has not asked for a commit and never will: CANCEL suffices.
+1. The origin requests each target's version vectors. A target that is up to date takes no further part.
+2. The origin ships the changes that each target lacks. The target prepares: it checks each row against R10 and the
+   constraints, and reserves its key.
+3. When all targets have prepared, the origin proposes "commit" to the replicated log. The first verdict in the log
+   decides on every node. Targets then apply or discard the rows and notify the origin.
+4. After a failure before step 3, the origin never proposes a commit, so sending CANCEL is enough.
 
-A target that has prepared and loses its origin proposes "abort" through the log. Whichever verdict is first there
-counts for everybody, so it does no harm if the origin lives and was only cut off (R11). So does an origin that gave up
-waiting for its own proposal, which may never get there.
+A prepared target that loses its origin proposes "abort". So does an origin whose own proposal times out. This is safe
+even if the origin was only partitioned, because the first verdict decides. A node that lost its connection to an origin
+also reports the affected operations to it (replies.py).
 
-A node that lost sight of an origin tells it so, operation by operation, as soon as it can (``replies.py``): the origin may have
-begun after it lost sight of that node itself, and would wait for answers that are gone.
+A gather has one target, the requesting node, which decides locally. It queries the sources in turn, each for the
+changes that neither it nor earlier sources had, so no row is shipped twice. It drops rows that another source has
+superseded, then prepares and applies the rest in one step. Conflicting rows from two sources abort the gather.
 
-A gather has one target, the node that asked, so its verdict is local: it asks the sources one after the other, each
-with what its own vectors and the earlier sources cover, so that nothing travels twice; then it prepares everything, and
-takes it, in one step. Two sources whose rows exclude each other void the whole; rows that one source has only seen, and another has
-changed since, are dropped first.
+Tombstones are kept until every member has seen them. While tombstones exist and all members are connected, a node
+periodically collects all vectors (:class:`Sweep`) and removes the tombstones that they all cover.
 
-Deleted rows are remembered (as tombstones) until every member knows of them: now and then, and only while there are
-some and all members are connected, a node asks everybody for vectors (:class:`Sweep`), and forgets what all of them cover.
-
-A durable target has what it has prepared on its disk before it says so. When it is killed, it has that prepared again in its next incarnation, and
-hears the verdict from the log, where it comes to the place; where there is none, it is one that has lost its origin. (The log remembers a bounded number of verdicts,
-``cluster/replica/agreements.py``: to who was away for longer, "abort" is said, and the next scatter brings the rows.) A target in memory loses its distributed rows with it. A gather needs
-none of that: it takes the rows, or nothing has happened.
+A durable target syncs prepared rows before it acknowledges them. After a crash it prepares them again and reads the
+verdict from the log; without one, it acts as if it had lost the origin. The number of retained verdicts is bounded
+(cluster/replica/agreements.py). A node that was down for longer gets "abort", and the next scatter ships the rows
+again. An in-memory target loses its distributed rows in a crash. A gather needs no recovery, because it is one step.
 """
 
 import logging
@@ -63,14 +59,14 @@ MANY = 1000
 
 
 class ExchangeHost(Protocol):
-    """What an exchange coordinator needs of its node."""
+    """The node services that an exchange coordinator uses."""
 
     def send_bulk(self, node_id: int, frame: Frame) -> bool:
         """Send over the bulk connection; False if the node is not connected."""
         ...
 
     def expect_silence(self, rows: int) -> None:
-        """This node deals with so many rows next, in one step, and says nothing meanwhile: nobody is to take it for dead."""
+        """Announce a pause for processing this many rows, so that peers do not consider this node dead."""
         ...
 
     def connected(self) -> list[int]:
@@ -90,7 +86,7 @@ class ExchangeHost(Protocol):
         ...
 
     def finish(self, failure: Error) -> None:
-        """End this node: it cannot do what the log says."""
+        """Stop this node because it cannot apply the log."""
         ...
 
 
@@ -112,7 +108,7 @@ class Prepared:
 
 
 class ExchangeCoordinator:
-    """One node's part in scatter and gather; see the module."""
+    """Runs one node's side of all exchanges, as origin and as participant."""
 
     def __init__(self, node_id: int, incarnation: int, store: ExchangeStore, host: ExchangeHost) -> None:
         self.node_id = node_id
@@ -130,7 +126,7 @@ class ExchangeCoordinator:
         self._in_doubt: set[str] = set()  # own ones, of which nobody knows whether the proposed commit is in the log
 
     def take_up(self) -> None:
-        """The node begins to take part: what it had prepared in a former incarnation has no origin that would care for it."""
+        """Treat the operations prepared by an earlier incarnation as having lost their origin."""
         self._prepared.update((name, Prepared(origin)) for name, origin in self._store.kept().items())
         self._orphans.update(self._prepared)
 
@@ -181,7 +177,9 @@ class ExchangeCoordinator:
         operation.asker(result)
 
     def cancel(self, done: Done) -> None:
-        """End the operation that was begun with this `done`, unless its verdict is on its way: that counts then, and comes soon."""
+        """End the operation that was begun with this `done`, unless its verdict is on its way: that counts then, and
+        comes soon.
+        """
         for operation in [operation for operation in self._own.values() if operation.asker == done]:
             operation.fail(cancelled())
 
@@ -214,7 +212,7 @@ class ExchangeCoordinator:
     # ---- what happens ----
 
     def received(self, sender: int, frame: Frame) -> None:
-        """An EXCHANGE frame of another node.
+        """Handle an EXCHANGE frame.
 
         Raises:
             ProtocolError: it is malformed.
@@ -242,7 +240,7 @@ class ExchangeCoordinator:
             raise ProtocolError(f"invalid exchange frame: {error!r:.200}") from error
 
     def peer_lost(self, node_id: int) -> None:
-        """A node is gone, or frames to or from it may be lost: what waits for it is void."""
+        """Abort the operations that wait for a node whose connection was lost."""
         for operation in list(self._own.values()):
             if node_id in operation.nodes:
                 self._guarded(operation, partial(operation.lost, node_id))
@@ -300,7 +298,7 @@ class ExchangeCoordinator:
             self._guarded(operation, lambda: operation.verdict(commit))
 
     def close(self, *, leaves: bool = True) -> None:
-        """The node stops: what is under way here ends without result, what is prepared here is dropped.
+        """End running operations without a result and drop prepared ones, at shutdown.
 
         Args:
             leaves: it leaves its cluster; else what its next incarnation will have prepared again stays as it is.

@@ -1,7 +1,7 @@
-"""What nodes say to each other in a scatter or gather: frames made and read, every field checked.
+"""Encodes and validates the frames of SCATTER and GATHER.
 
-All frames are ``[EXCHANGE, step, operation, ...]``. A shipment travels as several SHIPMENT frames of a bounded number
-of rows, then SHIPPED; rows are packed by the schema's codec, so every SQL value comes through.
+Every frame is ``[EXCHANGE, step, operation, ...]``. A shipment consists of SHIPMENT frames with a bounded number of
+rows, followed by SHIPPED. Rows use the schema's codec, which supports every SQL value.
 
 ============ ======= ===========================================================================================
 step         from    after the operation
@@ -75,8 +75,10 @@ def shipment_frames(operation: str, shipment: TableShipment) -> Iterator[Frame]:
 
 
 def vector_to_wire(vector: Mapping[int, int]) -> bytes:
-    """A version vector: its origins, and then their counters, each in 8 bytes, big-endian. Of thousands of lives, that is ten times as
-    quick as pairs."""
+    """Encode a version vector as its origins and then their counters, each in 8 big-endian bytes.
+
+    With thousands of origins, this is ten times as fast as pairs.
+    """
     return struct.pack(f">{2 * len(vector)}Q", *vector, *vector.values())
 
 
@@ -135,7 +137,7 @@ def text(value: object) -> str:
 
 
 def error_to_wire(error: Exception) -> list[Any]:
-    """An error on its way to the origin."""
+    """Encode an error for the origin."""
     if not isinstance(error, errors.Error):
         return ["OperationalError", f"internal error: {error!r}", None, None, None, None, None, None, False]
     names = [cls.__name__ for cls in type(error).__mro__ if cls.__name__ in _ERRORS]

@@ -1,4 +1,4 @@
-"""The origin's side of one scatter or one gather, as a small state machine each; see ``coordinator.py`` for the dialogue."""
+"""State machines for the origin of a scatter, gather or tombstone sweep. coordinator.py describes the protocol."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -16,7 +16,7 @@ Done = Callable[[ExchangeReport | Exception], None]
 
 
 class OperationHost(Protocol):
-    """What an operation needs of its node; see ``exchange.ExchangeHost``."""
+    """The node services that an operation uses; see ``coordinator.ExchangeHost``."""
 
     def send_bulk(self, node_id: int, frame: Frame) -> bool: ...
 
@@ -73,18 +73,18 @@ class Operation(ABC):
         """A frame of a node that takes part. Raises ProtocolError, or the error that ends the operation."""
 
     def lost(self, node_id: int) -> None:
-        """A node that takes part is gone."""
+        """Handle the loss of a participant."""
         self.fail(
             ClusterError(f"node {node_id} was lost while rows were shipped, so no node applied them", retryable=True)
         )
 
     def give_up(self) -> None:
-        """Nothing was heard for very long, although no connection is known to be lost."""
+        """Time out the operation, although no connection is known to be lost."""
         nodes = ", ".join(map(str, self.nodes))
         self.fail(ClusterError(f"not all nodes answered ({nodes}), so no rows were applied", retryable=True))
 
     def stop(self) -> None:
-        """The node stops."""
+        """End the operation because the node is stopping."""
         self.finish(
             ClusterError(
                 "this node stopped or left its cluster while rows were shipped, so no node applied them",
@@ -118,7 +118,7 @@ class Operation(ABC):
 
 @dataclass(frozen=True, slots=True)
 class Packed:
-    """What a table ships to those who know so much of it.
+    """A table's encoded shipment, shared by targets with the same version vector.
 
     Attributes:
         known: their vector, as far as the shipment's own goes.
@@ -417,7 +417,7 @@ def _covers(vector: Vector, other: Vector) -> bool:
 
 
 def check_complete(store: ExchangeStore, told: Mapping[str, Vector], shipments: Iterable[TableShipment]) -> None:
-    """Raise ClusterError where this node has lost rows since it told a source what it has: it would take what comes for everything.
+    """Raise ClusterError if this node lost rows after it sent its vectors, which makes the shipment incomplete.
 
     That happens where a node was away while a table was altered, and its rows could not follow.
     """

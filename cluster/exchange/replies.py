@@ -1,8 +1,8 @@
-"""What this node has told the origins of exchanges, and that it may not have got there.
+"""Tracks replies to the origins of exchanges, and reports those that may have been lost.
 
-A connection that breaks is noticed by both ends, but not at once. The origin may have noticed, opened a new one and begun another
-operation before the other side notices: the answer then goes into the connection that nobody reads any more, and
-only the side that answered ever learns that. So it tells the origin, operation by operation; else the origin would wait for ever.
+The two ends of a broken connection notice the failure at different times. The origin may reconnect and start another
+operation while this node still replies on the old connection. Only this node can detect that, so it notifies the origin
+of each affected operation. The origin would otherwise wait indefinitely.
 """
 
 from collections.abc import Iterable
@@ -16,13 +16,13 @@ MANY: Final = 1000
 
 
 class ReplyHost(Protocol):
-    """What is needed of the node; see ``exchange.ExchangeHost``."""
+    """The node services that replies use; see ``coordinator.ExchangeHost``."""
 
     def send_bulk(self, node_id: int, frame: Frame) -> bool: ...
 
 
 class Replies:
-    """See the module."""
+    """Sends replies to origins and records the operations that they belong to."""
 
     def __init__(self, host: ReplyHost, turns: int) -> None:
         """`turns`: an operation that had no answer for so many calls of `look` is over for its origin too."""
@@ -59,7 +59,7 @@ class Replies:
             self._untold.add(origin)
 
     def look(self) -> None:
-        """To be called now and then: tells what could not be told before, and forgets what is long over."""
+        """Send pending notifications and expire old records. Called periodically."""
         self._turn += 1
         self._tell()
         if self._turn % self._timeout_checks == 0:

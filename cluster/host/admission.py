@@ -1,7 +1,7 @@
-"""Who is let into the cluster through this node, and what speaks against others, and others against this one, while it waits.
+"""Decides which peers may connect, and records the refusals in both directions while the node waits.
 
-What is compared is in ``cluster/transport/handshake.py``. A peer whose dictionary is one that this cluster has started from is let in, and what it has heard of such
-dictionaries is believed from then on.
+The checks are in cluster/transport/handshake.py. A peer is admitted if its dictionary is one that the cluster started
+from. The digests of initial dictionaries that this peer knows are then trusted too.
 """
 
 from collections.abc import Callable
@@ -37,7 +37,10 @@ class Admission:
         finish: Callable[[Error], None],
         on_change: Callable[[], None],
     ) -> None:
-        """`schema_text`: the dictionary that the node was started with. `finish`: ends the incarnation. `on_change`: told of new reasons."""
+        """`schema_text`: the dictionary that the node was started with.
+
+        `finish`: ends the incarnation. `on_change`: told of new reasons.
+        """
         self.reasons: dict[int, str] = {}
         self._replica = replica
         self._machine = machine
@@ -48,7 +51,7 @@ class Admission:
         self._on_change = on_change
 
     def own_hello(self, channel: str) -> Hello:
-        """What this node says of itself when it connects."""
+        """Return this node's hello."""
         config, status, core = self._replica.config, self._replica.status(), self._replica.core
         return Hello(
             node_id=config.node_id,
@@ -73,7 +76,7 @@ class Admission:
         return self._replica.status().phase == "normal"
 
     def judge(self, hello: Hello) -> Refusal | None:
-        """Whether a peer is let in."""
+        """Return the refusal for a peer, or None to admit it."""
         own = self.own_hello(CONTROL)
         refusal = judge(hello, own, self._digests, self._machine.dictionary_difference)
         refusal = refusal or refuse_level(hello, own, self._replica.feature_level)
@@ -101,7 +104,10 @@ class Admission:
             self._on_change()
 
     def _note(self, node_id: int, refusal: Refusal) -> None:
-        """What speaks against another node, or another node against this one. Only so much is kept, for strangers have a say too."""
+        """What speaks against another node, or another node against this one.
+
+        Only so much is kept, for strangers have a say too.
+        """
         self.reasons.pop(node_id, None)
         while len(self.reasons) >= MANY_REASONS:
             del self.reasons[next(iter(self.reasons))]

@@ -1,10 +1,9 @@
-"""Waiting until all active nodes have applied what this one has: ``synchronous_commit = all``.
+"""Implements ``synchronous_commit = all``: waits until all active nodes have applied a log position.
 
-A question with a log position goes to every member that is connected; each answers once it has applied up to there. A
-node that is lost meanwhile is no longer waited for, because it is no longer active. The two ends of a connection learn of
-its loss one after the other, so that a question or an answer may vanish between nodes that stay connected: what is open
-is asked again, now and then. Numbers of questions begin anywhere, so that an answer to a former incarnation of this node fits
-none of this one. Nothing of this touches the log: a commit is decided by its quorum, and this only waits.
+Each connected member receives the position and replies once it has applied it. A member that disconnects is no longer
+awaited. A reconnection can lose a request or a reply, so pending requests are resent periodically. Request numbers
+start at a random value, so a reply to an earlier incarnation matches none. The wait does not affect the log or the
+outcome of the commit.
 """
 
 from collections.abc import Callable, Iterable
@@ -19,7 +18,7 @@ MANY: Final = 100_000
 
 
 class ApplyWaitHost(Protocol):
-    """What this module needs of its node."""
+    """The node services that :class:`ApplyWait` uses."""
 
     def send_control(self, node_id: int, frame: Frame) -> bool:
         """Send over the control connection; False if the node is not connected."""
@@ -31,9 +30,10 @@ class ApplyWaitHost(Protocol):
 
 
 class ApplyWait:
-    """One node's questions and answers; all calls come from the listener's thread.
+    """One node's pending applied-index requests. Used only in the listener thread.
 
-    `first` is drawn at random for each incarnation of a node: the number before that of its first question, below 2**62.
+    `first` is drawn at random for each incarnation of a node: the number before that of its first question, below
+    2**62.
     """
 
     def __init__(self, host: ApplyWaitHost, first: int) -> None:
@@ -56,13 +56,13 @@ class ApplyWait:
         return self._host.send_control(node_id, [ASK_APPLIED, number, position])
 
     def ask_again(self) -> None:
-        """Whoever has not answered is asked once more: the question or the answer may have been lost."""
+        """Resend all unanswered requests."""
         for number, (nodes, position, _) in list(self._waiting.items()):
             for node_id in list(nodes):
                 self._ask(node_id, number, position)
 
     def received(self, sender: int, frame: list[Any]) -> None:
-        """A question or an answer. Raises ProtocolError for garbage."""
+        """Handle a request or reply. Raises ProtocolError if it is malformed."""
         if not all(type(field) is int for field in frame[1:]) or len(frame) != (3 if frame[0] == ASK_APPLIED else 2):
             raise ProtocolError("malformed applied-index frame")
         if frame[0] == APPLIED:
@@ -74,7 +74,7 @@ class ApplyWait:
             self.advance()
 
     def advance(self) -> None:
-        """More may have been applied here: answer who waits for that."""
+        """Answer the requests whose position has now been applied."""
         if not self._asked:
             return
         applied = self._host.applied()
@@ -84,7 +84,7 @@ class ApplyWait:
                 self._host.send_control(sender, [APPLIED, number])
 
     def peer_lost(self, node_id: int) -> None:
-        """A node is gone: nobody waits for it."""
+        """Stop waiting for a disconnected node."""
         for number in list(self._waiting):
             self._answered(node_id, number)
         for key in [key for key in self._asked if key[0] == node_id]:
@@ -100,7 +100,7 @@ class ApplyWait:
             settle(None)
 
     def close(self) -> None:
-        """This node leaves: what is committed is committed."""
+        """End all waits because this node is leaving. Their commits remain valid."""
         waiting, self._waiting = self._waiting, {}
         for _, _, settle in waiting.values():
             settle(None)

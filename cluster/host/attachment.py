@@ -1,13 +1,12 @@
-"""Leaving the cluster and coming back: what a node carries from one incarnation to the next.
+"""Detaches a node from its cluster and attaches it again.
 
-A node leaves in one of two ways. With a quorum, the change of the member list is committed, and the node is *seen off*:
-its rank is out of the sum, and it comes back as any node joins. Without one, nobody can write down that it left. It is
-then a member that is away, and what it holds may be the only copy there is; so it comes back with its term, vote and
-log, as after a cut cable, if its state machine has missed nothing of that log. If it has, a quorum went on
-without it, and it comes back as a node that lost its memory.
+With a quorum, the node's removal is committed (`seen_off`). Its rank no longer counts, and it returns by an ordinary
+join. Without a quorum, it remains an absent member and may hold the only copy of some entries. It then returns with its
+term, vote and log, as after a partition, provided that its state machine has missed no entry of that log. Otherwise a
+quorum has continued without it, and it returns through diskless recovery.
 
-Rows of the replicated tables stay where they are until the cluster brings others (``cluster/replica/machine.py``). Should that cluster
-be another one than the node left, somebody has to agree first: it may be that nobody else has these rows.
+Replicated rows are kept until the cluster replaces them (cluster/replica/machine.py). Joining a different cluster
+requires consent, because no other node may have these rows.
 """
 
 from collections.abc import Callable, Sequence
@@ -31,7 +30,7 @@ def refuse_another_cluster(another: bool) -> None:
 
 
 class Attachment:
-    """The node's leaving and coming back, for any thread but the listener's."""
+    """Implements detach and attach. Callable from any thread except the listener."""
 
     def __init__(
         self, listener: Listener, machine: CountedMachine, runtimes: RuntimeFactory, first_state: Sequence[bytes]
@@ -45,7 +44,10 @@ class Attachment:
         listener.join_anew = self._join_anew
 
     def begin_anew(self, before_replacing: Callable[[bool], None] = lambda another: None) -> None:
-        """The database holds rows that are of no log; they stay until one brings others. `before_replacing`: see ``ClusterNode.attach``."""
+        """Mark the local rows as belonging to no log.
+
+        They are kept until a log replaces them. For `before_replacing`, see ``ClusterNode.attach``.
+        """
         runtime = self._listener.runtime
         self._machine.begin_anew(
             self._first_state,
@@ -53,13 +55,16 @@ class Attachment:
         )
 
     def _join_anew(self) -> Runtime:
-        """The node was taken off the list while it was down. It has heard of that from its own log, and joins like a new one."""
+        """The node was taken off the list while it was down.
+
+        It has heard of that from its own log, and joins like a new one.
+        """
         runtime = self._runtimes.begin(self._listener.note_change, founds=False)
         self.begin_anew()
         return runtime
 
     def detach(self, timeout_s: float) -> None:
-        """Leave; wait for being seen off at most so long, and not at all without a quorum."""
+        """Leave the cluster. Wait for the removal to commit until the timeout, or not at all without a quorum."""
         listener = self._listener
         listener.refuse_when_over()
         if listener.is_detached or listener.detach_unheard():

@@ -1,7 +1,7 @@
-"""One thread's stay in a barrier, in the listener's thread: entered, and given up where its caller's time is over.
+"""Runs one call of ``barrier()`` in the listener thread, including its timeout.
 
-What counts is the order in the log (``cluster/replica/agreements.py``). So a call that gives up asks the log too: either all had met
-before, then it was a meeting like any other, or this node was never there.
+Log order decides (cluster/replica/agreements.py), so a timeout is logged too. If all members entered before that entry,
+the call succeeds. Otherwise the node counts as never having entered.
 """
 
 from exdbsql.cluster.host.listener import Listener
@@ -9,7 +9,7 @@ from exdbsql.cluster.threads.request_queue import Request
 
 
 class BarrierCall:
-    """One call of barrier(), in the incarnation in which the listener comes to it: the node may be on its way into a cluster."""
+    """One call of barrier(). It binds to the runtime that is current when the listener handles it."""
 
     def __init__(self, listener: Listener) -> None:
         self._listener = listener
@@ -18,7 +18,7 @@ class BarrierCall:
         self._outcome: object = ...
 
     def enter(self, request: Request) -> None:
-        """Go in; the request gets None when all have met, or an error."""
+        """Enter the barrier. The request receives None when all members have entered, or an error."""
 
         def settle(result: object) -> None:
             self._outcome = result
@@ -32,8 +32,10 @@ class BarrierCall:
         return self._number
 
     def leave(self, request: Request) -> None:
-        """Give up; the request gets whether all had met before. (What was given up for lack of a quorum, the replica
-        itself takes back.)"""
+        """Leave the barrier.
+
+        The request receives whether it had already been released. After a quorum loss, the replica leaves by itself.
+        """
         if self._outcome is ... and self._runtime.proposals.forget(self._number):
             self._runtime.ask(lambda: self._runtime.replica.submit_barrier_exit(self._number), request.settle)
         else:

@@ -1,11 +1,11 @@
-"""The ways in which a node's incarnation in its cluster ends because somebody wants it to end.
+"""Orderly ways for a node to end its participation in the cluster.
 
-- `stop`: all nodes together. The log says when all have asked for it. Without a quorum it cannot, and then the word of the connected nodes is enough,
-  for nothing that was committed can be lost by that.
-- `close`: this node alone. A leader hands over first.
-- `leave`: this node alone, and off the member list, so that its rank leaves the sum.
+- `stop` ends all nodes, once the log shows that all have requested it. Without a quorum, the agreement of the connected
+  nodes is enough, since that cannot lose a commit.
+- `close` ends only this node. A leader transfers leadership first.
+- `leave` also removes this node, and its rank, from the member list.
 
-All calls come from the listener's thread. Others may read the attributes: they are replaced, never changed.
+All calls come from the listener thread. Attributes are replaced and never mutated, so other threads may read them.
 """
 
 import asyncio
@@ -27,7 +27,7 @@ HANDOVER_S: Final = 0.2
 
 
 class Departure:
-    """That of one incarnation.
+    """The stop, close and leave state of one runtime.
 
     Attributes:
         detached: the incarnation has ended because the node left the cluster.
@@ -42,7 +42,10 @@ class Departure:
         self._runtime = runtime
 
     def stop(self, call: Call) -> None:
-        """The application called stop(): no more submissions; `call` gets an error, also where the node is detached meanwhile, or nothing until the end."""
+        """Start a cluster stop and reject new submissions.
+
+        `call` stays pending until the end, unless it fails or the node is detached.
+        """
         runtime = self._runtime
         runtime.proposals.ended_by = proposals.STOP
         self.is_stopping = True
@@ -59,16 +62,16 @@ class Departure:
         runtime.ask(runtime.replica.submit_stop, refused)
 
     def tell(self, node_id: int) -> None:
-        """Another node is connected: it hears that this one wants to stop, if it does."""
+        """Send this node's stop request, if any, to a newly connected node."""
         if self.is_stopping:
             self._runtime.send_control(node_id, [STOP])
 
     def hear(self, node_id: int) -> None:
-        """Another node wants to stop."""
+        """Record another node's stop request."""
         self.also_stopping |= {node_id}
 
     def forget(self, node_id: int) -> None:
-        """It is not connected any more."""
+        """Discard the stop request of a disconnected node."""
         self.also_stopping -= {node_id}
 
     def waits_for(self) -> str:
@@ -81,20 +84,20 @@ class Departure:
         )
 
     def wishes_of_others(self) -> tuple[str, ...]:
-        """What others wait for this node for, a sentence each."""
+        """One sentence for each node that is waiting for this node to stop."""
         if self.is_stopping or self._runtime.ready_loop.ended:
             return ()
         what = "has called stop(), and waits until all active nodes have: ALTER CLUSTER STOP, or stop() in Python"
         return tuple(f"node {i} {what}" for i in sorted(self.also_stopping))
 
     def stop_without_quorum(self) -> None:
-        """Now and then: end, where the log cannot say so and all that are connected want to. The marker stays."""
+        """Stop if there is no quorum and all connected nodes have requested it. The marker is kept."""
         runtime = self._runtime
         if self.is_stopping and not runtime.replica.has_quorum() and self.also_stopping.issuperset(runtime.connected()):
             runtime.finish()
 
     def close(self) -> None:
-        """This node goes alone: a leader hands over first, and what is on its way gets a moment to leave."""
+        """Stop only this node, after transferring leadership and allowing pending messages to be sent."""
         runtime = self._runtime
         runtime.proposals.ended_by = proposals.CLOSE
         if runtime.status.role != "leader" or len(runtime.status.present) < 2:
@@ -128,7 +131,8 @@ class Departure:
 
     @property
     def was_unasked(self) -> bool:
-        """Whether the incarnation has ended because the node, which had not been told to leave, was off the list when it started; or because it had been
-        told so in the incarnation that this one goes on with, and the others carry that out only now."""
+        """Whether the runtime ended through a removal that it did not request: one found at startup, or one requested
+        by the previous runtime and committed only now.
+        """
         runtime = self._runtime
         return self.seen_off and not runtime.replica.is_leaving and (runtime.goes_on or not runtime.was_ready)

@@ -1,4 +1,4 @@
-"""Scatter and gather, for any thread; what they do is in ``cluster/exchange/coordinator.py``."""
+"""Thread-safe entry points for SCATTER and GATHER. The protocol is in cluster/exchange/coordinator.py."""
 
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -17,7 +17,7 @@ it returns, and a CREATE TABLE just before the exchange may not be everywhere.""
 
 
 class ExchangeCalls:
-    """Those of one node. `wait_everywhere` waits, for so many seconds at most, until all nodes have applied what this one has."""
+    """One node's exchange calls. `wait_everywhere` waits, with a timeout in seconds, until all nodes have caught up."""
 
     def __init__(self, listener: Listener, wait_everywhere: Callable[[float], None]) -> None:
         self._listener = listener

@@ -1,4 +1,4 @@
-"""A node's stays in its cluster, one after another: what each of them begins with."""
+"""Creates the runtime and initial state of each incarnation of a node."""
 
 from collections.abc import Callable
 
@@ -15,7 +15,7 @@ from exdbsql.cluster.transport.sockets import Sockets
 
 
 class RuntimeFactory:
-    """Makes them. Arguments are those of :class:`~exdbsql.cluster.host.node.ClusterNode`.
+    """Creates runtimes. The arguments are those of :class:`~exdbsql.cluster.host.node.ClusterNode`.
 
     Attributes:
         params: how the node takes part, from the next incarnation on.
@@ -44,7 +44,10 @@ class RuntimeFactory:
     def begin(
         self, on_change: Callable[[], None], resumed: Runtime | None = None, *, founds: bool | None = None
     ) -> Runtime:
-        """The next incarnation, of the former one where that goes on. `on_change`, `founds`: see :class:`Runtime`."""
+        """Create the next runtime, continuing the previous one if given.
+
+        For `on_change` and `founds`, see :class:`Runtime`.
+        """
         return Runtime(
             self.params,
             self._machine,
@@ -60,8 +63,11 @@ class RuntimeFactory:
         )
 
     def _read_disk(self) -> Saved | None:
-        """What the node's first incarnation in a cluster begins with. Each further one begins with nothing, but where it goes on with the
-        former: what that has left on the disk is not the log of this one."""
+        """What the node's first incarnation in a cluster begins with.
+
+        Each further one begins with nothing, but where it goes on with the former: what that has left on the disk is
+        not the log of this one.
+        """
         if self._disk is None:
             return None
         if self._has_read:
@@ -72,7 +78,7 @@ class RuntimeFactory:
 
 
 def usable(params: ClusterParams) -> ClusterParams:
-    """What cannot be used here is found now, not when somebody listens: TLS material, a place in an MPI job."""
+    """Validate the TLS files and the MPI rank now, instead of in `listen()`."""
     if params.nwtype == "MPI":
         return settled(params)
     Sockets(params.tcp)

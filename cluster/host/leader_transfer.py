@@ -1,4 +1,21 @@
-"""A leader that its own process keeps waiting hands over: ``gil_contention.py`` says when and to whom, this hears, tells and does it."""
+"""Transfers leadership away from a node that suffers from GIL contention or cannot reach all members.
+
+**GIL contention.** While an application thread is CPU-bound, the node waits about one switch interval each time it
+releases the GIL. A leader acts twice for each commit of another node, so its delay affects all nodes. Each node samples
+its delay and reports it, and a delayed leader transfers to a member that is not delayed. If all nodes are delayed, the
+leader stays. No samples are taken while the local application commits, because they would measure those commits. To
+prevent flapping, the leader must be delayed for :data:`WINDOWS` consecutive windows, the successor must be much less
+delayed, and a node transfers at most once in :data:`REST_S`.
+
+**Reachability.** If the link between the leader and one of two followers fails, that follower has a quorum of
+connections but can neither commit nor win an election. With the third node as leader, all can commit.
+
+1. A node that has a quorum but no leader reports the nodes that it reaches to its peers.
+2. A follower that receives such a report sends its own to the leader.
+3. The leader transfers to a node that reaches more members than it does.
+
+Each transfer increases the number of members reached, so the process terminates. A node that is down causes none.
+"""
 
 import logging
 import sys
@@ -40,7 +57,7 @@ INTERVAL_S: Final = 0.5
 
 
 class GilContention:
-    """What one node knows of it.
+    """GIL contention as measured on this node and reported by its peers.
 
     Attributes:
         percent: late samples of the last window, in a hundred.
@@ -54,14 +71,13 @@ class GilContention:
         self._others: dict[int, tuple[int, float]] = {}
 
     def sample(self) -> bool:
-        """Give the interpreter's lock up, for long enough that another thread takes it, and see when it comes back;
-        whether that ends a window."""
+        """Release the GIL and measure the time to regain it. Return whether this completes a window."""
         begun = time.perf_counter()
         time.sleep(0)
         return self.count(time.perf_counter() - begun)
 
     def count(self, waited_s: float) -> bool:
-        """One sample; whether it ends a window."""
+        """Record one sample, and return whether it completes a window."""
         self._taken += 1
         self._late += waited_s > sys.getswitchinterval() / 2
         if self._taken < SAMPLES:
@@ -72,11 +88,11 @@ class GilContention:
         return True
 
     def hear(self, node_id: int, percent: int, now: float) -> None:
-        """Another node tells its `percent`."""
+        """Record a peer's contention percentage."""
         self._others[node_id] = (percent, now)
 
     def forget(self, node_id: int) -> None:
-        """It is gone."""
+        """Discard a disconnected peer's percentage."""
         self._others.pop(node_id, None)
 
     def successor(self, ranks: Iterable[tuple[int, int]], now: float) -> int | None:
@@ -100,7 +116,7 @@ class GilContention:
 
 
 class ContentionTransfer:
-    """One incarnation's part in it; all calls come from the listener's thread.
+    """Transfers leadership under GIL contention. Used only in the listener thread.
 
     Attributes:
         contention: what this node knows of its own, and of the others'.
@@ -132,21 +148,24 @@ class ContentionTransfer:
             runtime.replica.transfer_leadership(successor)
 
     def received(self, node_id: int, frame: Frame) -> None:
-        """Another node tells how late it is. Raises ProtocolError for garbage."""
+        """Handle a GIL_CONTENTION frame. Raises ProtocolError if it is malformed."""
         if len(frame) != 2 or type(frame[1]) is not int or not 0 <= frame[1] <= 100:
             raise ProtocolError("GIL contention must be a percentage from 0 to 100")
         self.contention.hear(node_id, frame[1], time.monotonic())
 
 
 class ReachabilityTransfer:
-    """One incarnation's part in it; all calls come from the listener's thread. Times are those of `time.monotonic`, in s."""
+    """Transfers leadership to a better connected node.
+
+    Used only in the listener thread, with `time.monotonic` times.
+    """
 
     def __init__(self, runtime: "Runtime") -> None:
         self._runtime = runtime
         self._report_at = self._rest_until = 0.0
 
     def look(self, now: float) -> None:
-        """Now and then: whether a leader is all that this node lacks."""
+        """Report the reachable nodes if this node has a quorum but no leader. Called periodically."""
         status = self._runtime.status
         if status.leader is not None or not status.has_quorum:
             self._report_at = now + LEADERLESS_S
@@ -168,7 +187,7 @@ class ReachabilityTransfer:
         return False
 
     def received(self, node_id: int, frame: Frame) -> None:
-        """Another node tells whom it reaches. Raises ProtocolError for garbage."""
+        """Handle a REACH frame. Raises ProtocolError if it is malformed."""
         if len(frame) != 2 or type(frame[1]) is not list or any(type(one) is not int for one in frame[1]):
             raise ProtocolError("a reachability report must be a list of node ids")
         leader, now = self._runtime.status.leader, time.monotonic()

@@ -1,10 +1,10 @@
-"""The listener: the thread that called ``listen()``, its event loop, and the node's lives in clusters one after another.
+"""The listener: the thread that called ``listen()`` and runs the node's event loop.
 
-A node is in a cluster (a :class:`Runtime` runs), or detached (nothing runs, and requests are answered with an error), and
-goes from one to the other until it stops. Each incarnation in a cluster is a runtime of its own, with a new incarnation.
+Until it stops, a node is either attached or detached. Each attachment has its own :class:`Runtime`. While the node is
+detached, no runtime runs and requests fail with an error.
 
-While it listens, the interpreter's switch interval is lowered to :data:`SWITCH_INTERVAL_S`: a busy thread of the
-application would otherwise keep each message waiting for 5 ms, and a commit needs several.
+The listener lowers the interpreter's switch interval to :data:`SWITCH_INTERVAL_S`. A busy application thread would
+otherwise delay each message by 5 ms, and a commit needs several messages.
 """
 
 import asyncio
@@ -50,7 +50,7 @@ _WORDS: Final = {"founded": "waiting", "asking": "recovering", "left": "stopped"
 
 
 class Listener:
-    """See the module.
+    """Runs a node's event loop and accepts requests from other threads.
 
     Attributes:
         runtime: the node's incarnation in a cluster: the present one, or the last.
@@ -60,7 +60,8 @@ class Listener:
         since: when `has_quorum` last changed, by `time.monotonic()`, in s.
         state: what the node is doing, in one word or two; see :data:`STATES`.
         state_since: when that last changed, in s since the epoch.
-        join_anew: makes the next incarnation of a node that hears when it starts, or attaches, that it was taken off the list meanwhile.
+        join_anew: makes the next incarnation of a node that hears when it starts, or attaches, that it was taken off
+            the list meanwhile.
     """
 
     def __init__(self, node_id: int, make_runtime: Callable[[Callable[[], None]], Runtime], detached: bool) -> None:
@@ -110,7 +111,7 @@ class Listener:
             self._polled.close()
 
     def descriptors(self) -> list[int]:
-        """Those that it has open; from any thread, also of a process that was forked meanwhile."""
+        """The listener's open file descriptors. Callable from any thread and from a forked child."""
         return [*descriptors_of(self._loop), *self._polled.descriptors()]
 
     def _make_loop(self) -> asyncio.AbstractEventLoop:
@@ -179,16 +180,16 @@ class Listener:
     # ---- for actions that run in the loop ----
 
     def enter(self, runtime: Runtime) -> None:
-        """End being detached with this runtime."""
+        """Leave the detached state with this runtime."""
         self.runtime, self.is_detached, self._attached_again = runtime, False, True
         self.go_on()
 
     def go_on(self) -> None:
-        """End being detached; without `enter` before, that is the end of `listen()`."""
+        """Leave the detached state. Without a preceding `enter`, `listen()` returns."""
         self._go_on.set()
 
     def note_change(self) -> None:
-        """Something that others may wait for has changed."""
+        """Wake the threads that wait for a state change."""
         has_quorum = self.runtime.status.has_quorum
         if has_quorum != self._had_quorum:
             self._had_quorum, self.since = has_quorum, time.monotonic()
@@ -215,7 +216,7 @@ class Listener:
     # ---- for other threads ----
 
     def close_unheard(self) -> bool:
-        """End a listener that nobody ever ran; False if somebody did."""
+        """Close a listener that has never run. Return False if it has."""
         with self._changed:
             if self._thread is not None:
                 return False
@@ -224,7 +225,7 @@ class Listener:
         return True
 
     def detach_unheard(self) -> bool:
-        """Have a listener that nobody has run yet start detached; False if somebody has."""
+        """Make a listener that has not run yet start detached. Return False if it has run."""
         with self._changed:
             if self._thread is not None:
                 return False
@@ -243,7 +244,9 @@ class Listener:
 
     @property
     def is_current_thread(self) -> bool:
-        """Whether the caller is a callback, or something else in the loop, or runs inside of a commit of its own thread."""
+        """Whether the caller is a callback, or something else in the loop, or runs inside of a commit of its own
+        thread.
+        """
         own = get_ident()
         return (own == self._thread and not self.is_over) or own == self._io_lock.inline_thread
 
@@ -275,7 +278,10 @@ class Listener:
             )
 
     def detached_error(self, *, runs_again: bool = False) -> ClusterError:
-        """The error of calls that need a cluster. `runs_again`: of a transaction that met the node on its way out or in."""
+        """The error of calls that need a cluster.
+
+        `runs_again`: of a transaction that met the node on its way out or in.
+        """
         return ClusterError(
             f"node {self._node_id} is detached from its cluster",
             hint="Run the transaction again in a moment."
@@ -285,12 +291,14 @@ class Listener:
         )
 
     def put(self, item: Submission | Request) -> None:
-        """Give the loop something to do."""
+        """Queue a request for the event loop."""
         self._request_queue.put(item)
 
     def leave(self, submission: Submission) -> None:
-        """Begin a commit without waiting or committing inline, for a fiber: whoever waits under the I/O lock is woken, where no answers are due that will,
-        and once for all commits until it looks."""
+        """Queue a fiber's commit without waiting.
+
+        The polling thread is woken once per batch, unless pending replies will wake it.
+        """
         request_queue, self_pipe = self._request_queue, self._polled.self_pipe
         request_queue.leave(submission)
         if self_pipe is None or self._polled.handler is None:
@@ -300,7 +308,7 @@ class Listener:
             self_pipe.notify()
 
     def carry_through(self, submission: Submission) -> None:
-        """Begin a commit, and take it as far as this thread may; then it has an outcome, or others go on with it."""
+        """Start a commit and run it inline as far as possible. Another thread completes it otherwise."""
         request_queue, lock = self._request_queue, self._io_lock.lock
         if not self._io_lock.may_commit_inline():
             # Nor take the lock for a moment: Ctrl-C may hit the main thread between that and the release.

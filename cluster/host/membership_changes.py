@@ -1,7 +1,7 @@
-"""An operator's changes of the member list: a node that will not come back is taken off, a member gets another rank.
+"""Validates an operator's request to remove a member or change its rank. Runs in the listener thread.
 
-The change itself is joint (R7, ``core/membership.py``), and waits where it could not be carried. What an operator wants is an
-answer, so what cannot come about now is refused here, by name, with what would be right. Asked in the listener's thread.
+A joint membership change (R7, cluster/core/membership.py) waits if it lacks a quorum. This module instead rejects a
+change that cannot complete now, with an error that gives the cause and the remedy.
 """
 
 from exdbsql.cluster.core.configuration import Configuration, Member
@@ -16,7 +16,8 @@ def remove(replica: Replica, node_id: int) -> None:
     """Propose to take a member off.
 
     Raises:
-        ClusterError: no such member (42704); this node itself, or one that is connected (55000); nobody of rank would be left.
+        ClusterError: no such member (42704); this node itself, or one that is connected (55000); nobody of rank would
+            be left.
         NoQuorumError: there is no quorum to decide it.
     """
     member = _member(replica, node_id)
@@ -51,7 +52,7 @@ def change_rank(replica: Replica, node_id: int, rank: int) -> None:
 
 
 def give_up(replica: Replica, node_id: int, waited_s: float) -> ClusterError:
-    """Take back what was proposed for a member and is not decided; the error that says so."""
+    """Withdraw an undecided change of a member, and return the error that reports it."""
     replica.withdraw_change(node_id)
     if replica.core.is_changing:  # perhaps for others
         message = (

@@ -1,15 +1,14 @@
-"""The cluster as the rest of the database uses it: :class:`ClusterNode`, for any thread.
+""":class:`ClusterNode`, the thread-safe interface between the database and the cluster.
 
-One thread of the application calls `listen()`, and is the listener from then on: an asyncio loop (``listener.py``) with
-everything of ``runtime.py`` in it. All other threads call the rest, here, in ``exchange_calls.py`` and in ``operator_calls.py``. Calls that wait
-sleep on a lock of their own and cost the listener one request (``cluster/threads/request_queue.py``); calls that only look read values that the listener replaces and never
-changes.
+One application thread calls `listen()` and becomes the listener (listener.py, runtime.py). Other threads use the
+methods here, in exchange_calls.py and in operator_calls.py. A blocking call queues one request
+(cluster/threads/request_queue.py) and sleeps on its own lock. Status calls read values that the listener replaces and
+never mutates.
 
-From a callback (which runs in the listener) only `info()` and `active_nodes()` may be called: anything that waits
-would wait for itself, so it is refused with an error.
+Callbacks run in the listener and may call only `info()` and `active_nodes()`. A blocking call would deadlock, so it
+raises an error.
 
-`stop()` ends the cluster together with all active nodes; one of durable nodes goes on when they start again. `close()` ends this node
-alone, and the others see it go.
+`stop()` ends all active nodes together; a durable cluster resumes when they restart. `close()` ends only this node.
 """
 
 import time
@@ -70,12 +69,12 @@ class ClusterNode:
         exchange_store: its DISTRIBUTED tables.
         state_dir: folder for the marker (R8).
         debug: check after every turn what must hold; where it does not, the node stops.
-        disk: where a durable node keeps its part of the log. What it holds is applied to `state_machine`, which is as it was
-            when the log began, before this returns. All nodes of a cluster have one, or none.
-        synchronised: called in the listener's thread whenever the node looks at its status and is a synchronised member of a quorum, the first
-            time before `wait_ready` returns. An Error that it raises ends the node.
-        first_command: gives a command that must be applied before the node is ready, or None once it has been.
-            Several nodes may propose theirs, so the state machine must reject all but the first.
+        disk: where a durable node keeps its part of the log. What it holds is applied to `state_machine`, which is as
+            it was when the log began, before this returns. All nodes of a cluster have one, or none.
+        synchronised: called in the listener's thread whenever the node looks at its status and is a synchronised member
+            of a quorum, the first time before `wait_ready` returns. An Error that it raises ends the node.
+        first_command: gives a command that must be applied before the node is ready, or None once it has been. Several
+            nodes may propose theirs, so the state machine must reject all but the first.
 
     Attributes:
         node_id: its id.
@@ -83,7 +82,8 @@ class ClusterNode:
         operator: what an operator may tell the cluster.
 
     Raises:
-        InvalidParameterError: a parameter does not fit this process: TLS material, the rank in an MPI job; or the dictionary is too long.
+        InvalidParameterError: a parameter does not fit this process: TLS material, the rank in an MPI job; or the
+            dictionary is too long.
         NotSupportedError: ``nwtype="MPI"`` where there is no MPI; says what to install.
         ClusterError: the marker in `state_dir` cannot be used.
         OperationalError: the disk refuses.
@@ -125,8 +125,10 @@ class ClusterNode:
         return self._listener.runtime
 
     def begin_anew(self, before_replacing: Callable[[bool], None]) -> None:
-        """Before `listen()`: the database holds rows that are of no log, because the node was outside of its cluster when it ended. They stay
-        until the cluster brings others. `before_replacing`: see :meth:`attach`."""
+        """Before `listen()`, mark the local rows as belonging to no log, because the node was detached when it stopped.
+
+        They are kept until the cluster replaces them. For `before_replacing`, see :meth:`attach`.
+        """
         self._attachment.begin_anew(before_replacing)
 
     # ---- the listener ----
@@ -150,7 +152,7 @@ class ClusterNode:
         return self._listener.is_listening
 
     def descriptors(self) -> list[int]:
-        """What this node has open: sockets, and what it waits with."""
+        """The node's open sockets and polling descriptors."""
         return self._listener.descriptors()
 
     @property
@@ -176,8 +178,8 @@ class ClusterNode:
         Args:
             command: for the state machine.
             timeout: seconds, or None: as long as there is a quorum (and a moment longer).
-            unheard: called with the result, an error as a value, where the caller was interrupted while it waited; in some
-                thread or other, and possibly twice.
+            unheard: called with the result, an error as a value, where the caller was interrupted while it waited; in
+                some thread or other, and possibly twice.
 
         Returns:
             What `StateMachine.apply` returned on this node; an error of the database as a value.
@@ -221,8 +223,9 @@ class ClusterNode:
         self._listener.put(Request(lambda request: self._runtime.proposals.give_up(submission, why)))
 
     def ask(self, command: bytes) -> object:
-        """As `submit`, for a thread that an exception of another thread may hit meanwhile: it does not commit inline, and nobody's
-        being woken depends on it. Every error comes back as a value.
+        """Like `submit`, for a thread that may receive an asynchronous exception.
+
+        It never commits inline, and no other thread's wakeup depends on it. Errors are returned, not raised.
 
         Raises:
             ClusterError: the caller is a callback.
@@ -347,8 +350,9 @@ class ClusterNode:
         """Return after all nodes have entered.
 
         A call that fails was not there: the log says whether all had met before it gave up (then it returns like the
-        others') or not (then they go on waiting for this node's next call). Where the log cannot say so within a moment,
-        because there is no quorum, the node leaves as soon as there is one again; until then it may still be counted.
+        others') or not (then they go on waiting for this node's next call). Where the log cannot say so within a
+        moment, because there is no quorum, the node leaves as soon as there is one again; until then it may still be
+        counted.
 
         Args:
             timeout: seconds to wait.
@@ -400,8 +404,8 @@ class ClusterNode:
             wait: cancels this call, from another thread; not what it has begun.
 
         Raises:
-            ClusterError: not all have within `timeout` seconds. This node goes on waiting, and takes no more commits. Or nobody has
-                called `listen()`.
+            ClusterError: not all have within `timeout` seconds. This node goes on waiting, and takes no more commits.
+                Or nobody has called `listen()`.
             OperationalError: the call was cancelled (57014); the node goes on waiting likewise.
         """
         self.refuse_in_callback("stop()")
@@ -464,9 +468,9 @@ class ClusterNode:
         Args:
             params: with what to join, by default as before; the node id stays.
             timeout: seconds to wait.
-            before_replacing: called in the listener's thread just before the state that this node holds gives way to the
-                cluster's, with whether that is another cluster than the one it left. An Error that it raises is raised by
-                this call, and the node is detached as before. By default another cluster is refused.
+            before_replacing: called in the listener's thread just before the state that this node holds gives way to
+                the cluster's, with whether that is another cluster than the one it left. An Error that it raises is
+                raised by this call, and the node is detached as before. By default another cluster is refused.
             takes_another: it does not refuse another one, so this node may found one with others that wait.
 
         Raises:
@@ -572,7 +576,7 @@ class ClusterNode:
 
     @property
     def window(self) -> ClusterWindow:
-        """The window's bounds. Setting them sends what the former ones have gathered, and counts from the next transaction on."""
+        """The window's bounds. Setting them flushes the window and applies from the next transaction."""
         self.refuse_in_callback("window")
         return self._runtime.window.bounds
 

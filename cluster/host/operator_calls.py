@@ -1,4 +1,4 @@
-"""What an operator may tell the cluster, for any thread: that nodes will not come back, and with which rank others count."""
+"""Thread-safe entry points for operator commands: forced recovery, member removal and rank changes."""
 
 import logging
 import math
@@ -19,15 +19,16 @@ LISTENER_S: Final = 5.0
 
 
 class OperatorCalls:
-    """Those at one node."""
+    """The operator commands of one node."""
 
     def __init__(self, listener: Listener) -> None:
         self._listener = listener
 
     def force_go_on(self) -> str:
-        """An operator's explicit command (R8): go on from what this node has, when the other nodes are gone for good.
+        """Force recovery from this node's state when the other nodes are permanently lost (R8).
 
-        The cluster gets a new id; nodes of the old one are refused until what they keep of it is removed (marker, and disk).
+        The cluster gets a new id; nodes of the old one are refused until what they keep of it is removed (marker, and
+        disk).
 
         Returns:
             A sentence that says what may be lost.
@@ -56,7 +57,7 @@ class OperatorCalls:
         return cast(str, result)
 
     def remove_node(self, node_id: int, timeout: float | None = 10.0) -> None:
-        """An operator's word that a member will not come back: take it off the list. Returns when that is decided.
+        """Remove a member that will not return, and wait until the change is committed.
 
         Raises:
             ClusterError: no such member; it is connected; it is this node; not decided within `timeout` seconds.
@@ -71,7 +72,7 @@ class OperatorCalls:
         )
 
     def set_rank(self, node_id: int, rank: int, timeout: float | None = 10.0) -> None:
-        """Give a member another rank, for all to count by. Returns when that is decided.
+        """Change a member's rank, and wait until the change is committed.
 
         Raises:
             InvalidParameterError: the rank is out of range.
@@ -94,7 +95,9 @@ class OperatorCalls:
         done: Callable[[Replica], bool],
         timeout: float | None,
     ) -> None:
-        """What is not decided in time is taken back: nobody expects it any more, and it could undo what was decided since."""
+        """What is not decided in time is taken back: nobody expects it any more, and it could undo what was decided
+        since.
+        """
         runtime = self._listener.runtime
         timeout_s = math.inf if timeout is None else timeout
         begun = time.monotonic()

@@ -1,4 +1,4 @@
-"""For how long proposals wait where nobody can decide them: the quorum was lost under them, or no leader can be elected."""
+"""Fails pending proposals after the node has been without a quorum or a leader for too long."""
 
 import asyncio
 from typing import Final
@@ -18,7 +18,7 @@ LONGEST_LOOK_S: Final = 0.5
 
 
 class ProposalTimeout:
-    """That of one incarnation in a cluster. Times are the loop's, in s."""
+    """The proposal timeouts of one runtime. Times are in seconds of the event loop's clock."""
 
     def __init__(self, ready_loop: ReadyLoop) -> None:
         self._ready_loop = ready_loop
@@ -26,7 +26,7 @@ class ProposalTimeout:
         self._quorum_changes = 0
 
     def begin(self, now: float) -> None:
-        """The incarnation begins: there is time to elect somebody."""
+        """Start the timeout for the first election."""
         self._leaderless_s, self._looked_at = 0.0, now
 
     def quorum_changed(self, has_quorum: bool) -> None:
@@ -46,7 +46,7 @@ class ProposalTimeout:
         return f"no quorum: {self._ready_loop.replica.quorum_report().text}"
 
     def look(self, leader: int | None, now: float, why_none: str = "") -> None:
-        """Now and then: who leads; or why nobody may, in words."""
+        """Check the timeout, given the current leader or the reason that there is none. Called periodically."""
         passed_s, self._looked_at = now - self._looked_at, now
         if leader is not None:
             self._leaderless_s = 0.0

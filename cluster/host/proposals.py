@@ -1,8 +1,8 @@
-"""What this node has proposed, and who waits for it: from a submission to the most definite outcome there is.
+"""Tracks this node's pending proposals and delivers their outcomes to the callers.
 
-An outcome comes from the replica. Where none comes, because the quorum is lost, the caller's time is up, or the node
-stops, the proposal is withdrawn: one that surely never left this node is a definite "no" (:class:`NoQuorumError`,
-:class:`ClusterStoppedError`), and any other is :class:`CommitOutcomeUnknownError` with the transaction's id.
+Outcomes come from the replica. A proposal is withdrawn if the quorum is lost, the caller times out or the node stops.
+If it certainly never left this node, it fails with :class:`NoQuorumError` or :class:`ClusterStoppedError`. Otherwise it
+fails with :class:`CommitOutcomeUnknownError`, which carries the transaction id.
 """
 
 from collections.abc import Callable
@@ -21,7 +21,7 @@ TAKEN_OFF: Final = "it was removed from the list of members"
 
 
 def leaving_error(ended_by: str) -> ClusterStoppedError:
-    """The error of a commit at a node whose stay in its cluster ends for this reason."""
+    """The error for a commit on a node that is leaving its cluster for this reason."""
     if ended_by not in (DETACH, TAKEN_OFF):
         return ClusterStoppedError(f"this node takes no more commits: {ended_by}")
     return ClusterStoppedError(
@@ -106,14 +106,15 @@ class Proposals:
         self._asked.add(number)
 
     def settle(self, outcomes: list[tuple[int, object]], *, inline: bool = False) -> list[tuple[int, object]]:
-        """The replica has found these.
+        """Deliver the replica's outcomes to their callers.
 
         Args:
             outcomes: by number.
             inline: this is not the listener's thread.
 
         Returns:
-            Those that are to be settled there, and still wait: what is no command has its answer dealt with by the node.
+            Those that are to be settled there, and still wait: what is no command has its answer dealt with by the
+                node.
         """
         deferred = []
         for number, result in outcomes:
@@ -129,12 +130,12 @@ class Proposals:
         return deferred
 
     def forget(self, number: int) -> bool:
-        """Nobody waits for this any longer, and it stays proposed. Whether somebody did."""
+        """Stop waiting for a proposal without withdrawing it. Return whether a caller was waiting."""
         self._asked.discard(number)
         return self._waiting.pop(number, None) is not None
 
     def give_up(self, submission: Submission, why: str) -> None:
-        """A caller no longer waits."""
+        """Withdraw the proposal of a caller that no longer waits."""
         if submission.done:
             return
         self._waiting.pop(submission.number, None)
@@ -144,7 +145,7 @@ class Proposals:
             submission.settle(self._last_word(submission.number, why, NoQuorumError))
 
     def give_up_all(self, why: str, definite: type[NoQuorumError] | type[ClusterStoppedError]) -> None:
-        """Nobody waits any longer; what never left this node gets the definite error."""
+        """Withdraw all proposals. Those that never left this node fail with the definite error."""
         waiting, self._waiting = self._waiting, {}
         self._asked.clear()
         for number, waiter in waiting.items():

@@ -1,21 +1,19 @@
-"""What turns a node's incarnation in its cluster: commands into the replica, and what the replica wants done out of it.
+"""The Ready loop: passes commands to the replica and carries out the replica's output.
 
-All of it happens under the I/O lock (``cluster/threads/io_lock.py``), in whatever thread has that:
+It runs in the thread that holds the I/O lock (cluster/threads/io_lock.py):
 
-1. `work` hears what the polled connections bring, takes all commands that application threads have put into the request queue, and gives them to
-   the replica (at once, or gathered by the window).
-2. It takes one `Ready` from the replica and carries it out in the order of its fields: marker, disk, messages, outcomes,
-   events. Everything that happened in one turn travels together, and is synced together.
-3. An outcome wakes the application thread that waits for it, if that is not the one that drives the node.
+1. `work` reads the polled connections and submits all queued commands, directly or through the group-commit window.
+2. It processes one `Ready` in field order: marker, disk, messages, outcomes, events. One turn shares one sync and one
+   batch of messages.
+3. Each outcome wakes its waiting thread, unless that thread is running the loop.
 
-Which commands leave together decides what a commit costs, for a round of messages costs the same for one as for a
-hundred. So there is one round of this node's at a time, two where rounds are slow (:data:`SLOW_S`), and as many as there are
-commits where the others are far: to wait for a round would take longer there than to send another. And when it ends, and its
-threads are woken one after another (``WakeupQueue``), those that come again first do not leave by themselves: the next round
-begins when the last of them is awake, and has told so by the bell of the polled connections. For others than that nobody waits, and
-for the next of these :data:`GATHER_S` at most.
+A round of messages costs about the same for one command as for a hundred, so commands are batched. A node has one round
+in flight, or two if rounds are slow (:data:`SLOW_S`). If network latency dominates, each commit starts its own round.
+When a round ends, its threads are woken in turn (`WakeupQueue`). The next round starts when the last of them signals
+through the self-pipe, so their next commits share it. The loop waits at most :data:`GATHER_S` for each of these
+threads, and for no others.
 
-Events, and answers to what is no command, are the owner's, in the listener's thread.
+The owner handles events, and outcomes of entries other than commands, in the listener thread.
 """
 
 import logging
@@ -64,26 +62,27 @@ NEWS_S: Final = 0.002
 
 
 class ReadyLoopOwner(Protocol):
-    """Whose life this is."""
+    """The runtime that owns a Ready loop."""
 
     apply_wait: ApplyWait
 
     def finish(self, failure: Error | None = None) -> None:
-        """End it soon."""
+        """Stop the runtime soon."""
         ...
 
     def take_events(self, events: Sequence[core_ready.Event]) -> None:
-        """In the listener's thread: these have happened."""
+        """Handle the replica's events in the listener thread."""
         ...
 
 
 class ReadyLoop:
-    """See the module.
+    """Drives one replica.
 
     Attributes:
         window: gathers commands.
         is_far: whether the network takes most of the time that a commit takes.
-        io_lock, polled, request_queue, wakeups: the listener's; others, which nobody uses, before the node's incarnation has begun.
+        io_lock, polled, request_queue, wakeups: the listener's; others, which nobody uses, before the node's
+            incarnation has begun.
         transport: None before that.
         ended: the node's incarnation is over, and nothing is done any more.
     """
@@ -133,13 +132,15 @@ class ReadyLoop:
 
     @property
     def can_commit_inline(self) -> bool:
-        """Whether a committing thread may carry its commit through by itself. Not where asyncio has a part in it, or the
-        application: its callbacks run in the listener's thread."""
+        """Whether inline commits are possible. They are not if a commit involves asyncio or an application callback."""
         return self._inline_allowed and self.polled.handler is self and not self.window.is_on
 
     def commit_inline(self, submission: Submission | None = None) -> None:
-        """In a committing thread that has just got the I/O lock, and gives it back by this: carry a commit through, as far as
-        the listener's thread lets us; without one, look into the request queue once."""
+        """Run a commit until it ends or the listener needs the I/O lock; without a commit, check the request queue
+        once.
+
+        The caller must hold the lock, and this method releases it.
+        """
         io_lock, polled = self.io_lock, self.polled
         io_lock.begin_inline_commit()
         try:
@@ -197,7 +198,7 @@ class ReadyLoop:
         return False
 
     def work(self, events: Events) -> None:
-        """Under the I/O lock: hear what the polled connections bring, open the requests with commands, and do what follows."""
+        """Read the polled connections, submit queued commands and process the results. Requires the I/O lock."""
         assert self.transport is not None
         turn = self.transport.turn
         turn.hold()
@@ -212,7 +213,7 @@ class ReadyLoop:
             turn.let_go()
 
     def schedule_run(self) -> None:
-        """Run once more in this turn, however much has happened."""
+        """Schedule one run in this turn of the event loop. Repeated calls are coalesced."""
         if not (self._run_due or self._at_work):
             self._run_due = True
             self.io_lock.later(self.run)
@@ -292,8 +293,7 @@ class ReadyLoop:
         transport.turn.flush()
 
     def before_waiting(self) -> float | None:
-        """The listener's thread is about to wait. Followers hear now of what is committed, if nothing has taken that along
-        for a moment.
+        """Before the listener waits, send the commit index to followers if no recent message carried it.
 
         Returns:
             For how long it may wait, in s, or None: for ever.
@@ -320,7 +320,7 @@ class ReadyLoop:
         return TICK_S if replica.owes_news() else None
 
     def tell_now(self) -> None:
-        """Somebody waits for all nodes: a leader does not leave followers without the news."""
+        """Send the commit index to all followers now, because a caller waits for all nodes."""
         if self.replica.owes_news():
             self.replica.tell()
             self.schedule_run()

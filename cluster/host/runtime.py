@@ -1,8 +1,8 @@
-"""One node's incarnation in its cluster: replica, transport and exchange coordinator, and what joins them.
+"""Connects the replica, the transport and the exchange coordinator for one incarnation of a node.
 
-Commits go through the Ready loop (``ready_loop.py``), in whatever thread holds the I/O lock. All else is here, in the listener's thread: the beginning
-and the end, time, what the application asks besides commits, what other nodes say. What is a subject of its own has a module, and is held here: see the
-attributes of :class:`Runtime`. `status`, `silences`, `failure` and `traffic` are read by other threads: they are replaced, never changed.
+Commits go through ready_loop.py, in the thread that holds the I/O lock. This module handles the rest in the listener
+thread: startup, shutdown, timers, other requests and frames from peers. `status`, `silences`, `failure` and `traffic`
+are replaced and never mutated, so other threads may read them.
 """
 
 import asyncio
@@ -91,7 +91,7 @@ STATUS_TICKS: Final = 5
 
 
 class Runtime:
-    """See the module. Made in any thread; `run` and everything after it belongs to the listener's.
+    """One attachment of a node to its cluster. Any thread may create it; it runs in the listener thread.
 
     Attributes:
         status: the replica's last status.
@@ -99,7 +99,8 @@ class Runtime:
         failure: why the runtime ended by itself, or None.
         was_ready: it has been a synchronised member of a quorum.
         goes_on: it goes on with a former incarnation, which the others had not seen off.
-        left_cluster: the cluster that the node left in a former incarnation or life; 0 where it left none, or is in one again.
+        left_cluster: the cluster that the node left in a former incarnation; 0 where it left none, or is in one
+            again.
         ready_loop: what carries commits.
         proposals: what this node has proposed, and who waits for it.
         levels: the feature levels that the nodes support.
@@ -124,7 +125,9 @@ class Runtime:
         saved: core_ready.Saved | None = None,
         founds: bool | None = None,
     ) -> None:
-        """`disk`: a durable node's; `saved`: what it holds; `founds`: see `ReplicaConfig`, None: unless its disk has the rows of one that it left."""
+        """`disk`: a durable node's; `saved`: what it holds; `founds`: see `ReplicaConfig`, None: unless its disk has
+        the rows of one that it left.
+        """
         self.params = params
         self.node_id = params.nodeId
         self.addr = params.nodes[params.nodeId].addr
@@ -198,13 +201,17 @@ class Runtime:
         )
 
     def _to_be_asked(self, left: Iterable[Member]) -> frozenset[int]:
-        """Those of the cluster that this node has left without whom it founds none, where its list names nobody else: it could do that at once."""
+        """Those of the cluster that this node has left without whom it founds none, where its list names nobody else:
+        it could do that at once.
+        """
         if any(node.addr for i, node in enumerate(self.params.nodes) if i != self.node_id):
             return frozenset()
         return frozenset(member.node_id for member in left if member.addr) - {self.node_id}
 
     def _look_for_former_cluster(self, members: Iterable[Member]) -> None:
-        """Ask after the cluster that this node has left where it was, too: the list of the configuration may be from before that grew."""
+        """Ask after the cluster that this node has left where it was, too: the list of the configuration may be from
+        before that grew.
+        """
         core = self.replica.core
         if self.params.nwtype != "TCP":
             return
@@ -313,7 +320,10 @@ class Runtime:
     # ---- what application threads ask ----
 
     def _handle_requests(self) -> None:
-        """In the listener's thread: everything that is in the request queue. At the end of this incarnation it is for whoever comes next."""
+        """In the listener's thread: everything that is in the request queue.
+
+        At the end of this incarnation it is for whoever comes next.
+        """
         if self.ready_loop.ended:
             return
         requests = self.ready_loop.request_queue.take_requests()
@@ -344,8 +354,10 @@ class Runtime:
         self.ask(lambda: self.replica.submit_verdict(operation, commit), done)
 
     def transaction_status(self, origin: Origin) -> str:
-        """What became of a transaction. Of one that this node has given up, and the log does not have, that shows with the
-        node's next entry, which says what will not be proposed again; so one is made."""
+        """Return a transaction's outcome.
+
+        For a withdrawn local proposal that is not in the log, propose another entry, which settles it.
+        """
         replica = self.replica
         if replica.can_be_passed_over(origin) and not self._is_passing_over and replica.has_quorum():
             self._is_passing_over = True
@@ -422,7 +434,10 @@ class Runtime:
             )
 
     def _propose_first(self, command: bytes, *, leads: bool) -> None:
-        """Propose the first command of a new cluster. A follower waits for the leader's, as the command may be large."""
+        """Propose the first command of a new cluster.
+
+        A follower waits for the leader's, as the command may be large.
+        """
         if self._first_due is None:
             self._first_due = self._ticks + int(FIRST_COMMAND_S / TICK_S)
         if (leads or self._ticks >= self._first_due) and not (self._is_proposing_first or self.ready_loop.ended):
@@ -463,7 +478,7 @@ class Runtime:
             callbacks.notify(callback, code, NodeInfo(node.node_id, node.addr, node.rank))
 
     def part_from_all(self) -> None:
-        """The incarnation is over, and the node lives on: the application hears that it is connected with nobody any more."""
+        """Notify the application that all peers are disconnected, when the node detaches."""
         there, self._there = self._there, {}
         members = {member.node_id: member for member in self.status.members}  # some have another rank by now
         for node_id, member in sorted(there.items()):
@@ -481,14 +496,14 @@ class Runtime:
     # ---- what the transport tells ----
 
     def peer_up(self, node_id: int, incarnation: int) -> None:
-        """Frames to and from a node go through."""
+        """Handle a newly connected peer."""
         log.debug("node %d: node %d is connected", self.node_id, node_id)
         self.replica.peer_connected(node_id, incarnation)
         self.departure.tell(node_id)
         self.ready_loop.schedule_run()
 
     def peer_down(self, node_id: int) -> None:
-        """Frames to and from a node no longer go through."""
+        """Handle a disconnected peer."""
         log.debug("node %d: node %d is disconnected", self.node_id, node_id)
         self.departure.forget(node_id)
         self.contention_transfer.contention.forget(node_id)
@@ -502,7 +517,7 @@ class Runtime:
         self.coordinator.peer_lost(node_id)
 
     def received(self, node_id: int, frame: Frame) -> None:
-        """A frame of a peer. Raises ProtocolError for garbage."""
+        """Handle a peer's frame. Raises ProtocolError if it is malformed."""
         if self.ready_loop.ended:
             return
         kind: int = frame[0]
@@ -546,7 +561,10 @@ class Runtime:
         self.apply_wait.wait(sorted(core.configuration.ids().intersection(core.present)), settle)
 
     def send_bulk(self, node_id: int, frame: Frame) -> bool:
-        """Send over a bulk connection: what belongs to one operation over one, beside that of snapshots if there are more."""
+        """Send over a bulk connection.
+
+        An operation always uses the same one, separate from snapshots if the pool allows.
+        """
         if self._transport is None:
             return False
         lane = 1 + crc32(str(frame[2]).encode()) % max(1, self._transport.pool - 1)
@@ -576,7 +594,7 @@ class Runtime:
 
 
 def carry_out(request: Request) -> None:
-    """Do what an application thread has asked for. What that raises is a bug, and is told: nobody waits for ever, and the node goes on."""
+    """Run an application thread's request. An unexpected exception is logged and fails only that request."""
     try:
         request.action(request)
     except Exception as problem:

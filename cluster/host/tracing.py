@@ -1,4 +1,4 @@
-"""`DEBUG_OUTPUT`: all that the logger ``exdbsql.cluster`` says goes to stderr while a node of this process asks for that."""
+"""Implements `DEBUG_OUTPUT`: copies the ``exdbsql.cluster`` logger to stderr while any local node requests it."""
 
 import logging
 from typing import Final
@@ -9,7 +9,7 @@ log = logging.getLogger("exdbsql.cluster")
 
 
 class Tracing:
-    """The logger is the process's, so the first node that asks begins the trace, and the last one leaves the logger as it was found."""
+    """Enables tracing for the first node that requests it, and restores the shared logger after the last."""
 
     def __init__(self) -> None:
         self._lock = new_reentrant_lock()  # the handler of a signal may close a node
@@ -18,7 +18,7 @@ class Tracing:
         self._former_level = logging.NOTSET
 
     def ask(self, node: object, *, wanted: bool) -> None:
-        """Say whether this node wants the trace from now on. To say the same twice does no harm."""
+        """Enable or disable tracing for this node. Idempotent."""
         if not wanted and self._handler is None:
             return  # as nearly always; without the lock, which a fork would leave taken
         with self._lock:

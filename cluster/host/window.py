@@ -1,8 +1,8 @@
-"""The window: a node gathers transactions that commit at about the same time, and sends them together.
+"""The group-commit window: collects concurrent transactions and sends them together.
 
-Without a window (``length=0``) whatever is there in one turn of the event loop travels together anyway. A window trades
-latency for fewer, larger messages: it sends when `length` transactions or `bsize` bytes are gathered, or `timeout` ms
-after the first of them, whichever comes first.
+A window trades latency for fewer, larger messages. It sends after `length` transactions, `bsize` bytes or `timeout` ms
+from the first transaction, whichever comes first. With ``length=0``, only transactions of the same turn of the event
+loop are batched.
 """
 
 import asyncio
@@ -44,7 +44,7 @@ class Window:
         self._bounds, self.is_on = bounds, bounds.length > 0
 
     def add(self, submissions: list[Submission]) -> None:
-        """Take these in; send what is gathered if a bound is reached."""
+        """Add submissions, and send the group if it reaches a bound."""
         bounds = self.bounds
         if not self.is_on and not self._gathered:
             self._send(submissions)

@@ -1,19 +1,15 @@
-"""What nodes agree on through the log besides commands: barriers, the common stop, verdicts on exchanges.
+"""Replicated state other than commands: barriers, cluster stop, exchange verdicts and the feature level.
 
-Each is a small state that only log entries change, in log order, so that it is the same on every node (R2):
+Only log entries change this state, so it is identical on all nodes (R2).
 
-barrier
-    A node is inside from its entry on; when every member of the list is inside, all are let out. Several of its threads may
-    be. One that gives up writes that down too, and what comes first in the log counts: either all have met, or it was
-    never there. Whoever has started again since is inside no more; whoever was taken off the list is not waited for.
-stop
-    A node has asked from its entry on. Who is active only the leader sees: when all nodes that it is connected to have
-    asked, it appends "done", and that entry ends the cluster for everybody. Where nodes are durable, it ends the lives that had
-    asked: others of the same nodes begin with the same log, and go on.
-verdict
-    The first verdict for an operation counts (R11); later ones are answered with it.
-feature level
-    The highest level that an entry has activated counts (``features.py``).
+- Barrier: a node enters with a log entry, possibly from several threads. All are released when every member has
+  entered. A timeout is logged too, and log order decides whether it came before the release. A restart removes a node
+  from the barrier. Removed members are not awaited.
+- Stop: a node requests it with a log entry. When all nodes connected to the leader have done so, the leader appends the
+  entry that stops the cluster. On durable nodes it stops only the requesting incarnations; later ones continue from the
+  same log.
+- Verdict: the first verdict for an operation decides (R11), and later proposals receive it as their result.
+- Feature level: the highest activated level applies (cluster/features.py).
 """
 
 from typing import Any, Final
@@ -36,19 +32,21 @@ Call = tuple[int, int, int]
 
 
 def exit_of(number: int) -> bytes:
-    """What a node proposes that gives up its barrier of this number."""
+    """The entry data that withdraws the barrier call with this number."""
     return bytes(msgpack.packb([BARRIER_EXIT, number]))
 
 
 def left_by(data: bytes) -> int:
-    """The number of the barrier that this MEETING gives up; 0 where it is no such thing."""
+    """The number of the barrier call that this MEETING withdraws, or 0."""
     value = msgpack.unpackb(data)
     return value[1] if isinstance(value, list) and value[0] == BARRIER_EXIT else 0
 
 
 def is_sound(kind: int, data: bytes) -> bool:
-    """Whether a MEETING, VERDICT or FENCE that some node proposes can be read: what cannot must not get into the log, where it
-    would end every node that applies it."""
+    """Whether a proposed MEETING, VERDICT or FENCE is well formed.
+
+    A malformed one would stop every node that applies it.
+    """
     try:
         value = msgpack.unpackb(data)
     except Exception:  # noqa: BLE001  msgpack raises several kinds
@@ -65,7 +63,7 @@ def is_sound(kind: int, data: bytes) -> bool:
 
 
 def check_entries(entries: tuple[Entry, ...]) -> None:
-    """Raise ProtocolError where a leader sends an entry of the cluster's own that no node can read."""
+    """Raise ProtocolError if the leader sent a malformed internal entry."""
     for entry in entries:
         kind = entry.kind
         if kind == COMMAND:
@@ -80,7 +78,7 @@ def check_entries(entries: tuple[Entry, ...]) -> None:
 
 
 class Agreements:
-    """The state of all of them, as the applied log gives it."""
+    """Barriers, stop requests, verdicts and the feature level, as of the applied index."""
 
     def __init__(self) -> None:
         self.inside: dict[tuple[int, int], list[int]] = {}
@@ -100,7 +98,7 @@ class Agreements:
         return True
 
     def enter(self, entry: Entry, members: frozenset[int]) -> list[Call]:
-        """A MEETING entry of a barrier or a stop. Returns those that need wait no longer."""
+        """Apply a barrier or stop entry, and return the calls that it completes."""
         what = msgpack.unpackb(entry.data)
         if what == BARRIER:
             self.inside.setdefault((entry.node_id, entry.incarnation), []).append(entry.number)
@@ -113,7 +111,7 @@ class Agreements:
         return [(i, *entered) for i, entered in sorted(asked.items())]
 
     def exit(self, entry: Entry) -> bool:
-        """A barrier is given up. Whether its node was inside until now."""
+        """Withdraw a barrier call, and return whether it was still waiting."""
         caller = entry.node_id, entry.incarnation
         numbers, number = self.inside.get(caller, []), left_by(entry.data)
         if number not in numbers:
@@ -124,7 +122,7 @@ class Agreements:
         return True
 
     def started_again(self, node_id: int, incarnation: int) -> None:
-        """A node has come back without memory: nobody there waits in a barrier any more."""
+        """Remove the barrier calls of a node's earlier incarnations."""
         self.inside = {
             caller: numbers
             for caller, numbers in self.inside.items()
@@ -137,7 +135,7 @@ class Agreements:
         self.asked_to_stop.pop(node_id, None)
 
     def release(self, members: frozenset[int]) -> list[Call]:
-        """Whom to let out of the barrier, by the member list of now."""
+        """Release the barrier if all members have entered, and return the released calls."""
         if not self.inside or not members <= {node_id for node_id, _ in self.inside}:
             return []
         released = [(*caller, n) for caller, numbers in sorted(self.inside.items()) for n in numbers]
@@ -159,7 +157,7 @@ class Agreements:
         return operation, self.verdicts[operation], first
 
     def to_wire(self) -> list[Any]:
-        """For a snapshot."""
+        """Encode the state for a snapshot."""
         return [
             [[*caller, numbers] for caller, numbers in sorted(self.inside.items())],
             [[i, *e] for i, e in sorted(self.asked_to_stop.items())],
@@ -170,7 +168,7 @@ class Agreements:
 
     @classmethod
     def from_wire(cls, wire: list[Any]) -> "Agreements":
-        """From a snapshot."""
+        """Decode the state from a snapshot."""
         made = cls()
         made.inside = {(i, inc): list(numbers) for i, inc, numbers in wire[0]}
         made.asked_to_stop = {i: (inc, number) for i, inc, number in wire[1]}

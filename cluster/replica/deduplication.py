@@ -1,21 +1,20 @@
-"""R4: which proposals were applied already, and how they ended; and which incarnation of a node may still propose.
+"""Detects duplicate proposals and records their outcomes (exactly-once application, R4).
 
-A proposal is retried when leaders change, so the log may hold it twice; it is recognised by (origin, incarnation,
-number). What a node proposes counts only behind an entry that began its incarnation (FENCE), which names the incarnation before
-it, and only until another one begins, or a member list without the node is committed: then it is *over*. Whatever comes of it
-behind that place in the log is void on every node alike, so what had not come by then never will be applied.
+Proposals are resent after a leader change, so the log can hold one twice. (origin, incarnation, number) identifies it.
+An incarnation's proposals are valid from its FENCE entry until the node's next incarnation begins or its removal is
+committed. The incarnation is then *over*, and every node rejects its later entries.
 
-An entry that begins an incarnation counts only where the one that it names was the newest: one that comes late, of a node that has started
-again since, changes nothing. So an incarnation that is over never begins again, and of each node just one may propose.
+A FENCE entry names the previous incarnation and is ignored unless that is still the newest. An incarnation that is over
+therefore never resumes, and each node has at most one that may propose.
 
-The memory is bounded, and the same on all nodes, because it depends on the log alone:
+The state is bounded. It depends only on the log, so it is identical on all nodes:
 
-- every entry says up to which number its origin has settled everything (`low`); below that nothing is remembered but
-  one number, and an entry from below is void;
-- of an incarnation that is over two numbers stay, and that for the latest `KEPT_OVER` of each node; older ones have never been, as far
-  as anybody can say: nothing of them is applied, and what became of their proposals is unknown;
-- how proposals ended is kept for the latest `KEPT_OUTCOMES` of all nodes, for `transaction_status`. What was passed over (its
-  origin has settled it, and it never came; or the origin's incarnation is over) will never be applied, so it is known to be void as well.
+- Each entry carries `low`, the number up to which its origin has settled all proposals. Only that bound is stored, and
+  entries below it are rejected.
+- Two numbers are kept for each of a node's last `KEPT_OVER` ended incarnations. Proposals of older ones are rejected,
+  and their outcomes are unknown.
+- The last `KEPT_OUTCOMES` outcomes are kept for `transaction_status`. A proposal that never arrived is known to be
+  aborted ("void") once its origin has settled it or its incarnation is over.
 """
 
 from collections import deque
@@ -30,8 +29,10 @@ KEPT_OVER: Final = 64
 
 
 class _Settled:
-    """The numbers of one incarnation that are settled: all up to `floor`, and those in `above`. The highest of those whose
-    outcome was kept once, and is no longer, is `forgotten`."""
+    """The numbers of one incarnation that are settled: all up to `floor`, and those in `above`.
+
+    The highest of those whose outcome was kept once, and is no longer, is `forgotten`.
+    """
 
     __slots__ = ("above", "floor", "forgotten")
 
@@ -53,8 +54,9 @@ class _Settled:
 
 
 class _Incarnations:
-    """Of one node: the newest that has begun, its numbers (None: it is over), and those before it that are over, each with
-    the highest number whose outcome is no longer kept."""
+    """Of one node: the newest that has begun, its numbers (None: it is over), and those before it that are over, each
+    with the highest number whose outcome is no longer kept.
+    """
 
     __slots__ = ("newest", "over", "settled")
 
@@ -64,7 +66,7 @@ class _Incarnations:
         self.over = over if over is not None else {}
 
     def end(self) -> None:
-        """The newest one is over."""
+        """End the newest incarnation."""
         if self.settled is not None:
             self.over[self.newest] = self.settled.forgotten
             self.settled = None
@@ -73,7 +75,7 @@ class _Incarnations:
 
 
 class Deduplicator:
-    """The memory that decides whether an entry is the first of its name, and of an incarnation that may propose."""
+    """Decides whether an entry is new and comes from an incarnation that may propose."""
 
     def __init__(self) -> None:
         self._nodes: dict[int, _Incarnations] = {}
@@ -85,7 +87,7 @@ class Deduplicator:
     # ---- incarnations ----
 
     def begin(self, node_id: int, incarnation: int, before: int) -> bool:
-        """An entry says that this incarnation of a node begins, and which one is the newest before it. Whether it does."""
+        """Apply a FENCE entry, and return whether the incarnation begins."""
         node = self._nodes.get(node_id)
         if node is None:
             node = self._nodes[node_id] = _Incarnations()
@@ -96,7 +98,7 @@ class Deduplicator:
         return True
 
     def keep(self, members: Collection[int]) -> None:
-        """These are the members from here on: the incarnations of all others are over."""
+        """End the incarnations of all nodes except these members."""
         for node_id, node in self._nodes.items():
             if node_id not in members:
                 node.end()
@@ -112,7 +114,10 @@ class Deduplicator:
         return node is not None and node.newest == incarnation and node.settled is not None
 
     def is_over(self, node_id: int, incarnation: int) -> bool:
-        """Whether nothing of it will be applied from here on. False also where it has not begun yet, or was over too long ago."""
+        """Whether nothing of it will be applied from here on.
+
+        False also where it has not begun yet, or was over too long ago.
+        """
         node = self._nodes.get(node_id)
         return node is not None and incarnation in node.over
 
@@ -137,7 +142,7 @@ class Deduplicator:
         return True
 
     def record(self, entry: Entry, committed: bool) -> None:
-        """How an admitted entry ended."""
+        """Record the outcome of an admitted entry."""
         # Any: of a tuple whose type it knows, compiled code makes another object for each use.
         name: Any = (entry.node_id, entry.incarnation, entry.number)
         self._outcomes[name] = committed
@@ -183,7 +188,7 @@ class Deduplicator:
     # ---- snapshots ----
 
     def to_wire(self) -> list[Any]:
-        """For a snapshot."""
+        """Encode the state for a snapshot."""
         nodes = []
         for node_id, node in sorted(self._nodes.items()):
             s = node.settled
@@ -193,7 +198,7 @@ class Deduplicator:
 
     @classmethod
     def from_wire(cls, wire: list[Any]) -> "Deduplicator":
-        """From a snapshot."""
+        """Decode the state from a snapshot."""
         made = cls()
         for node_id, newest, settled, over in wire[0]:
             numbers = None

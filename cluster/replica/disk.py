@@ -1,10 +1,11 @@
-"""Where a durable node keeps its part of the replicated log: the protocol, and how a host carries it out.
+"""The storage interface for a durable node's log, and the writer that drives it.
 
-The cluster says what is to be on the disk and when; how it lies there is the database's business. Two things hold for whoever hosts
-a replica with a disk (``cluster/host/ready_loop.py``, and the simulator):
+The cluster decides what to save and when. The database defines the format. Every host (cluster/host/ready_loop.py and
+the simulator) follows two rules:
 
-1. A turn's `Save` is on the disk before anything of that turn is sent or told. If the disk refuses, the node ends without a word of it.
-2. Checkpoints are written little by little, beside everything else: a node with millions of rows must not stand still for them.
+1. A turn's `Save` is durable before any of its messages or outcomes is released. If the write fails, the node stops
+   without releasing them.
+2. Checkpoints are written incrementally, so a large database does not block the node.
 """
 
 from collections.abc import Iterable
@@ -38,8 +39,10 @@ class LogDisk(Protocol):
         ...
 
     def begin_checkpoint(self, checkpoint: Checkpoint) -> None:
-        """Take the pieces from the iterator little by little, in later calls of `save` and `work`; what was saved before may go
-        when all of them are on the disk, and not earlier."""
+        """Start a checkpoint, which later calls of `save` and `work` write incrementally.
+
+        Earlier saves must be kept until it is durable.
+        """
         ...
 
     def work(self) -> None:
@@ -47,12 +50,12 @@ class LogDisk(Protocol):
         ...
 
     def erase(self) -> None:
-        """The node has left its cluster for good: what was saved of the log goes."""
+        """Delete the saved log after the node has left its cluster."""
         ...
 
 
 def replay(state: SnapshotData | None, saves: Iterable[Save]) -> Saved | None:
-    """What a disk holds, for its `read`.
+    """Rebuild the saved state from a disk's records, for `LogDisk.read`.
 
     Args:
         state: of the last checkpoint that is whole, or None.
@@ -83,7 +86,7 @@ def replay(state: SnapshotData | None, saves: Iterable[Save]) -> Saved | None:
 
 
 class DiskWriter:
-    """Does with one incarnation's disk what its replica asks for."""
+    """Writes a replica's saves and checkpoints to its disk."""
 
     def __init__(self, disk: LogDisk, replica: Replica) -> None:
         self._disk = disk
@@ -91,18 +94,18 @@ class DiskWriter:
         self.erase = disk.erase
 
     def save(self, save: Save) -> None:
-        """Before anything else of this turn."""
+        """Write this turn's save. It must precede the turn's other output."""
         self._disk.save(save)
         self._replica.saved(save)
         self._begin_checkpoint()
 
     def tick(self) -> None:
-        """Time has passed."""
+        """Advance checkpointing."""
         self._disk.work()
         self._begin_checkpoint()
 
     def end(self) -> None:
-        """The node ends in good order: its next start finds all that is known to be committed."""
+        """Save the commit index at a clean shutdown."""
         save = self._replica.last_save()
         if save is not None:
             self._disk.save(save)

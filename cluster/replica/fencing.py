@@ -1,14 +1,14 @@
-"""A node's part in R4's order of incarnations: it proposes nothing before the log says that its incarnation has begun.
+"""Holds back a node's proposals until the log records the start of its incarnation (exactly-once application, R4).
 
-The entry that says so (FENCE) names the incarnation before, as this node knows it from the log, and counts only where that is the newest
-still (`deduplication.py`). So what an earlier incarnation of this node has on its way, to a leader or in the queue of one, can never come behind
-it and be applied: its fate is settled on every node with that entry, whoever knows of the node's death or not. A node that is merely cut off
-stays the newest of its id and is fenced off by nobody; only its own next start, or the committed word that it is no member, does that.
+The FENCE entry names the previous incarnation and is valid only if that is still the newest (deduplication.py). No
+delayed proposal of an earlier incarnation can be applied after it, whether or not other nodes noticed the restart. A
+partition does not fence a node; only its own restart or its committed removal does.
 
-1. It is proposed by the node itself, when it is a normal member: then it holds the log up to a mark that was made for it, and knows the newest.
-2. It is proposed again when the leader changes, when another newest one shows, and after a while.
-3. An incarnation that was allowed to propose never begins again. One that sees itself over ends: the node was taken off the list, or another
-   process has started with its id.
+1. The node proposes the entry once it is a normal member. Its log then includes its recovery entry, so it knows the
+   newest incarnation.
+2. It proposes again when the leader or the newest incarnation changes, and after a timeout.
+3. An incarnation begins only once. It stops when it finds itself over, which means that the node was removed or another
+   process started with its id.
 """
 
 import msgpack
@@ -35,7 +35,7 @@ class OwnIncarnation:
         self._again_ms = 0
 
     def wish(self, duplicates: Deduplicator, retry_ms: int) -> tuple[Proposal, ...]:
-        """What is to be proposed now, so that this incarnation begins: one entry, or nothing."""
+        """The FENCE entry to propose now, if any."""
         core = self._core
         if core.phase != NORMAL or core.id not in core.configuration.ids() or self.is_over:
             return ()
@@ -49,7 +49,7 @@ class OwnIncarnation:
         return (Proposal(FENCE, 0, 0, msgpack.packb(before)),)
 
     def look(self, duplicates: Deduplicator) -> bool:
-        """Incarnations have begun or ended, by the log that is applied here. Whether this one may propose since."""
+        """Update the state from the applied log, and return whether this incarnation has just become able to propose."""
         core, before = self._core, self.may_propose
         self.may_propose = duplicates.may_propose(core.id, core.incarnation)
         self.is_over = duplicates.is_over(core.id, core.incarnation)

@@ -1,7 +1,7 @@
-"""The state machine as the replica sees it: the database's own, with the transactions of other nodes counted.
+"""Wraps the database's state machine to count remote transactions and to defer its reset.
 
-A node that attaches again keeps its rows until the cluster gives it others: only the first thing that the log brings
-begins from what the node held at its very first start. So an attach that finds nobody, or the wrong cluster, costs nothing.
+A node that attaches again keeps its rows until the log delivers something. Only then is the state reset to that of the
+first start. An attach that finds no cluster, or the wrong one, therefore loses nothing.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -42,7 +42,7 @@ class CountedMachine:
         return self._first_state is None
 
     def begin_anew(self, first_state: Sequence[bytes], before_replacing: Callable[[], None]) -> None:
-        """What comes next is of a log that this machine has not seen: its state is replaced when it comes.
+        """Expect a different log. The state is replaced when that log first delivers data.
 
         Args:
             first_state: a snapshot of what a log from its beginning is applied to.
@@ -52,7 +52,7 @@ class CountedMachine:
         self._before_replacing = before_replacing
 
     def go_on(self) -> None:
-        """What comes next is of the log that this machine knows."""
+        """Expect the log that this state machine already follows."""
         self._first_state = None
 
     def apply(self, index: int, origin: Origin, command: bytes) -> object:
@@ -81,7 +81,9 @@ class CountedMachine:
         self._first_state = None
 
     def settle(self) -> bytes | None:
-        """The node is synchronised: where the log has brought nothing at all, the state is the first one. Cheap afterwards.
+        """Once the node is synchronised, reset to the initial state if the log delivered nothing.
+
+        Later calls are cheap.
 
         Returns:
             The command that must be applied before the node is ready, or None.

@@ -1,17 +1,15 @@
-"""The marker: what a node that keeps nothing else remembers of its cluster (R8).
+"""The membership file, which stores a node's marker: its record of belonging to a cluster (single bootstrap, R8).
 
-A node whose data lives in memory comes back with nothing after a crash. If it then founded a cluster, it would be a
-second one, and the first one's rows would be lost without a word. So from the moment it is a member, every node keeps
-a small file in its state folder: the cluster's id and where it comes from, its own id, and the members with the place of their list in
-the log. A node with a marker and no log is recovering, never a founder. An orderly stop by all members removes the marker, where they keep
-nothing else.
+An in-memory node restarts without data. If it then founded a second cluster, the rows of the first would be lost
+silently. Every member therefore stores the cluster's id and lineage, its own id, and the member list with its log
+position. A node with a marker and no log recovers instead of founding. A clean stop of all members of an in-memory
+cluster removes the file.
 
-The file is JSON, for people: it may have to be read, and removed, by hand. It is replaced atomically (written aside,
-synced, renamed), so a crash leaves the old one or the new one, never half of one. A file that cannot be understood is
-an error that names it; guessing here would risk what the marker protects.
+The file is JSON, so that an operator can inspect it. It is replaced atomically (write, sync, rename). An unreadable
+file raises an error that names it, because a guess could create a second cluster.
 
-Who leaves a cluster is bound to it no more, and the marker says so. It still tells where the others were: the node's own list may name nobody but
-itself, as that of the first node of a cluster that grew, and without the others it would begin a second cluster.
+After a node leaves, the file records that it is no longer a member but keeps the other members' addresses. A node whose
+configuration lists only itself would otherwise found a second cluster.
 """
 
 import json
@@ -68,7 +66,7 @@ class MembershipFile:
         return marker, content.get("left") is True
 
     def leave(self) -> None:
-        """The node has left its cluster: it remembers where that was, and no more."""
+        """Record that the node has left its cluster, keeping the members' addresses."""
         marker = self.read()
         if marker is not None:
             self.write(marker, has_left=True)

@@ -1,4 +1,4 @@
-"""A node's own proposals until they are settled: sent to whoever leads, and again when that changes (R4)."""
+"""Holds this node's unsettled proposals and resends them when the leader changes (R4)."""
 
 from typing import Final
 
@@ -37,7 +37,7 @@ class Outbox:
         return number
 
     def settle(self, number: int) -> bool:
-        """It has an outcome. Whether somebody still waits for it."""
+        """Remove a proposal that has an outcome, and return whether it was still awaited."""
         return self.unsettled.pop(number, None) is not None
 
     def withdraw(self, number: int) -> bool:
@@ -83,7 +83,7 @@ class Outbox:
 
 
 def batches(proposals: list[Proposal]) -> list[tuple[Proposal, ...]]:
-    """In messages of bounded size."""
+    """Split proposals into batches of bounded size."""
     out: list[tuple[Proposal, ...]] = []
     some: list[Proposal] = []
     size = 0

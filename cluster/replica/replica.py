@@ -1,16 +1,13 @@
-"""One node's part of the replicated log: the consensus core, the state machine, and what lies between them.
+"""Connects the consensus core to the state machine.
 
-A :class:`Replica` is sans-IO: it owns no socket, clock, thread or random source. Its host
+A :class:`Replica` owns no socket, clock, thread or random source. Its host calls `peer_connected`, `step`, `tick`,
+`submit` and similar methods as events occur. While `has_ready()` is true, the host then takes a `ready()` and processes
+its fields in order. Messages are sent in one turn, and committed entries are applied in the next. All work between two
+`ready()` calls forms one group commit. Calls must not be concurrent.
 
-1. calls `peer_connected`, `step`, `tick`, `submit` and the like, as things happen, any number of them,
-2. then takes one `ready()` and carries it out in the order of its fields,
-
-and again, as long as `has_ready()`: what is to be sent comes in one turn, what is committed is applied in the next one. Everything
-that happened between two `ready()` calls travels together: that is the group commit. All calls come from one thread.
-
-What lies between core and state machine: proposals are sent to whoever leads, again when leaders change, and
-recognised by (origin, incarnation, number), so that each is applied once (R4); committed entries are applied in
-order, and outcomes found for those that wait here; barrier, stop and exchange verdicts are entries of the log too.
+The replica sends proposals to the leader, resends them after a leader change, and deduplicates them by (origin,
+incarnation, number) (R4). It applies committed entries in order and reports the outcomes of local proposals. Barriers,
+stop requests and exchange verdicts are log entries too.
 """
 
 from collections.abc import Iterator, Sequence
@@ -67,7 +64,7 @@ _of_fields: Final = tuple.__new__
 
 
 class Replica:
-    """See the module; every method is for the host's one thread."""
+    """One node's replica of the log and the state machine. It is not thread-safe."""
 
     def __init__(self, config: ReplicaConfig, state_machine: StateMachine) -> None:
         self.config = config
@@ -98,8 +95,10 @@ class Replica:
     # ---- what happens ----
 
     def tick(self, now_ms: int) -> None:
-        """Time has come to `now_ms` (any origin, never backwards). A long gap counts as one short step only: a host
-        that was held up (a paused process, the interpreter lock) must not take its peers for dead."""
+        """Advance the monotonic clock to `now_ms`.
+
+        A long gap counts as one short step, so that a stalled host does not consider its peers dead.
+        """
         self._dirty = True
         self.core.tick(now_ms)
 
@@ -123,13 +122,14 @@ class Replica:
         self.core.connected(node_id, incarnation)
 
     def peer_disconnected(self, node_id: int) -> None:
-        """They no longer do: noticed at once by closed connection, or after the keep-alive."""
+        """Handle a peer's closed connection or keep-alive timeout."""
         self._dirty = True
         self.core.disconnected(node_id)
 
     def ready(self) -> Ready:
-        """What is to be done, once; see :class:`Ready` for the order. Applies committed entries, in a turn of their own where
-        there is something to send first.
+        """Take the pending work (:class:`Ready`).
+
+        Committed entries are applied in a separate turn if messages must be sent first.
 
         Raises:
             InternalError: something that must hold does not, where the configuration says `debug`.
@@ -179,11 +179,11 @@ class Replica:
         self.core.persistence.saved(save)
 
     def last_save(self) -> Save | None:
-        """For a durable host that ends: what the disk does not know yet."""
+        """The unsaved state of a durable node at shutdown."""
         return self.core.persistence.take(last=True)
 
     def checkpoint(self) -> Checkpoint | None:
-        """The state of now, for a durable host's disk; None where this node is in no state to give it."""
+        """A checkpoint of the current state, or None if the node cannot provide one now."""
         core = self.core
         if core.phase != NORMAL or self._detached:
             return None
@@ -206,14 +206,17 @@ class Replica:
         return self._submit(MEETING, _ENTER)
 
     def missing_in_barrier(self) -> list[int]:
-        """Members whom those wait for that are in the barrier, in order; none where nobody is. From any thread."""
+        """The sorted ids of the members that a pending barrier waits for. Callable from any thread."""
         members = self.core.configuration.ids()
         inside = members.intersection(node_id for node_id, _ in list(self._agreements.inside))
         return sorted(members - inside) if inside else []
 
     def submit_barrier_exit(self, number: int) -> int:
-        """Give up the barrier of this number. Outcome: whether all had met before that; else this node was never there.
-        It is proposed until it is settled, whoever waits: a node that is gone must not count as inside."""
+        """Withdraw the barrier call with this number.
+
+        The outcome is whether the barrier was released first. The proposal is retried even if no caller waits, so that
+        an absent node does not count as having entered.
+        """
         return self._submit(MEETING, exit_of(number))
 
     def submit_stop(self) -> int:
@@ -265,7 +268,9 @@ class Replica:
         return "unknown" if self._missed and status == "void" else status
 
     def can_be_passed_over(self, origin: Origin) -> bool:
-        """Whether this is a proposal of this node that it has given up, and that its next entry in the log would settle."""
+        """Whether this is a proposal of this node that it has given up, and that its next entry in the log would
+        settle.
+        """
         mine = (origin.node_id, origin.incarnation) == (self.core.id, self.core.incarnation)
         given_up = origin.number < self._outbox.next_number and origin.number not in self._outbox.unsettled
         return mine and given_up and not self._duplicates.settled(origin)
@@ -286,14 +291,18 @@ class Replica:
 
     @property
     def can_come_back(self) -> bool:
-        """Whether this replica, which was to leave, may take part again as it is: it was not seen off, and its state
-        machine has missed nothing. A durable one may also where it has not been told to, but never ran, or was not let in."""
+        """Whether a leaving replica can resume: its removal was not committed, and its state machine missed no entry.
+
+        A durable replica that never ran or was refused can also resume.
+        """
         has_ended = self._detached or self.config.durable
         return has_ended and not self._missed and self.core.phase == NORMAL
 
     def come_back(self) -> None:
-        """Take part again after `leave`, with term, vote and log, as a node does that was cut off for a while. Only
-        where `can_come_back` says so; the host tells anew who is connected."""
+        """Resume after `leave` with the same term, vote and log.
+
+        Requires `can_come_back`. The host must report the connected peers again.
+        """
         assert self.can_come_back
         self._dirty = True
         self._detached = False
@@ -308,18 +317,20 @@ class Replica:
         self.core.membership.wish(Join(self.core.cluster, self.core.incarnation, member))
 
     def remove_member(self, node_id: int) -> None:
-        """An operator's word that this node will not come back: take it off the list."""
+        """Request the removal of a member that will not return."""
         self._dirty = True
         self.core.membership.wish(Leave(self.core.cluster, node_id))
 
     def withdraw_change(self, node_id: int) -> None:
-        """An operator no longer wishes this member to change, or to go."""
+        """Withdraw an operator's request to change or remove a member."""
         self._dirty = True
         self.core.membership.withdraw(node_id)
 
     def force_go_on(self) -> str:
-        """An operator's explicit command (R8) for when the rest is gone for good: go on, under a new cluster id, from
-        what this node has. Returns a sentence that says what may be lost. Members of the old list must join anew."""
+        """Force recovery from this node's state under a new cluster id (R8).
+
+        Return a sentence that describes what may be lost. Former members must join again.
+        """
         if self._detached and self.core.phase not in ENDED:
             raise ClusterStoppedError(
                 "this node was told to leave and no longer applies the log: attach it, or start it again"
@@ -335,7 +346,7 @@ class Replica:
     # ---- what can be asked ----
 
     def status(self) -> ReplicaStatus:
-        """This moment, as numbers and in words."""
+        """The replica's current status."""
         return status_of(self.core, self._applied_term == self.core.term, self._own.may_propose)
 
     @property
@@ -344,7 +355,7 @@ class Replica:
         return self._agreements.feature_level
 
     def quorum_report(self) -> QuorumCount:
-        """The arithmetic of this moment."""
+        """The current quorum arithmetic."""
         return count_of(self.core)
 
     def has_quorum(self) -> bool:
@@ -507,8 +518,11 @@ class Replica:
     # ---- the common end ----
 
     def _is_stopped(self) -> bool:
-        """Whether the log has ended this node's incarnation. Without disks nothing is left of a cluster that has stopped, whoever hears of
-        it; with them it goes on in the next lives of its nodes, which read of the end of the former ones."""
+        """Whether the log has ended this node's incarnation.
+
+        Without disks nothing is left of a cluster that has stopped, whoever hears of it; with them it goes on in the
+        next lives of its nodes, which read of the end of the former ones.
+        """
         stopped = self._agreements.stopped
         if not self.config.durable:
             return bool(stopped)
@@ -577,8 +591,9 @@ class Replica:
         self._settle_without_applying()
 
     def _settle_without_applying(self) -> None:
-        """Proposals of this node that a snapshot covers, applied elsewhere and not here; or that come too late, because its
-        incarnation is over."""
+        """Proposals of this node that a snapshot covers, applied elsewhere and not here; or that come too late, because
+        its incarnation is over.
+        """
         id_, incarnation = self.config.node_id, self.config.incarnation
         is_over = self._duplicates.is_over(id_, incarnation)
         for number, (kind, _) in list(self._outbox.unsettled.items()):

@@ -1,4 +1,4 @@
-"""A replica's status in the words of the reference: members, the quorum's sum, transaction ids. Pure functions."""
+"""Pure functions that convert a replica's status to public values: members, quorum reports and transaction ids."""
 
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType
@@ -78,8 +78,11 @@ def state_of(
     stops_with: str = "",
     missing_in_barrier: Sequence[int] = (),
 ) -> ClusterState:
-    """What the node is doing, for operators. Where a callback holds it up, it is doing nothing, whatever it was before. `stops_with`: what it waits for
-    to end. `missing_in_barrier`: who has not called barrier() yet, where others have."""
+    """The node's state for operators.
+
+    A blocking callback overrides any other state. `stops_with` says what a stopping node waits for.
+    `missing_in_barrier` lists the nodes that a barrier waits for.
+    """
     meets_with = ", ".join(f"node {i}" for i in missing_in_barrier)
     waits_for = status.waiting_for or (meets_with and f"barrier() to be called at {meets_with}, as elsewhere")
     return ClusterState(
@@ -115,7 +118,7 @@ def _change_in_words(status: ReplicaStatus) -> str:
 
 
 def why_no_leader(status: ReplicaStatus, silences: Silences) -> str:
-    """Where a node has no leader: whom it does not reach, and the leader may be one of them; else ""."""
+    """Describe the unreachable nodes if this node has no leader; otherwise return ""."""
     if status.leader is not None:
         return ""
     silent = ", ".join(f"node {i} for {s:.0f} s" for i, s in sorted(silences.items()))

@@ -1,4 +1,4 @@
-"""What a replica says of itself, as numbers and in words: whom it waits for, and how the ranks add up. It changes nothing."""
+"""Computes a replica's status, including its rank totals and what it is waiting for. It modifies nothing."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -10,7 +10,7 @@ from exdbsql.cluster.core.raft import Core
 
 @dataclass(frozen=True, slots=True)
 class ReplicaStatus:
-    """One moment of a replica, for people, callers and tests.
+    """The state of a replica at one moment.
 
     Attributes:
         phase: waiting, founded, asking, recovering, normal, left, halted or stopped.
@@ -69,7 +69,7 @@ class QuorumCount:
 
 
 def status_of(core: Core, caught_up: bool, may_propose: bool) -> ReplicaStatus:
-    """This moment.
+    """The core's current status.
 
     Args:
         core: of the replica.
@@ -124,7 +124,7 @@ def _waiting_for(core: Core, caught_up: bool, may_propose: bool, count: QuorumCo
 
 
 def count_of(core: Core) -> QuorumCount:
-    """The arithmetic of this moment."""
+    """The core's current quorum arithmetic."""
     here, counting = {core.id, *core.present}, core.counting()
     members = core.configuration.members
     present = tuple(m for m in members if m.node_id in here)

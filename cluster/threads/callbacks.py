@@ -1,7 +1,7 @@
-"""Callbacks of the application, and what may not be called from within one.
+"""Runs application callbacks and rejects blocking calls made from them.
 
-A callback runs in the listener's thread, for which the node waits meanwhile: a call that waits for the node would never end. So such calls
-are refused. Statements ask here, at the price of a look at a list that is nearly always empty.
+A callback blocks the listener thread, so a call that waits for the node would deadlock. The check costs each statement
+one test of a list that is almost always empty.
 """
 
 import logging
@@ -31,7 +31,7 @@ _running: Final[dict[int, tuple[str, float]]] = {}
 
 @contextmanager
 def calling(callback: str) -> Iterator[None]:
-    """While the callback of this name runs. Says it where it was not quick."""
+    """Mark the named callback as running, and log it if it is slow."""
     begun, own = time.monotonic(), get_ident()
     _running[own] = callback, begun
     inside.append(own)

@@ -1,11 +1,11 @@
-"""Which descriptors the node has open: what a forked process has to let go of, so that others see the end of this one."""
+"""Lists a node's file descriptors. A forked child must close them, so that peers notice when the parent exits."""
 
 import asyncio
 from collections.abc import Iterator
 
 
 def descriptors_of(loop: asyncio.AbstractEventLoop | None) -> Iterator[int]:
-    """Those of an event loop: what it waits for, what it waits with, its connections also where they are not read from."""
+    """All file descriptors of an event loop, including its selector and connections that it is not reading."""
     selector = getattr(loop, "_selector", None)  # asyncio shows neither, and a forked process has no other way to know
     if selector is None or selector.get_map() is None:  # no loop, or closed
         return

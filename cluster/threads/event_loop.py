@@ -1,4 +1,4 @@
-"""asyncio's loop of the listener's thread, which waits at the poller (``poller.py``) instead of in a system call."""
+"""The listener's asyncio event loop, whose selector waits through the poller (poller.py)."""
 
 import asyncio
 import selectors
@@ -36,7 +36,7 @@ class ListenerLoop(asyncio.SelectorEventLoop):
 
 
 class ListenerSelector(selectors.DefaultSelector):
-    """What asyncio waits with."""
+    """The selector of the listener's event loop."""
 
     def __init__(self, io_lock: IoLock, polled: PolledConnections, request_queue: RequestQueue) -> None:
         super().__init__()
@@ -49,7 +49,7 @@ class ListenerSelector(selectors.DefaultSelector):
         return bool(super().select(timeout))
 
     def stir(self) -> None:
-        """asyncio has got something to do."""
+        """Signal that asyncio has work to do."""
         self._poller.has_asyncio_work = True
 
     def select(self, timeout: float | None = None) -> list[tuple[selectors.SelectorKey, int]]:

@@ -1,18 +1,17 @@
-"""Fibers: code that waits, in the thread of an event loop, which must not.
+"""Fibers run blocking database code in an event loop's thread without blocking the loop.
 
-The database waits in few places, for the cluster above all (:class:`~exdbsql.cluster.threads.request_queue.Call`). In a thread, that puts the thread to
-sleep. In a fiber, the loop's thread goes on with something else, and the fiber goes on in that thread when what it waits for is there. So
-one commit serves both, and a hundred commits that wait in one loop cost no change of threads, which is most of what a commit costs otherwise.
+The database blocks in few places, mainly on a `Call` (request_queue.py). In a fiber, the wait yields to the loop, which
+resumes the fiber when the result arrives. Threads and fibers thus share one commit path. Commits in fibers avoid thread
+switches, which otherwise dominate their cost.
 
-A fiber is a greenlet (https://greenlet.readthedocs.io): a second stack in the same thread. Making one costs some microseconds, so they are
-kept for the next use. Rules for what runs in one:
+A fiber is a greenlet (https://greenlet.readthedocs.io). Creating one takes microseconds, so they are pooled. Rules for
+code in a fiber:
 
-1. It must not wait by other means than a `Call` and :func:`sleep`, nor run for long: the loop stands still for that time.
-2. It must not hold a lock while it waits: another fiber of the thread would get a reentrant one too.
-3. A cancellation, or the end of the loop, arrives where it waits, as an exception that is no `Exception`; as Ctrl-C does in a thread.
+1. It may wait only through a `Call` or :func:`sleep`, and must not run for long, because that blocks the loop.
+2. It must not hold a lock while waiting. Another fiber of the thread could acquire the same reentrant lock.
+3. Cancellation and loop shutdown are raised at the wait. Like KeyboardInterrupt, they do not derive from `Exception`.
 
-It knows two ways to be run: by a coroutine, which waits with it (:meth:`Fibers.run`), and by itself, with a function that is called in the end
-(:meth:`Fibers.begin`).
+:meth:`Fibers.run` runs a fiber from a coroutine. :meth:`Fibers.begin` runs one with a completion callback.
 """
 
 import asyncio
@@ -47,12 +46,12 @@ class Awaited(Protocol):
 
     @property
     def done(self) -> bool:
-        """Whether it is there. Whoever sets that calls the watcher afterwards."""
+        """Whether the result is available. The code that sets it must then call the watcher."""
         ...
 
 
 class Fiber(greenlet):
-    """One stack. For the thread of its loop alone."""
+    """One greenlet. Used only in its event loop's thread."""
 
     def __init__(self, fibers: "Fibers") -> None:
         super().__init__(self._live)
@@ -93,17 +92,17 @@ class Fiber(greenlet):
             self.switch()
 
     def interrupt(self, error: BaseException) -> None:
-        """Raise this where it waits."""
+        """Raise an exception at the fiber's wait."""
         self.parent = getcurrent()
         self.throw(error)
 
     def end(self) -> None:
-        """Let go of the stack; what waits there is interrupted."""
+        """End the greenlet, interrupting any wait."""
         self.parent = getcurrent()
         self.throw(GreenletExit)
 
     def wait_for(self, awaited: Awaited, timeout_s: float | None = None) -> bool:
-        """In the fiber: until it is there; False when `timeout_s` has passed before."""
+        """Suspend the fiber until the result is available. Return False after `timeout_s`."""
         fibers = self.fibers
         awaited.watcher = self._wake  # before `done` is read: whoever sets that calls it afterwards
         self.waits_for = awaited
@@ -129,12 +128,12 @@ class Fiber(greenlet):
         self._leave()
 
     def ask(self, awaitable: Awaitable[T]) -> T:
-        """In the fiber of a coroutine: have that await this."""
+        """Have the coroutine that runs this fiber await the given object."""
         self.demand = awaitable
         return cast(T, self._leave())
 
     def wake(self) -> None:
-        """In the loop's thread: what it waits for may be there."""
+        """Resume the fiber if its wait may have ended. Call it in the loop's thread."""
         future, self.future = self.future, None
         if self.finished is not None:
             self.fibers.go_on(self)
@@ -143,7 +142,7 @@ class Fiber(greenlet):
 
 
 class Fibers:
-    """Those of one event loop. But for `wake`, everything is for the loop's thread.
+    """The fiber pool of one event loop. Only `wake` may be called from other threads.
 
     Attributes:
         loop: the loop.
@@ -224,7 +223,7 @@ class Fibers:
             fiber.end()
 
     def wake(self, fiber: Fiber) -> None:
-        """From any thread: what this fiber waits for is there, or time is up."""
+        """Wake a fiber whose result has arrived or whose timeout has expired. Callable from any thread."""
         self._woken.append(fiber)
         if not self._is_signalled:
             self._is_signalled = True
@@ -265,11 +264,11 @@ class Fibers:
         self._look_later()
 
     def descriptors(self) -> list[int]:
-        """What is open."""
+        """The pool's open file descriptors."""
         return [] if self._self_pipe is None else self._self_pipe.descriptors()
 
     def close(self) -> None:
-        """Nothing is begun any more: let go of the stacks. A fiber that was begun, and waits, is interrupted, and `finished` not called."""
+        """End all fibers. A waiting fiber started by `begin` is interrupted, and its `finished` is not called."""
         if self._thread == threading.get_ident():
             for fiber in [fiber for fiber in self.waiting if fiber.finished is not None]:
                 fiber.end()
@@ -301,7 +300,7 @@ _borrowed: Final[dict[asyncio.AbstractEventLoop, list[Any]]] = {}
 
 
 def borrow(loop: asyncio.AbstractEventLoop) -> Fibers:
-    """The fibers of a loop, for as long as `give_back` is not called; in its thread."""
+    """Acquire a loop's fiber pool until `give_back`. Call it in the loop's thread."""
     entry = _borrowed.setdefault(loop, [None, 0])
     if entry[0] is None:
         entry[0] = Fibers(loop)
@@ -311,7 +310,7 @@ def borrow(loop: asyncio.AbstractEventLoop) -> Fibers:
 
 
 def give_back(fibers: Fibers) -> None:
-    """One user less; the last one closes them."""
+    """Release a fiber pool. The last user closes it."""
     entry = _borrowed[fibers.loop]
     entry[1] -= 1
     if not entry[1]:

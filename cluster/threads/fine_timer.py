@@ -1,7 +1,7 @@
-"""A timer for times that are shorter than what epoll can be told, which is a millisecond.
+"""A timer with a finer resolution than epoll's one millisecond.
 
-Linux has timers that are descriptors: the loop waits for one as it waits for a connection. Python has no call for them before
-3.13, so the C library's is used. Elsewhere the loop's own timers do: kqueue is as exact as is needed here.
+On Linux it uses a timerfd through the C library, because Python has no binding before 3.13. Elsewhere it uses the event
+loop's timers, since kqueue is precise enough.
 """
 
 import asyncio
@@ -21,10 +21,10 @@ _SETTING: Final = struct.Struct("4l")
 
 
 class TimerDescriptor:
-    """A timer of Linux, for any thread. It is closed when nobody has it any more, so nobody sets another file of its number.
+    """A thread-safe Linux timerfd. It closes only when unreferenced, so no thread can set a reused descriptor.
 
     Attributes:
-        descriptor: can be read from when it rings until it is set again.
+        descriptor: can be read from when it expires until it is set again.
 
     Raises:
         OSError: the system gives none.
@@ -39,7 +39,7 @@ class TimerDescriptor:
             raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
     def set(self, seconds: float) -> None:
-        """Ring after so long, and not when it was to before; 0: never."""
+        """Set the delay, replacing any earlier one. 0 disarms the timer."""
         nanoseconds = int(seconds * 1e9)
         if c_calls is not None:
             c_calls.set_timer(self.descriptor, nanoseconds)
@@ -68,7 +68,7 @@ class FineTimer:
             self._loop.add_reader(self._timer.descriptor, self._expire)
 
     def set(self, seconds: float) -> None:
-        """Ring after so long, and not when it was to before."""
+        """Set the delay, replacing any earlier one."""
         if self._timer is not None:
             self._timer.set(max(seconds, 1e-6))
             self._is_set = True
@@ -86,7 +86,7 @@ class FineTimer:
             self._timer.set(0)
 
     def close(self) -> None:
-        """Never ring again."""
+        """Disarm the timer permanently."""
         self._is_closed = True
         if self._handle is not None:
             self._handle.cancel()

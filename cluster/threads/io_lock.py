@@ -1,24 +1,21 @@
-"""The I/O lock of a node: whoever has it, and nobody else, touches the node's replica, its connections and its timers.
+"""The I/O lock. Only its holder may use the node's replica, connections and timers.
 
-The listener's thread has it, except while it waits for something to happen. Meanwhile a thread that commits may take it and
-carry its commit through by itself: send, wait for the answers, apply. That saves the two hand-offs between threads that
-a lone commit would otherwise cost, each of them a system call, a context switch and a wait for the interpreter's lock.
-It is the pattern "Leader/Followers" (Schmidt, O'Ryan, Pyarali, Kircher, Buschmann, 2000), with one follower who never sleeps long.
+The listener holds the lock except while it waits for events. A committing thread may then take it and commit *inline*:
+send, wait for the replies and apply. This saves two thread handoffs, each costing a system call, a context switch and a
+wait for the GIL. It is the Leader/Followers pattern (Schmidt, O'Ryan, Pyarali, Kircher, Buschmann, 2000).
 
-Rules:
-
-1. A submission is put into the request queue *before* its thread tries the I/O lock; whoever gives up the I/O lock looks into the request queue
-   *afterwards*. So no submission is forgotten, and nobody needs to be woken for it.
-2. The listener's thread says when it wants the I/O lock (a timer is due, asyncio has something to do); whoever drives the node gives it
-   up at the next occasion, and sleeps until its outcome is there.
-3. What belongs to asyncio, and every callback of the application, is done in the listener's thread: `IoLock.later`.
-4. While others commit inline again and again, the listener's thread sleeps and lets them. Each sets a timer *after* it has given up the I/O lock, and so
-   puts it off: it rings, and the listener's thread takes over, when nobody has done that for :data:`STANDBY_S`, or at most for twice as long.
-5. The main thread never drives the node, nor does the middle of a statement (`ClusterNode.ask`): Ctrl-C, or who cancels the statement, may
-   raise an exception there between any two bytecodes.
-6. The main thread may listen, though. Whatever is raised there while it waits comes out when it holds the I/O lock again: all that
-   follows, the end of the loop included, relies on that. Hence a lock that may be taken twice by one thread: after an exception
-   nobody can tell whether it has been.
+1. A thread queues its submission *before* it tries the lock. The holder checks the queue *after* releasing the lock. No
+   submission is missed, and no wakeup is needed.
+2. The listener signals when it needs the lock for a timer or for asyncio. The holder then releases it at the next
+   opportunity and sleeps until its outcome arrives.
+3. asyncio calls and application callbacks run only in the listener thread (`IoLock.later`).
+4. The listener sleeps during a series of inline commits. Each postpones a timer *after* releasing the lock. The timer
+   wakes the listener between one and two times :data:`STANDBY_S` after the last commit.
+5. Neither the main thread nor a running statement (`ClusterNode.ask`) commits inline, because KeyboardInterrupt or a
+   cancellation could interrupt a replica update at any bytecode.
+6. The main thread may be the listener. An exception raised during its wait propagates only after it holds the lock
+   again, which all cleanup relies on. The lock is reentrant because it is unknown after an exception whether the
+   acquisition succeeded.
 """
 
 import asyncio
@@ -53,14 +50,14 @@ get_ident: Final = threading.get_ident
 
 
 class IoLock:
-    """Who drives the node.
+    """The I/O lock and the identity of its holder.
 
     Attributes:
-        lock: held by whoever does.
+        lock: held by the thread that drives the node.
         wanted: the listener's thread waits for the lock.
-        inline_commits: how many commits were steered by their own threads.
+        inline_commits: the number of inline commits so far.
         inline: it is not the listener's thread that drives the node.
-        inline_thread: identity of the thread that does while `inline`, else 0.
+        inline_thread: identity of the holder while `inline`, else 0.
         timer: of rule 4; None where only the listener's thread drives the node.
     """
 
@@ -88,15 +85,15 @@ class IoLock:
         self._main_thread = threading.main_thread().ident or 0
 
     def may_commit_inline(self) -> bool:
-        """Whether the calling thread may: not the main thread, which Ctrl-C may hit anywhere, nor one that is deep in calls."""
+        """Whether the calling thread may commit inline. The main thread and threads with a deep stack may not."""
         return get_ident() != self._main_thread and not is_deeper_than(MAX_DEPTH)
 
     def set_loop(self, loop: asyncio.AbstractEventLoop | None) -> None:
-        """From now on `later` means this loop."""
+        """Set the event loop that `later` uses."""
         self._loop = loop
 
     def later(self, action: Callable[..., object], *arguments: Any) -> None:
-        """Have the listener's thread do something soon; to be called under the I/O lock."""
+        """Schedule a call in the listener thread. Requires the I/O lock."""
         assert self._loop is not None
         if self.inline:
             self._loop.call_soon_threadsafe(action, *arguments)
@@ -104,12 +101,12 @@ class IoLock:
             self._loop.call_soon(action, *arguments)
 
     def begin_inline_commit(self) -> None:
-        """A committing thread has got the lock."""
+        """Record that a committing thread has acquired the lock."""
         self.inline = True
         self.inline_thread = get_ident()
 
     def end_inline_commit(self) -> None:
-        """It gives the lock back."""
+        """Release the lock and postpone the listener's timer."""
         self.inline_commits += 1
         self.inline = False
         self.inline_thread = 0
@@ -120,7 +117,7 @@ class IoLock:
             timer.set(2 * STANDBY_S)
 
     def demand(self) -> None:
-        """The listener's thread wants to commit inline, whoever does. It holds the I/O lock afterwards, also where this raises."""
+        """Acquire the lock for the listener. The lock is held afterwards, even if this raises."""
         self.wanted = True
         interruption: BaseException | None = None
         while True:
@@ -134,7 +131,7 @@ class IoLock:
             raise interruption
 
     def abandon(self) -> None:
-        """The listener's thread has it no longer, however often it has taken it."""
+        """Release all of the listener's acquisitions of the lock."""
         with contextlib.suppress(RuntimeError):  # raised by a lock that this thread does not have
             while True:
                 self.lock.release()

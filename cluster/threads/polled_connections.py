@@ -1,10 +1,12 @@
-"""Lines: control connections whose bytes are read past asyncio, by whoever holds the I/O lock (``io_lock.py``).
+"""Control connections that the holder of the I/O lock (io_lock.py) polls directly, bypassing asyncio.
 
-A line is a connection that has passed its handshake. asyncio goes on to own its socket, and closes it, but reads it no longer.
-Three sets are kept in the kernel: the polled connections alone, which a committing thread waits for; the lines together with
-asyncio's own selector, which the listener's thread waits for; and that selector with the I/O lock's timer, for while others read the polled connections.
+After the handshake, asyncio still owns and closes the socket but no longer reads it. There are three epoll sets:
 
-Left out: TLS, and systems without epoll. There asyncio reads, and only the listener's thread drives the node.
+- the connections alone, for an inline commit;
+- the connections and asyncio's selector, for the listener;
+- the selector and the I/O lock's timer, for the listener while another thread reads the connections.
+
+With TLS or without epoll, asyncio reads the connections and there are no inline commits.
 """
 
 import contextlib
@@ -23,27 +25,27 @@ _AT_ONCE: Final = 32
 
 
 class PolledConnection(Protocol):
-    """A connection that is read here."""
+    """A directly polled connection."""
 
     def hear(self) -> None:
-        """Something has come, or the end."""
+        """Read the available data or the end of the stream."""
         ...
 
 
 class EventHandler(Protocol):
-    """What belongs to the polled connections: a node's incarnation in its cluster."""
+    """Handles the events of polled connections."""
 
     def work(self, events: Events) -> None:
-        """Hear what has come, and do what follows from it; to be called under the I/O lock."""
+        """Read and process the ready connections. Requires the I/O lock."""
         ...
 
     def before_waiting(self) -> float | None:
-        """The listener's thread is about to wait; for how long it may, in s, or None for as long as it likes."""
+        """Prepare for the listener's wait. Return its maximum length in seconds, or None for no limit."""
         ...
 
 
 class PolledConnections:
-    """See the module.
+    """The epoll sets and the connections registered in them.
 
     Attributes:
         handler: who is to work on what arrives; None while there is nobody.
@@ -74,31 +76,30 @@ class PolledConnections:
         self.add(self.self_pipe.fileno(), self.self_pipe)
 
     def add(self, descriptor: int, connection: PolledConnection) -> None:
-        """From now on this connection is read here."""
+        """Start polling a connection."""
         self._polled[descriptor] = connection
         self._alone.register(descriptor, READABLE)
         self._together.register(descriptor, READABLE)
 
     def remove(self, descriptor: int) -> None:
-        """It is closed, or will be."""
+        """Stop polling a connection."""
         if self._polled.pop(descriptor, None) is not None:
             for poll in (self._alone, self._together):
                 with contextlib.suppress(OSError):
                     poll.unregister(descriptor)
 
     def wait(self, seconds: float) -> Events:
-        """What the polled connections bring; for a committing thread."""
+        """Poll only the connections, for an inline commit."""
         events: Events = self._alone.poll(seconds, _AT_ONCE)
         return events
 
     def wait_for_all(self, seconds: float | None) -> Events:
-        """What the polled connections, or asyncio, bring; for the listener's thread."""
+        """Poll the connections and asyncio's selector, for the listener."""
         events: Events = self._together.poll(seconds, _AT_ONCE)
         return events
 
     def wait_standby(self, seconds: float | None) -> bool:
-        """Whether the timer rings before asyncio has something to do, or this time is over; for the listener's thread, while
-        another holds the I/O lock."""
+        """Wait while another thread holds the I/O lock. Return whether the timer alone ended the wait."""
         events: Events = self._standby.poll(seconds, 2)
         return len(events) == 1 and events[0][0] != self._asyncio
 
@@ -120,14 +121,14 @@ class PolledConnections:
                 connection.hear()
 
     def descriptors(self) -> list[int]:
-        """Those of all polled connections, and of what waits for them."""
+        """The file descriptors of the connections, the epoll sets and the self-pipe."""
         if not self.available or self._alone.closed:
             return []
         self_pipe = [] if self.self_pipe is None else self.self_pipe.descriptors()
         return [*self._polled, self._alone.fileno(), self._together.fileno(), self._standby.fileno(), *self_pipe]
 
     def close(self) -> None:
-        """The listener ends."""
+        """Close the epoll sets and the self-pipe."""
         if self.available:
             self._alone.close()
             self._together.close()

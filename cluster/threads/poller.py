@@ -1,6 +1,6 @@
-"""The poller: where the listener's thread waits, for the polled connections and for asyncio, without the I/O lock (``io_lock.py``).
+"""The listener's wait for polled connections and asyncio, during which it releases the I/O lock (io_lock.py).
 
-What arrives on the polled connections is dealt with here: a loop of asyncio takes as long for one event as a follower for a message.
+Data on polled connections is handled here, because an asyncio iteration costs as much as processing a message.
 """
 
 import time
@@ -12,7 +12,7 @@ from exdbsql.cluster.threads.request_queue import RequestQueue
 
 
 class Poller:
-    """See the module.
+    """Waits for events on behalf of the listener.
 
     Attributes:
         has_asyncio_work: asyncio has got something to do.
@@ -25,7 +25,9 @@ class Poller:
         request_queue: RequestQueue,
         poll: Callable[[float | None], bool],
     ) -> None:
-        """`poll` waits for asyncio's descriptors alone, for so many s, and tells whether there is something: where there are no polled connections."""
+        """`poll` waits for asyncio's descriptors alone, for so many s, and tells whether there is something: where
+        there are no polled connections.
+        """
         self.has_asyncio_work = False
         self._io_lock = io_lock
         self._polled = polled
@@ -80,8 +82,10 @@ class Poller:
         return []
 
     def _stand_by(self, end: float | None) -> bool:
-        """Somebody else drives the node, and reads the polled connections. Whether the I/O lock could be had when nobody did any longer; else there is
-        something to do."""
+        """Somebody else drives the node, and reads the polled connections.
+
+        Whether the I/O lock could be had when nobody did any longer; else there is something to do.
+        """
         while self._polled.wait_standby(None if end is None else max(0.0, end - time.monotonic())):
             if self._io_lock.lock.acquire(False):  # else whoever has it sets the timer again
                 return True

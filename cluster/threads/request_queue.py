@@ -1,7 +1,7 @@
-"""From application threads to whoever holds the I/O lock (``io_lock.py``) and back, cheaply.
+"""Passes requests from application threads to the holder of the I/O lock (io_lock.py), and returns the results.
 
-A commit costs one `deque.append`, and one lock that the caller sleeps on where it does not commit inline itself. `Event` and
-`Future` would cost several times that: they are built of a condition, which is built of a lock and a list of locks.
+A commit costs one `deque.append` and, unless it runs inline, one lock to sleep on. `Event` and `Future` are built on
+condition variables and cost several times as much.
 """
 
 import asyncio
@@ -77,8 +77,9 @@ class WakeupQueue:
     interval: with 64 of them more time goes into that than into what they do.
 
     Attributes:
-        held: more are to be added at once, and whoever does that rings afterwards.
-        waking: some have been woken, and the last of them does not run yet. What they do next is most often to commit again.
+        held: more are to be added at once, and the thread that adds them calls `notify` afterwards.
+        waking: some have been woken, and the last of them does not run yet. What they do next is most often to commit
+            again.
         woken: how many have been, ever.
         awaited: the end of that is to be told.
         tell: tells it.
@@ -94,19 +95,19 @@ class WakeupQueue:
         self.woken = 0
 
     def add(self, sleeper: "Submission") -> None:
-        """This one is to be woken."""
+        """Queue a submission's thread for wakeup."""
         self._sleepers.append(sleeper)  # before `held` is read: whoever resets it rings for this one too
         if not self.held:
             self.notify()
 
     def add_watcher(self, watcher: Callable[[], object]) -> None:
-        """This is to be called, for a fiber: those of a turn together, as a loop that is woken for each would run one at a time."""
+        """Queue a fiber's watcher. The watchers of a turn are called together, so that their loop wakes once."""
         self._watchers.append(watcher)
         if not self.held:
             self.notify()
 
     def notify(self) -> None:
-        """Wake the next; and who comes after it, where the next did not sleep any more. And all fibers."""
+        """Wake the next thread that is still sleeping, and all fibers."""
         while self._watchers:
             try:
                 watcher = self._watchers.popleft()
@@ -141,7 +142,9 @@ class Submission(Call):
     __slots__ = ("_wakeups", "awake", "command", "number", "of_fiber")
 
     def __init__(self, command: bytes, wakeups: WakeupQueue | None = None) -> None:
-        """With a wakeup queue the thread that waits is woken in its turn, and has to call `leave` in any case; without, at once."""
+        """With a wakeup queue the thread that waits is woken in its turn, and has to call `leave` in any case; without,
+        at once.
+        """
         super().__init__()
         self.command = command
         self.number = 0
@@ -165,7 +168,7 @@ class Submission(Call):
                 self._wakeups.add_watcher(watcher)
 
     def wait(self, timeout_s: float | None = None) -> bool:
-        """As of every call."""
+        """Wait for the result. Return False on timeout."""
         if self.awake and self._done:  # its thread has carried it through
             return True
         if timeout_s is not None or self.of_fiber:
@@ -179,7 +182,7 @@ class Submission(Call):
         return True
 
     def abandon(self, told: Callable[[object], object]) -> None:
-        """Nobody waits any more: `told` is called with the result, where that comes from, or here if it is there; possibly twice."""
+        """Stop waiting. `told` receives the result, immediately or in the settling thread, and may be called twice."""
         self.watcher = lambda: told(self._result)
         if self._done:
             told(self._result)
@@ -211,7 +214,8 @@ class Request(Call):
 
 
 class RequestQueue:
-    """What application threads ask of the node: commands for whoever holds the I/O lock, and requests for the listener's thread.
+    """What application threads ask of the node: commands for whoever holds the I/O lock, and requests for the
+    listener's thread.
 
     Before the listener runs, requests wait; after it has ended, they are settled with an error.
 
@@ -239,7 +243,7 @@ class RequestQueue:
         self.wake()
 
     def leave(self, submission: Submission) -> None:
-        """Give whoever holds the I/O lock something to do; without waking anybody, so the caller has to try the I/O lock next."""
+        """Queue a command without a wakeup. The caller must try the I/O lock next."""
         self._submissions.append(submission)
         if self._closed:
             with self._guard:
@@ -256,12 +260,12 @@ class RequestQueue:
         return not self.expecting and bool(self._submissions)
 
     def look(self) -> None:
-        """In the listener's thread: open the requests if there are commands."""
+        """Handle the queue if it holds commands. Call it in the listener thread."""
         if self._submissions and not self.expecting:
             self._open()
 
     def wake(self) -> None:
-        """Have the listener look."""
+        """Wake the listener to check the queue."""
         if self._signalled:
             return
         self._signalled = True
@@ -280,14 +284,14 @@ class RequestQueue:
             loop.call_soon(handle_requests)
 
     def take_commands(self) -> list[Submission]:
-        """The commands that are there."""
+        """Remove and return the queued commands."""
         taken = []
         while self._submissions:
             taken.append(self._submissions.popleft())
         return taken
 
     def take_requests(self) -> list[Request]:
-        """The requests that are there. What comes later wakes the loop again."""
+        """Remove and return the queued requests. A later request wakes the loop again."""
         self._signalled = False
         taken = []
         while self._requests:

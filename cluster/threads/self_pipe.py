@@ -1,4 +1,4 @@
-"""A line of a process to itself: it wakes a thread that waits for descriptors."""
+"""A self-pipe, which wakes a thread that is polling file descriptors."""
 
 import os
 import socket
@@ -10,7 +10,7 @@ _SIZE: Final = 64
 
 
 class SelfPipe:
-    """Wakes whoever waits until :meth:`fileno` can be read, and hears it then."""
+    """Wakes a thread that waits for :meth:`fileno` to become readable."""
 
     def __init__(self) -> None:
         self._receive = receiver(_SIZE)
@@ -20,26 +20,28 @@ class SelfPipe:
         self._there = there.detach()
 
     def notify(self) -> None:
-        """Wake whoever waits; from any thread, without giving up the interpreter's lock. Nobody hears one that is closed."""
+        """Wake the polling thread, without releasing the GIL. Callable from any thread; no effect after `close`."""
         send(self._there, b"!")
 
     def fileno(self) -> int:
-        """What is waited for."""
+        """The file descriptor to poll."""
         return self._here.fileno()
 
     def hear(self) -> None:
-        """It has rung: that is all."""
+        """Drain pending wakeups."""
         self._receive(self.fileno(), _SIZE)
 
     def descriptors(self) -> list[int]:
-        """Both ends."""
+        """The file descriptors of both ends."""
         return [self._here.fileno(), self._there]
 
     def close(self) -> None:
-        """Nobody waits any more."""
+        """Close the read end."""
         self._here.close()
 
     def __del__(self) -> None:
-        """The other end goes when nobody can ring any more: who is about to must not write into another file of its number."""
+        """The other end goes when nobody can ring any more: who is about to must not write into another file of its
+        number.
+        """
         if hasattr(self, "_there"):
             os.close(self._there)

@@ -1,8 +1,8 @@
-"""recv and send on a socket that does not block, without giving up the interpreter's lock.
+"""``recv`` and ``send`` for non-blocking sockets that do not release the GIL.
 
-Python's own calls give it up, since a socket may block. These two never do, and take microseconds; but who gives up the
-lock has to wait for it again, for a whole switch interval where another thread calculates. The compiled build has them in C
-(``schema/c_calls.c``); else they are found in the C library, and where that cannot be reached, Python's calls do.
+Python's socket methods release the GIL, and regaining it can take a full switch interval if another thread is busy.
+These calls take microseconds. They come from ``schema/c_calls.c`` in the compiled build and from the C library
+otherwise. Python's methods are the fallback.
 """
 
 import ctypes
@@ -52,8 +52,11 @@ def _find() -> tuple[Any, Any, int] | None:
 
 
 def receiver(buffer_bytes: int = _BUFFER_BYTES) -> Receive:
-    """A function that gives what has come, at most so many bytes; b"" at the end of the connection or for an error, None
-    where nothing is there. It has a buffer: one thread at a time may use it."""
+    """Return a function that reads up to a given number of bytes.
+
+    It returns b"" on end of stream or error, and None if no data is available. It owns a buffer, so it is not
+    thread-safe.
+    """
     if c_calls is not None:
         return cast(Receive, c_calls.receive)
     found = _find()

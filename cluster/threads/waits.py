@@ -1,4 +1,4 @@
-"""Calls that wait for other nodes, and that another thread may end."""
+"""Lets one thread cancel another thread's wait for other nodes."""
 
 from collections.abc import Callable
 
@@ -8,7 +8,7 @@ from exdbsql.schema.sqlstate import QUERY_CANCELED
 
 
 class Wait:
-    """By what another thread knows one such call. Belongs to the listener's thread, where the call is carried out."""
+    """A handle for cancelling a blocking call. Its state belongs to the listener thread."""
 
     __slots__ = ("_give_up", "_is_cancelled")
 
@@ -17,7 +17,10 @@ class Wait:
         self._is_cancelled = False
 
     def begins(self, request: Request, give_up: Callable[[], object]) -> bool:
-        """The call is to begin now; `give_up` ends it from then on. False where it was cancelled before: `request` has the error."""
+        """The call is to begin now; `give_up` ends it from then on.
+
+        False where it was cancelled before: `request` has the error.
+        """
         if self._is_cancelled:
             request.settle(cancelled())
             return False
@@ -41,5 +44,5 @@ class Wait:
 
 
 def cancelled() -> OperationalError:
-    """The end of a call for which somebody did not want to wait."""
+    """The error of a cancelled call."""
     return OperationalError("the statement was cancelled", sqlstate=QUERY_CANCELED)

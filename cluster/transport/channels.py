@@ -1,8 +1,8 @@
-"""Which connection a message of the replica takes: the control connection, or lane 0 of the bulk ones (``frames.py``).
+"""Chooses the control connection or bulk connection 0 (frames.py) for each consensus message.
 
-What is large takes the latter, so that heartbeats never wait behind it. But a small Append must not overtake a large one then: the follower
-would refuse it, and the leader send everything again. So Appends keep to the bulk connection until all that took it is acknowledged.
-That is for speed alone; the core is safe whatever order messages come in.
+Large messages use the bulk connection, so they never delay heartbeats. If a small Append overtook a large one, the
+follower would reject it and the leader would resend. Appends therefore stay on the bulk connection until all sent there
+are acknowledged. This affects only speed: the core is safe under any message order.
 """
 
 from typing import Final
@@ -17,7 +17,7 @@ MOST_BEHIND: Final = 1000
 
 
 class ChannelSelector:
-    """See the module."""
+    """Chooses the connection for each outgoing message."""
 
     def __init__(self, leading: Leader) -> None:
         self._leading = leading

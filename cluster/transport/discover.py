@@ -1,6 +1,6 @@
-"""Who is in the cluster at an address? A question from any program, member or not; it blocks, and starts nothing.
+"""Asks the node at an address for its cluster's members. The call blocks and needs no local node.
 
-One connection, one frame each way (DISCOVER, MEMBERS). Whoever answers otherwise is no node of ours, and that is said.
+It sends one DISCOVER frame and expects one MEMBERS frame. Any other reply raises an error.
 """
 
 import socket

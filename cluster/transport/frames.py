@@ -1,29 +1,27 @@
-"""The kinds of frames that nodes exchange, by connection.
+"""The kinds of frames that nodes exchange.
 
-Two nodes keep, in each direction, a *control* connection, and where needed a *bulk* connection: a heartbeat must never
-queue behind a snapshot. Each node mends the connections that it dials, so no rule is needed for two that dial each other at once.
+Two nodes keep a *control* connection in each direction and open *bulk* connections on demand, so a heartbeat never
+queues behind a snapshot. Each node reconnects its own outgoing connections, so simultaneous dialling needs no rule.
 
-The node that dials sends, and the other answers only the handshake and pings. But where control connections are lines (``cluster/threads/polled_connections.py``), both send
-on the one that the lower id has dialled: an answer then takes TCP's acknowledgement along, which would else be a packet of its own. (Not with
-TLS, which asyncio cannot close in one direction: see ``Link.close``.)
+The dialling node sends; the other answers only the handshake and pings. With direct polling
+(cluster/threads/polled_connections.py), both send on the control connection dialled by the lower id, so replies carry
+the TCP acknowledgements. This does not apply to TLS, which asyncio cannot half-close (``Link.close``).
 
-==========  =====================================================================================================
-frame       content after the kind
-==========  =====================================================================================================
-HELLO       see ``handshake.py``; the first frame of every connection
-WELCOME     the acceptor's own hello
-REFUSED     see ``handshake.py``; the connection is closed after it
-PING, PONG  a number; sent where a connection was silent for ``keepAliveTime``. A ping may tell, behind it, for how many ms its sender will be silent
-CONSENSUS   one message of the replica; ``channels.py`` says which go over a bulk connection
-STOP        nothing: the sender's application has called ``stop()``; counts only where there is no quorum
-ASK_APPLIED number of the question, log position: tell when that is applied there
-APPLIED     number of the question
-GIL_CONTENTION    how often the sender waits for its interpreter, in a hundred (``cluster/host/leader_transfer.py``)
-REACH       ids of the nodes that the sender reaches, itself included (``cluster/host/leader_transfer.py``)
-EXCHANGE    see ``cluster/exchange/coordinator.py``
-DISCOVER    nothing; in place of HELLO
-MEMBERS     id of the node that answers, its cluster's id, list of (node id, address, rank); the answer to DISCOVER
-==========  =====================================================================================================
+The content after the kind is:
+
+- HELLO: see handshake.py. It is the first frame of a connection.
+- WELCOME: the acceptor's own hello.
+- REFUSED: see handshake.py. The connection is then closed.
+- PING, PONG: a number. A ping follows ``keepAliveTime`` of silence, and may add for how many ms its sender will pause.
+- CONSENSUS: one message of the replica. channels.py chooses the connection.
+- STOP: nothing. The sender has called ``stop()``; this counts only without a quorum.
+- ASK_APPLIED: a request number and a log position. The receiver replies once it has applied that position.
+- APPLIED: the request number.
+- GIL_CONTENTION: the sender's percentage of delayed samples (cluster/host/leader_transfer.py).
+- REACH: the ids of the nodes that the sender reaches, including itself (same module).
+- EXCHANGE: see cluster/exchange/frames.py.
+- DISCOVER: nothing. It is sent instead of HELLO.
+- MEMBERS: the reply to DISCOVER: node id, cluster id and a list of (node id, address, rank).
 """
 
 from typing import Final
@@ -50,7 +48,10 @@ MAX_BULK: Final = 8
 
 
 def bulk_channel(lane: int, pool: int) -> str:
-    """The bulk connection for a lane, of a pool of so many. What must keep its order uses one lane; lane 0 is snapshots'."""
+    """The bulk connection for a lane, of a pool of so many.
+
+    What must keep its order uses one lane; lane 0 is snapshots'.
+    """
     number = lane % pool
     return f"{BULK}{number}" if number else BULK
 

@@ -1,30 +1,25 @@
-"""The handshake: what a node says of itself, and who is not let in. Pure functions; the transport sends the results.
+"""The connection handshake and its admission checks, as pure functions. The transport sends the results.
 
-A connection begins with a HELLO of the one that dials; the other judges it, and answers WELCOME with its own hello, or
-REFUSED with a reason, and closes. The reasons, in the order in which they are looked for:
+The dialling node sends HELLO. The acceptor replies WELCOME with its own hello, or REFUSED with a reason and closes. The
+reasons are checked in this order:
 
-========== ======== =========================================================================================
-reason     fatal    when
-========== ======== =========================================================================================
-protocol   yes      another protocol version; nothing after the version is read, for it may mean something else
-self       no       a node dialled its own address under another name
-cluster    yes      the hello names another cluster's id, and neither came after the other (core/lineage.py)
-duplicate  yes      the node id is taken by a process that is alive (the transport finds that out by a ping)
-address    no       it looks for another node, and has found this one already (the transport knows): a member that is gone was at this address
-mode       yes      the nodes' modes differ
-dictionary yes      the dictionaries differ; told line by line
-protocol   yes      the node does not support the feature level that the cluster has activated (features.py)
-stopping   no       this node is about to leave
-connection no       no frame says this one: the node that dialled finds that the other one refuses TLS, or speaks something else
-========== ======== =========================================================================================
+- protocol (fatal): the protocol versions differ. Nothing after the version is read.
+- self: the node dialled its own address under another name.
+- cluster (fatal): the cluster ids differ, and neither cluster succeeded the other (cluster/core/lineage.py).
+- duplicate (fatal): a live process has the node id. The transport verifies this with a ping.
+- address: the dialler is already connected to this node and is looking for a member that formerly had this address.
+- mode (fatal): the nodes' modes differ.
+- dictionary (fatal): the dictionaries differ. The refusal lists the differences.
+- protocol (fatal): the node does not support the cluster's active feature level (cluster/features.py).
+- stopping: this node is about to leave.
+- connection: never sent. The dialler found that the peer refuses TLS or uses another protocol.
 
-*Fatal* ends the start of the node that was refused, but only if the refusing one is running in a cluster: of two nodes
-that both wait to found one, neither is right, so both go on waiting and say what they wait for. A duplicate that is in no cluster is
-told to go by everybody; a member only by nodes that run in its cluster, not by somebody who has the wrong id or addresses.
+A fatal refusal stops the refused node only if the refusing node runs in a cluster. Two nodes that both wait for
+bootstrap keep waiting and report the reason. Any node can stop a duplicate that is in no cluster. Only nodes of the
+same cluster can stop a member as a duplicate, so a misconfigured node cannot.
 
-Dictionaries are compared by the texts that nodes opened with, or by what has become of them: replicated DDL may have
-moved the cluster on from the schema file that a returning node opens with. Each node therefore carries the digests of
-the texts that its cluster started from, and a hello passes if its text is one of those or equals the current dictionary.
+Replicated DDL may have changed the schema since a returning node's schema file was written. Each node therefore keeps
+digests of the dictionaries that its cluster started from. A hello must match one of them or the current dictionary.
 """
 
 from collections.abc import Callable, Collection
@@ -62,7 +57,7 @@ ANOTHER_CLUSTER: Final = (
 
 @dataclass(frozen=True, slots=True)
 class Hello:
-    """What a node says of itself.
+    """A node's description of itself.
 
     Attributes:
         cluster_id: its cluster's random id, or 0 while it is in none.
@@ -158,7 +153,7 @@ class Refusal:
 
 
 def check_size(dictionary: str) -> None:
-    """Refuse a dictionary that no hello can carry: its node would be heard of by nobody.
+    """Reject a dictionary that is too large for a hello.
 
     Raises:
         InvalidParameterError: it is too long.
@@ -256,7 +251,7 @@ def refuse_level(hello: Hello, own: Hello, active_level: int) -> Refusal | None:
 def judge(
     hello: Hello, own: Hello, accepted: Collection[str], difference: Callable[[str, Sides], list[str]]
 ) -> Refusal | None:
-    """Whether this node lets the other one in, by everything but the duplicate id of a third node.
+    """Return the refusal for a peer, or None. The transport checks for duplicates of a third node's id.
 
     Args:
         hello: what the other said.
@@ -297,8 +292,8 @@ def _may_go_over(hello: Hello, own: Hello) -> bool:
 def refuse_duplicate(hello: Hello, addr: str, own: Hello) -> Refusal:
     """The refusal of a node whose id is taken by the process at `addr`.
 
-    Fatal for a member of a cluster only where this node runs in the same one: else it may be the process at `addr` that is wrong,
-    or this node, which was given another's id, or addresses of two clusters.
+    Fatal for a member of a cluster only where this node runs in the same one: else it may be the process at `addr` that
+    is wrong, or this node, which was given another's id, or addresses of two clusters.
     """
     message = f"node id {hello.node_id} is taken by the node at {addr}"
     fatal = not hello.cluster_id or (own.running and own.cluster_id == hello.cluster_id)

@@ -1,11 +1,11 @@
-"""One TCP connection between two nodes: frames in both directions, keep-alive, and the bytes counted.
+"""One connection between two nodes, with framing, keep-alive and byte counters.
 
-A link is an ``asyncio.Protocol``; it knows nothing of nodes. Its owner gets each frame in order and the end, once.
-Frames that are sent within one turn of the event loop leave in one system call. Garbage closes the link and nothing
-else. Silence is the owner's matter: a link only remembers when it last heard something.
+A link is an ``asyncio.Protocol``. Its owner receives the frames in order and one notification of the close. Frames sent
+in one turn of the event loop share a system call. Invalid data closes only this link. The link records when it last
+received data, and the owner decides on timeouts.
 
-Pings carry a number and pongs return it, so that an answer can be told from one that was on its way before. A node that is about to do something
-long says so in a ping: it is silent then, and not dead.
+A pong echoes its ping's number, which distinguishes it from older pongs. A node announces a long pause in a ping, so
+that its peer does not consider it dead.
 """
 
 import asyncio
@@ -76,17 +76,17 @@ class Turn:
         self._waiting: list[Link] = []
 
     def hold(self) -> None:
-        """From now on nothing leaves until `flush` or `let_go`."""
+        """Buffer all output until `flush` or `let_go`."""
         self._held = True
 
     def flush(self) -> None:
-        """Everything that was held leaves."""
+        """Send the buffered output."""
         waiting, self._waiting = self._waiting, []
         for link in waiting:
             link.flush()
 
     def let_go(self) -> None:
-        """Everything that was held leaves; nothing is held any more."""
+        """Send the buffered output and stop buffering."""
         self._held = False
         if self._waiting:
             self.flush()
@@ -100,7 +100,7 @@ class Turn:
 
 
 class LinkOwner(Protocol):
-    """Who gets what a link hears. All calls come from the event loop's thread."""
+    """Receives a link's frames and state changes, in the event loop's thread."""
 
     def link_opened(self, link: "Link") -> None:
         """The connection is there; nothing was heard yet."""
@@ -179,8 +179,10 @@ class Link(asyncio.Protocol):
         return self._transport.get_write_buffer_size() + sum(map(len, self._backlog))
 
     def has_drained(self) -> bool:
-        """Whether the peer has taken something of what waited since this was last asked: a sign of life, for pings and
-        their answers queue behind what waits."""
+        """Whether the peer has read queued data since the last call.
+
+        This shows that it is alive while pings are stuck in the queue.
+        """
         before, self._unsent_before = self._unsent_before, self.unsent_bytes
         return self._unsent_before < before
 
@@ -196,7 +198,7 @@ class Link(asyncio.Protocol):
         return str(peer[0]) if isinstance(peer, tuple) else self.peer_name
 
     def round_trip_s(self) -> float:
-        """The shortest time that the network was seen to take there and back, in s; 0 where the system does not tell."""
+        """The minimum observed round-trip time in seconds, or 0 if the system does not report it."""
         return 0.0 if self._transport is None else _round_trip_s(self._transport.get_extra_info("socket"))
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -213,11 +215,11 @@ class Link(asyncio.Protocol):
                 sock.setsockopt(socket.SOL_SOCKET, option, size)
 
     def enable_direct_polling(self, io_lock: IoLock) -> None:
-        """The handshake is over: what is sent by a thread that drives the node goes to asyncio in the listener's thread."""
+        """After the handshake, route the output of inline commits to asyncio in the listener thread."""
         self._io_lock = io_lock
 
     def poll_directly(self, io_lock: IoLock, polled: PolledConnections) -> None:
-        """The handshake is over, and the connection is plain: whoever holds the I/O lock reads and writes it (``cluster/threads/polled_connections.py``)."""
+        """After the handshake, let the holder of the I/O lock read and write this unencrypted connection directly."""
         assert self._transport is not None
         self._io_lock, self._polled = io_lock, polled
         self._descriptor = self._transport.get_extra_info("socket").fileno()
@@ -225,7 +227,7 @@ class Link(asyncio.Protocol):
         polled.add(self._descriptor, self)
 
     def hear(self) -> None:
-        """Something has come, or the end."""
+        """Read the available data or the end of the stream."""
         if not self.is_open:
             return
         assert self._polled is not None
@@ -302,11 +304,10 @@ class Link(asyncio.Protocol):
         self.close()
 
     def close(self) -> None:
-        """Close once everything that was sent has left. What comes meanwhile is not heard: a polled connection would have it reported over
-        and over.
+        """Close after all output is sent. Reading stops now, or polling would report incoming data repeatedly.
 
-        The other end may be sending on a polled connection. A socket that is closed answers that by a reset, and drops what it has not delivered
-        (RFC 9112, 9.6): so only this direction ends at first, and asyncio reads on.
+        The other end may be sending on a polled connection. A socket that is closed answers that by a reset, and drops
+        what it has not delivered (RFC 9112, 9.6): so only this direction ends at first, and asyncio reads on.
         """
         self.flush()
         self._is_clear = False
@@ -328,7 +329,7 @@ class Link(asyncio.Protocol):
         return self._pings
 
     def announce_silence(self, silence_ms: int) -> None:
-        """Say, at once, that nothing may come from here for so long."""
+        """Tell the peer immediately that this node may pause for the given time."""
         self._pings += 1
         self.send([PING, self._pings, silence_ms])
         self.flush()
@@ -411,5 +412,5 @@ class BufferedLink(Link, asyncio.BufferedProtocol):
         return self.buffer
 
     def buffer_updated(self, nbytes: int) -> None:
-        """So much was read."""
+        """Process the bytes that asyncio has read."""
         self.data_received(bytes(memoryview(self.buffer)[:nbytes]))

@@ -1,14 +1,14 @@
-"""This process as one of an MPI job: the one place that imports mpi4py and calls MPI.
+"""This process's membership in an MPI job. No other module imports mpi4py or calls MPI.
 
-**Threads.** mpi4py asks MPI for its highest thread level, and MPI says what it gives. Here all calls but the first few come from the
-listener's thread: a committing thread hands its commit over, as with TLS. So ``MPI_THREAD_SERIALIZED`` is enough where the
-application makes no MPI calls of its own while the node listens, and ``MPI_THREAD_MULTIPLE`` where it does. With less only the thread that
-initialised MPI may call it, so ``listen()`` has to run there. No call waits: what MPI has not done yet is asked for again.
+**Threads.** mpi4py requests the highest thread level. After setup, only the listener calls MPI; there are no inline
+commits. ``MPI_THREAD_SERIALIZED`` suffices unless the application also calls MPI while the node listens, which requires
+``MPI_THREAD_MULTIPLE``. At lower levels, ``listen()`` must run in the thread that initialised MPI. All calls are
+non-blocking.
 
-**Messages** go over ``COMM_WORLD`` under one tag. A communicator of our own would take all processes of the job at one moment, and nodes
-start when they like. An application that uses ``COMM_WORLD`` too names its tags, or duplicates it.
+**Messages** use one tag on ``COMM_WORLD``. Creating a communicator is a collective operation, but nodes start
+independently. An application that also uses ``COMM_WORLD`` must use explicit tags or duplicate it.
 
-**The end.** mpi4py ends MPI when the interpreter exits, and a call after that aborts the process; so at exit the calls end first.
+**Exit.** mpi4py finalizes MPI at interpreter exit, and a later call aborts the process. This module stops first.
 """
 
 import atexit
@@ -45,7 +45,7 @@ class Arrival(NamedTuple):
 
 
 class MpiJob:
-    """See the module.
+    """Non-blocking access to the MPI job.
 
     Attributes:
         rank: of this process.
@@ -80,7 +80,7 @@ class MpiJob:
     # ---- one node at a time ----
 
     def take(self, farewell: Callable[[], None]) -> None:
-        """The calling thread makes the calls until `give_back`; `farewell` is called when the interpreter exits.
+        """Reserve MPI for the calling thread until `give_back`. `farewell` is called at interpreter exit.
 
         Raises:
             ClusterError: another node of this process does; MPI does not let this thread.
@@ -101,14 +101,17 @@ class MpiJob:
         self._farewell = farewell
 
     def give_back(self) -> None:
-        """No calls until somebody takes it again."""
+        """Release the reservation made by `take`."""
         self._in_use.release()
 
     # ---- messages ----
 
     def send(self, rank: int, data: bytes, until_taken: bool = False) -> Any:
-        """Begin to send; a request for `is_over`, to be kept until then: until it has left, or with `until_taken` until the other process has
-        taken it in. Raises ConnectionError."""
+        """Begin to send; a request for `is_over`, to be kept until then: until it has left, or with `until_taken` until
+        the other process has taken it in.
+
+        Raises ConnectionError.
+        """
         with self._guard:
             try:
                 begin = self._world.Issend if until_taken else self._world.Isend
@@ -117,7 +120,7 @@ class MpiJob:
                 raise ConnectionError(f"MPI cannot send to rank {rank}: {error}") from error
 
     def is_over(self, request: Any) -> bool:
-        """Whether that is done. Raises ConnectionError."""
+        """Whether a request has completed. Raises ConnectionError."""
         with self._guard:
             try:
                 return bool(request.Test())
@@ -127,8 +130,8 @@ class MpiJob:
     def next_arrival(self, fetches: int = 1) -> Arrival | None:
         """The next message that is there, from anybody; those of one sender in order. Raises ConnectionError.
 
-        MPICH looks among the messages that it has, and then fetches others, which are seen by the next call. So it is asked once more than
-        `fetches` says.
+        MPICH looks among the messages that it has, and then fetches others, which are seen by the next call. So it is
+        asked once more than `fetches` says.
         """
         mpi = self._mpi
         with self._guard:
@@ -148,7 +151,10 @@ class MpiJob:
                 raise ConnectionError(f"MPI cannot receive: {error}") from error
 
     def next_message(self, deadline: float) -> Arrival | None:
-        """The next message that is there, as a whole; None where that is not so by `time.monotonic()`. Raises ConnectionError."""
+        """The next message that is there, as a whole; None where that is not so by `time.monotonic()`.
+
+        Raises ConnectionError.
+        """
         arrival = self.next_arrival()
         while arrival is not None and arrival.request is not None and not self.is_over(arrival.request):
             if time.monotonic() > deadline:
@@ -157,7 +163,10 @@ class MpiJob:
         return arrival
 
     def _end(self) -> None:
-        """The interpreter exits, perhaps beside a listener that nobody has stopped: it gets past the guard no more. The others are told."""
+        """The interpreter exits, perhaps beside a listener that nobody has stopped: it gets past the guard no more.
+
+        The others are told.
+        """
         if os.getpid() != self._process:
             return
         self._guard.acquire()
@@ -173,7 +182,7 @@ def this_job() -> MpiJob:
 
 
 def settled(params: ClusterParams) -> ClusterParams:
-    """Parameters over MPI, held against the job; without `nodes` all its processes are, with rank 1 in the quorum.
+    """Validate the parameters against the MPI job. Without `nodes`, every process is a member with quorum rank 1.
 
     Raises:
         InvalidParameterError: `nodeId` is not this process's rank; `nodes` names more processes than there are.

@@ -1,13 +1,11 @@
-"""MPI as a network of the transport: who listens, who is dialled, and when to look for messages.
+"""Implements the transport's network interface over MPI, using mpi_stream.py and mpi_job.py.
 
-The streams, and the messages that they are made of, are in ``mpi_stream.py``; who may call MPI when, in ``mpi_job.py``.
+MPI offers no pollable descriptor, and its blocking calls spin. Messages are detected as follows:
 
-**Waiting.** MPI has nothing that a thread could sleep on together with other things, and its own waiting calls burn a processor. So:
-
-1. Processes of one machine ring (``process_wakeup.py``) behind each message; who is rung looks, and takes in what there is.
-2. Others cannot. While there are connections with such, the loop looks by itself: after a silence of t again after t/:data:`EAGERNESS`, in no
-   less than :data:`SHORTEST_S` and no more than :data:`LONGEST_S`. An answer is noticed at most that part later than it came.
-3. In any case it looks every :data:`REST_S`, and every :data:`LONGEST_S` while something is under way.
+1. A sender on the same machine wakes the receiver after each message (process_wakeup.py).
+2. While connections to other machines exist, the loop polls. After an idle time t it waits t/:data:`EAGERNESS`, bounded
+   by :data:`SHORTEST_S` and :data:`LONGEST_S`. This limits the added latency to that fraction.
+3. The loop always polls every :data:`REST_S`, and every :data:`LONGEST_S` while a message is in flight.
 """
 
 import asyncio
@@ -45,7 +43,7 @@ Make = Callable[[], Any]
 
 
 class MpiNetwork:
-    """See the module; ``network.py`` says what the methods of the first part are for.
+    """The ``network.Network`` implementation for MPI.
 
     Attributes:
         under_way: by rank, how many DATA messages it has not taken in yet.
@@ -54,7 +52,9 @@ class MpiNetwork:
     supports_direct_polling: Final = False
 
     def __init__(self, job: MpiJob, turn_bytes: int = 0) -> None:
-        """Made in the running loop, for one node's incarnation in its cluster. `turn_bytes`: in place of :data:`TURN_BYTES`.
+        """Made in the running loop, for one node's incarnation in its cluster.
+
+        `turn_bytes`: in place of :data:`TURN_BYTES`.
 
         Raises:
             ClusterError: another node of this process does the same; MPI does not let this thread.
@@ -118,7 +118,7 @@ class MpiNetwork:
         return ""
 
     async def finish(self) -> None:
-        """Wait a moment for the other ends, so that nothing lies about when the process goes, or listens again."""
+        """Wait briefly for peers to close their streams, so that no messages remain in flight."""
         deadline = self.loop.time() + PARTING_S
         while self._streams and self.loop.time() < deadline:
             await asyncio.sleep(SHORTEST_S)
@@ -127,8 +127,11 @@ class MpiNetwork:
         self.job.give_back()
 
     def _say_farewell(self) -> None:
-        """The process exits; in another thread than the listener's, which is held up if it still runs. The others are told, as the operating
-        system does for connections of TCP, and answer: so nothing of theirs comes that nobody takes in. Raises ConnectionError."""
+        """The process exits; in another thread than the listener's, which is held up if it still runs.
+
+        The others are told, as the operating system does for connections of TCP, and answer: so nothing of theirs comes
+        that nobody takes in. Raises ConnectionError.
+        """
         deadline = time.monotonic() + PARTING_S
         open_ends = {place for place, stream in self._streams.items() if stream.is_met}
         told = {rank for rank, _ in self._streams}
@@ -157,7 +160,7 @@ class MpiNetwork:
         return self.under_way[rank] < self._room
 
     def has_sent(self, rank: int) -> None:
-        """A message is on its way there."""
+        """Note that a message to a peer is in flight."""
         now, soon = self.loop.time(), LONGEST_S
         if not self._wakeup.notify(rank) and rank in self._far:
             self._active_at, soon = now, SHORTEST_S
@@ -165,7 +168,7 @@ class MpiNetwork:
             self._look_within(soon)
 
     def had_turn(self, stream: MpiStream) -> None:
-        """It has sent what it could."""
+        """Note that a stream has sent all that it currently can."""
         self._busy.pop(stream, None)
         if stream.is_busy:
             self._busy[stream] = None  # behind those that may have waited for room
@@ -175,7 +178,7 @@ class MpiNetwork:
                 self._far.discard(stream.rank)
 
     def has_ended(self, stream: MpiStream, error: ConnectionError | None) -> None:
-        """It carries nothing more: whoever still waits for the other end hears of it."""
+        """Note that a stream has ended, and notify any caller that waits for its peer."""
         _, answer = self._dialled.pop(stream, (None, None))
         if answer is not None and not answer.done():
             answer.set_exception(error or ConnectionResetError(f"rank {stream.rank} is no longer listening"))

@@ -1,18 +1,15 @@
-"""One stream of bytes between two processes of an MPI job, made of messages.
+"""A byte stream between two processes of an MPI job.
 
-MPI knows messages between processes that are all there from the beginning, and no connections that begin and end. So each message has a
-kind, and the number of its stream, which who dials makes up:
+MPI has no connections, so each message carries a kind and a stream number chosen by the dialling node:
 
-======== ==================================================================================================
-OPEN     a node dials; that lies there until the other one listens
-ACCEPTED the other one listens
-DATA     bytes, at most :data:`PIECE_BYTES`
-END      the sender has nothing more to say, and hears nothing more; answered by END
-GONE     the sender's process exits: the end of all its streams, answered as such, and there will be no more
-======== ==================================================================================================
+- OPEN: requests a stream. It stays queued until the receiver listens.
+- ACCEPTED: the receiver is listening.
+- DATA: at most :data:`PIECE_BYTES` bytes.
+- END: the sender stops sending and receiving. The reply is END.
+- GONE: the sender's process is exiting. It counts, and is answered, as END on all its streams; no new ones follow.
 
-MPI keeps the order of what one process sends another. A stream is forgotten when both ends have said END, so that nothing of it is under
-way any more when a process goes. What a closed stream still hears is dropped, as the operating system does for TCP.
+MPI preserves message order between two processes. A stream is released after both ends have sent END, so nothing is in
+flight when a process exits. Data for a closed stream is dropped.
 """
 
 import asyncio
@@ -58,15 +55,15 @@ class StreamOwner(Protocol):
         ...
 
     def has_sent(self, rank: int) -> None:
-        """A message is on its way there."""
+        """Note that a message to a peer is in flight."""
         ...
 
     def had_turn(self, stream: "MpiStream") -> None:
-        """It has sent what it could."""
+        """Note that a stream has sent all that it currently can."""
         ...
 
     def has_ended(self, stream: "MpiStream", error: ConnectionError | None) -> None:
-        """It carries nothing more."""
+        """Note that a stream has ended."""
         ...
 
 
@@ -133,11 +130,11 @@ class MpiStream(asyncio.Transport):
 
     @property
     def is_over(self) -> bool:
-        """Whether nothing more can come of it: both ends have said so, or nobody was ever at the other one."""
+        """Whether the stream is finished: both ends have sent END, or it never had a peer."""
         return self._has_said_end and not self._under_way and (self._has_heard_end or not self.is_met)
 
     def push(self) -> None:
-        """Give MPI what it may have by now, and the end behind everything else."""
+        """Send as much queued data as flow control allows, and any pending END after it."""
         self.look_at_sent()
         while self._unsent and self._owner.has_room(self.rank):
             data = self._next_piece()
@@ -190,13 +187,13 @@ class MpiStream(asyncio.Transport):
     # ---- hearing ----
 
     def meet(self, protocol: asyncio.Protocol) -> None:
-        """Somebody is at the other end."""
+        """Record that the peer has answered."""
         self.is_met = True
         self._protocol = protocol
         protocol.connection_made(self)
 
     def hear(self, data: bytes) -> None:
-        """Something has come."""
+        """Handle received data."""
         if self._protocol is None or self._is_closing:
             return
         try:
@@ -206,7 +203,7 @@ class MpiStream(asyncio.Transport):
             self.abort()
 
     def hear_end(self) -> None:
-        """The other end hears nothing more, and nothing more comes from it."""
+        """Handle the peer's END."""
         self._has_heard_end = True
         self.abort()
 

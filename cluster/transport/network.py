@@ -1,7 +1,7 @@
-"""What the transport asks of a network: streams of bytes between nodes, in order, whose end is told.
+"""The network interface that the transport needs: ordered byte streams that report their close.
 
-Handshake, frames, keep-alive and the choice of connections are the transport's, and the same over every network. There are two:
-``sockets.py`` (TCP, Unix sockets, TLS) and ``mpi_network.py``. The simulator of the tests drives the core without any.
+sockets.py (TCP, Unix sockets, TLS) and mpi_network.py implement it. Handshake, framing, keep-alive and channel
+selection are the same over both. The simulator drives the core without a network.
 """
 
 import asyncio
@@ -10,10 +10,10 @@ from typing import Any, Protocol
 
 
 class Acceptor(Protocol):
-    """Where a node takes connections."""
+    """A listening endpoint."""
 
     def close(self) -> None:
-        """Take no more."""
+        """Stop accepting connections."""
         ...
 
 
@@ -22,7 +22,9 @@ class Network(Protocol):
 
     @property
     def supports_direct_polling(self) -> bool:
-        """Whether connections are plain sockets, which a committing thread may read and write (``cluster/threads/polled_connections.py``)."""
+        """Whether connections are plain sockets, which a committing thread may read and write
+        (``cluster/threads/polled_connections.py``).
+        """
         ...
 
     async def listen(self, make: Callable[[], asyncio.Protocol], addr: str) -> Acceptor:
@@ -42,5 +44,5 @@ class Network(Protocol):
         ...
 
     async def finish(self) -> None:
-        """All connections are closed, and nothing else will be asked."""
+        """Release the network after all connections are closed."""
         ...

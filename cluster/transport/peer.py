@@ -1,4 +1,4 @@
-"""One other node, as the transport sees it: its connections in both directions, and what waits for them."""
+"""The transport's state for one peer: its connections in both directions and the frames queued for them."""
 
 import asyncio
 

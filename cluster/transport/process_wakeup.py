@@ -1,7 +1,7 @@
-"""Wakes another process of the same machine that is about to be sent something, where the message itself wakes nobody (MPI).
+"""Wakes another process on the same machine, because an MPI message does not wake its receiver.
 
-Each process has a datagram socket with a name that nobody else has made up, in Linux's abstract namespace: there is no file, and it goes with
-the process. On another machine, or in a container with a network of its own, nobody has the name, and who looks there has to look often.
+Each process binds a uniquely named datagram socket in Linux's abstract namespace, which leaves no file behind. The name
+is unreachable from other machines and network namespaces, so those peers must poll.
 """
 
 import asyncio
@@ -17,10 +17,10 @@ _SIZE: Final = 8
 
 
 class ProcessWakeup:
-    """This process's bell, and the buttons of others.
+    """This process's wakeup socket and the addresses of its peers' sockets.
 
     Attributes:
-        name: what others need to ring it; empty where there is none.
+        name: what others need to wake it; empty where there is none.
     """
 
     def __init__(self, heard: Callable[[], None]) -> None:
@@ -44,7 +44,7 @@ class ProcessWakeup:
         self._heard()
 
     def learn(self, rank: int, name: bytes) -> bool:
-        """The name of a process's wakeup socket. Whether it is on this machine, so that either can wake the other."""
+        """Record a process's socket name, and return whether it is reachable on this machine."""
         if rank in self._buttons:
             self._buttons.pop(rank).close()
         if not name or self._wakeup is None:
@@ -59,12 +59,12 @@ class ProcessWakeup:
         return True
 
     def notify(self, rank: int) -> bool:
-        """Wake a process; False where that cannot be. One that has not heard the last few times needs no more of it."""
+        """Wake a process, or return False if that is impossible. A process with pending wakeups needs no more."""
         button = self._buttons.get(rank)
         return button is not None and send(button.fileno(), b"!") is not None
 
     def close(self) -> None:
-        """No more of it."""
+        """Close the wakeup socket."""
         if self._wakeup is not None:
             self._loop.remove_reader(self._wakeup)
             self._wakeup.close()

@@ -1,13 +1,12 @@
-"""How a node listens and dials: TCP or Unix sockets (``socketDomain``), with or without TLS (``ssl_params``).
+"""Listens and connects over TCP or Unix sockets (``socketDomain``), with optional TLS (``ssl_params``).
 
-With ``socketDomain="local"`` an address is the path of a Unix socket; a file that a dead process left is removed, one
-that a living process listens on is not.
+With ``socketDomain="local"``, an address is a socket path. A stale socket file is removed; one in use is not.
 
-TLS is one context for both directions, made of the same parameters on every node. Certificates are checked against
-``ca_file`` and ``ca_path``; names in them are not, because nodes are known by addresses. ``verify_mode`` is OpenSSL's:
-1 check the other side's certificate, 2 (with 1) refuse a dialling node that has none. Where it is not given, it is 3 if
-there are certificates to check against, else 0. Python's ssl has no call for ``max_cert_list`` and ``verify_depth``, so
-these are looked at when the handshake is over, before a byte of the peer is read.
+Both directions use the same TLS parameters, on every node. Certificates are verified against ``ca_file`` and
+``ca_path``. Host names are not verified, because nodes are identified by address. ``verify_mode`` has OpenSSL's bits: 1
+verifies the peer's certificate, and 2 (with 1) requires one from a dialling node. The default is 3 if CA certificates
+are given, otherwise 0. Python's ssl cannot set ``max_cert_list`` or ``verify_depth``, so these are checked after the
+TLS handshake, before any data is read.
 """
 
 import asyncio
@@ -32,7 +31,7 @@ def is_path(addr: str) -> bool:
 
 
 class Sockets:
-    """What the parameters say of sockets.
+    """The ``network.Network`` implementation for TCP and Unix sockets.
 
     Raises:
         InvalidParameterError: TLS material that cannot be used; names the parameter.
@@ -51,7 +50,7 @@ class Sockets:
 
     @property
     def supports_direct_polling(self) -> bool:
-        """Not with TLS, of which asyncio has the state."""
+        """False with TLS, because asyncio holds the TLS state."""
         return self._ssl is None
 
     async def listen(self, make: Callable[[], asyncio.Protocol], addr: str) -> asyncio.Server:
@@ -107,7 +106,7 @@ def _names_a_host(addr: str) -> bool:
 
 
 def remove_socket(addr: str) -> None:
-    """A listener at this address has ended: a Unix socket's file is in the way of the next one."""
+    """Remove the file of a closed Unix socket, so that the address can be reused."""
     if is_path(addr):
         try:
             os.unlink(addr)

@@ -1,19 +1,19 @@
-"""The TCP transport: one listening socket, and connections to every node whose address is known.
+"""The transport: one listening socket, and connections to every node with a known address.
 
-It runs inside the event loop of the thread that called ``listen()`` and starts no thread. What it promises its owner:
+It runs in the listener's event loop and starts no threads. It guarantees:
 
-1. A peer is *up* while a control connection of each direction has passed the handshake, both with the same incarnation
-   of the peer; `peer_up` and `peer_down` alternate.
-2. Frames of one channel arrive in the order in which they were sent, or the channel breaks and that is told.
-3. A closed connection is noticed at once; one that was silent for ``keepAliveTime * keepAliveProbes`` is closed. Time
-   during which this process itself was held up is not held against the peers, nor is a silence that they have announced.
-4. Lost connections are tried again every ``connectInterval``, for as long as the peer is to be connected to.
-5. A node id that is taken by a living process is refused to another one; whether it lives is asked, by a ping. A
-   process that was killed has closed its connections, so its successor is let in at once.
-6. Whatever a stranger sends closes the stranger's connection, and does nothing else.
+1. A peer is *up* while control connections in both directions have completed the handshake with the same incarnation.
+   `peer_up` and `peer_down` alternate.
+2. Frames of one channel arrive in order, or the channel's failure is reported.
+3. A closed connection is detected immediately. A connection that is silent for ``keepAliveTime * keepAliveProbes`` is
+   closed. Stalls of this process and pauses announced by the peer do not count as silence.
+4. Lost connections to wanted peers are retried every ``connectInterval``.
+5. A node id is refused while another process with that id answers a ping. A killed process has closed its connections,
+   so its successor is admitted immediately.
+6. Data from an unknown client only closes that client's connection.
 
-Bulk connections are opened when first needed, up to `pool` of them; frames for them wait until they are there. Each frame
-has a lane, and frames of one lane keep their order.
+Up to `pool` bulk connections are opened on demand, and frames are queued until then. A frame's `lane` selects its bulk
+connection, so frames with the same lane stay in order.
 """
 
 import asyncio
@@ -70,14 +70,14 @@ POLL_S: Final = 0.02
 
 
 class AdmissionPolicy(Protocol):
-    """Who says what a node is, and which others are let in. All calls come from the event loop's thread."""
+    """Describes this node and decides which peers to admit. Called in the event loop's thread."""
 
     def own_hello(self, channel: str) -> Hello:
-        """What this node says of itself now."""
+        """Return this node's current hello."""
         ...
 
     def judge(self, hello: Hello) -> Refusal | None:
-        """Whether a peer is let in."""
+        """Return the refusal for a peer, or None to admit it."""
         ...
 
     def admitted(self, hello: Hello) -> None:
@@ -90,14 +90,14 @@ class AdmissionPolicy(Protocol):
 
 
 class TransportOwner(Protocol):
-    """Who uses a transport. All calls come from the event loop's thread."""
+    """Receives a transport's frames and peer events, in the event loop's thread."""
 
     def peer_up(self, node_id: int, incarnation: int) -> None:
-        """Frames to and from this node go through now."""
+        """Handle a newly connected peer."""
         ...
 
     def peer_down(self, node_id: int) -> None:
-        """They no longer do."""
+        """Handle a disconnected peer."""
         ...
 
     def bulk_down(self, node_id: int) -> None:
@@ -109,12 +109,12 @@ class TransportOwner(Protocol):
         ...
 
     def members_frame(self) -> Frame:
-        """The answer to those who ask from outside: a MEMBERS frame."""
+        """The MEMBERS frame that answers a discovery request."""
         ...
 
 
 class TcpTransport:
-    """See the module. Made and used inside a running event loop.
+    """One node's connections to its peers. Created and used in a running event loop.
 
     Attributes:
         traffic: bytes sent and received on all connections.
@@ -136,7 +136,10 @@ class TcpTransport:
         direct_polling: tuple[IoLock, PolledConnections] | None = None,
         network: Network | None = None,
     ) -> None:
-        """`direct_polling`: by whom control connections are read and written; by asyncio where not given. `network`: sockets by default."""
+        """`direct_polling`: by whom control connections are read and written; by asyncio where not given.
+
+        `network`: sockets by default.
+        """
         self.node_id = node_id
         self.addr = addr
         self.parameters = parameters
@@ -208,8 +211,9 @@ class TcpTransport:
         self._keep_dialling(peer, CONTROL)
 
     def _part_from(self, peer: Peer) -> None:
-        """Close the connections with a node of another cluster, which was let in while this node was in none: in this one somebody
-        else has its id."""
+        """Close the connections with a node of another cluster, which was let in while this node was in none: in this
+        one somebody else has its id.
+        """
         cluster_id = self._acceptor.own_hello(CONTROL).cluster_id
         if not cluster_id or peer.cluster_id in (0, cluster_id):
             return
@@ -220,7 +224,7 @@ class TcpTransport:
                 link.abort()
 
     def forget(self, node_id: int) -> None:
-        """No longer connect to this node by ourselves; connections that are there stay until they end, and it is dialled back until then."""
+        """Stop connecting to this node. Existing connections stay open, and the node is dialled back until they end."""
         peer = self._peers.get(node_id)
         if peer is not None:
             peer.wanted = False
@@ -237,22 +241,23 @@ class TcpTransport:
         return sorted(peer.node_id for peer in list(self._peers.values()) if peer.up)
 
     def silences(self) -> dict[int, float]:
-        """Nodes that are up, and have left a ping unanswered for longer than the next one was due; for how long nothing has come, in s."""
+        """The seconds of silence of each connected node whose pong is overdue."""
         now, longest = self._loop.time(), 2 * self.parameters.keepAliveTime / 1000
         links = {peer.node_id: self._control_link(peer) for peer in self._peers.values() if peer.up}
         silences = {node_id: now - link.last_heard for node_id, link in links.items() if link is not None}
         return {node_id: silent for node_id, silent in silences.items() if silent > max(longest, SHORTEST_SILENCE_S)}
 
     def round_trip_s(self) -> float:
-        """How far the nearest node is: what the network takes there and back, in s; 0 where nobody is there, or nothing is known."""
+        """The round-trip time to the nearest peer in seconds, or 0 if unknown."""
         links = [self._control_link(peer) for peer in self._peers.values() if peer.up]
         return min((link.round_trip_s() for link in links if link is not None), default=0.0)
 
     def send(self, node_id: int, frame: list[Any], lane: int | None = None, may_drop: bool = False) -> bool:
         """Send a frame; False if the node is not up, and the frame is dropped.
 
-        Without a lane it goes over the control connection; a large one goes over a bulk connection all the same. One that may be dropped (its sender says it
-        again) is, while more than `send_buffer` bytes wait for the peer: repeating must not make a slow peer slower.
+        Without a lane it goes over the control connection; a large one goes over a bulk connection all the same. One
+        that may be dropped (its sender says it again) is, while more than `send_buffer` bytes wait for the peer:
+        repeating must not make a slow peer slower.
         """
         peer = self._peers.get(node_id)
         if peer is None or not peer.up:
@@ -260,7 +265,7 @@ class TcpTransport:
         return self.send_packed(node_id, self.pack(frame), lane, may_drop)
 
     def announce_silence(self, silence_ms: int) -> None:
-        """All peers are told that this node is about to do something long: it is not to be taken for dead for so long, or until its next word."""
+        """Tell all peers not to consider this node dead for the given time, or until its next frame."""
         for peer in self._peers.values():
             link = self._control_link(peer)
             if link is not None:
@@ -376,7 +381,9 @@ class TcpTransport:
             self._limit_strangers()
 
     def _limit_strangers(self) -> None:
-        """Only so many at once, for each may make this node keep as much as a handshake needs: the oldest has had its time."""
+        """Only so many at once, for each may make this node keep as much as a handshake needs: the oldest has had its
+        time.
+        """
         waiting = [link for link in self._strangers if link.is_open and not link.dialled and not link.deciding]
         if len(waiting) > MAX_STRANGERS:
             waiting[0].abort()

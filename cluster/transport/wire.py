@@ -1,17 +1,13 @@
-"""Frames between nodes: length-prefixed msgpack, sans-IO.
+"""Encodes and decodes frames as length-prefixed msgpack. It performs no I/O; frames.py defines the kinds.
 
-Rules:
-
-1. A frame is four bytes, big-endian, and a body. The top bit of the four says that the body is zlib-compressed; the
-   other 31 are the body's length in bytes.
-2. The length is checked against the reader's limit before one byte of the body is kept. The limit is small until the
-   handshake is over (:data:`HANDSHAKE_LIMIT`), so a stranger cannot make a node allocate.
-3. A compressed body is inflated to at most the same limit.
-4. A body is one msgpack array whose first item is a small int, the frame's kind. Timestamps, extension types and
-   nesting beyond msgpack's own bound are garbage.
-5. Garbage is a :class:`ProtocolError`; the reader is dead afterwards, and its owner closes the connection, nothing else.
-
-Left out: what the kinds mean (``frames.py``), and reading from sockets (``tcp.py``).
+1. A frame is a four-byte big-endian header and a body. The top bit marks a zlib-compressed body. The other 31 bits are
+   the body's length in bytes.
+2. The length is checked before the body is buffered. The limit is small during the handshake (:data:`HANDSHAKE_LIMIT`),
+   so an unknown client cannot force a large allocation.
+3. The same limit applies to a decompressed body.
+4. A body is one msgpack array that starts with the frame's kind, a small integer. Timestamps, extension types and
+   nesting beyond msgpack's limit are invalid.
+5. Invalid data raises :class:`ProtocolError`. The reader is then unusable, and its owner closes the connection.
 """
 
 import zlib
