@@ -316,7 +316,7 @@ class Listener:
             return
         request_queue.leave(submission)
         inline_loop: Submission | None = submission
-        while not self._io_lock.inline and lock.acquire(
+        while not self._io_lock.is_inline and lock.acquire(
             False
         ):  # an inline committer looks into the request queue afterwards
             runtime = self.runtime

@@ -260,7 +260,7 @@ class ReadyLoop:
             self._settle(ready.outcomes)
         self._apply_wait.advance()
         if ready.events:
-            if self.io_lock.inline:
+            if self.io_lock.is_inline:
                 self.io_lock.later(self._owner.take_events, ready.events)
             else:
                 self._owner.take_events(ready.events)
@@ -270,7 +270,7 @@ class ReadyLoop:
         wakeups = self.wakeups
         wakeups.held = True
         try:
-            deferred = self.proposals.settle(outcomes, inline=self.io_lock.inline)
+            deferred = self.proposals.settle(outcomes, inline=self.io_lock.is_inline)
         finally:
             wakeups.held = False
             wakeups.notify()

@@ -312,7 +312,7 @@ class Runtime:
                 failure.hint = "Free disk space and restart the node. It then catches up from the other nodes."
             log.error("node %d stops: %s", self.node_id, failure)
         self.ready_loop.ended = True
-        if self.ready_loop.io_lock.inline:
+        if self.ready_loop.io_lock.is_inline:
             self.ready_loop.io_lock.later(self._finished.set)
         else:
             self._finished.set()

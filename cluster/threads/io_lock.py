@@ -56,8 +56,8 @@ class IoLock:
         lock: held by the thread that drives the node.
         wanted: the listener's thread waits for the lock.
         inline_commits: the number of inline commits so far.
-        inline: it is not the listener's thread that drives the node.
-        inline_thread: identity of the holder while `inline`, else 0.
+        is_inline: it is not the listener's thread that drives the node.
+        inline_thread: identity of the holder while `is_inline`, else 0.
         timer: of rule 4; None where only the listener's thread drives the node.
     """
 
@@ -65,9 +65,9 @@ class IoLock:
         "_expires_at",
         "_loop",
         "_main_thread",
-        "inline",
         "inline_commits",
         "inline_thread",
+        "is_inline",
         "lock",
         "timer",
         "wanted",
@@ -77,7 +77,7 @@ class IoLock:
         self.lock = threading.RLock()
         self.wanted = False
         self.inline_commits = 0
-        self.inline = False
+        self.is_inline = False
         self.inline_thread = 0
         self._loop: asyncio.AbstractEventLoop | None = None
         self.timer: TimerDescriptor | None = None
@@ -95,20 +95,20 @@ class IoLock:
     def later(self, action: Callable[..., object], *arguments: Any) -> None:
         """Schedule a call in the listener thread. Requires the I/O lock."""
         assert self._loop is not None
-        if self.inline:
+        if self.is_inline:
             self._loop.call_soon_threadsafe(action, *arguments)
         else:
             self._loop.call_soon(action, *arguments)
 
     def begin_inline_commit(self) -> None:
         """Record that a committing thread has acquired the lock."""
-        self.inline = True
+        self.is_inline = True
         self.inline_thread = get_ident()
 
     def end_inline_commit(self) -> None:
         """Release the lock and postpone the listener's timer."""
         self.inline_commits += 1
-        self.inline = False
+        self.is_inline = False
         self.inline_thread = 0
         self.lock.release()
         now, timer = monotonic(), self.timer

@@ -273,7 +273,7 @@ class Link(asyncio.Protocol):
         elif kind == PONG:
             if len(frame) > 1 and type(frame[1]) is int:
                 self.last_pong = frame[1]
-        elif kind != CONSENSUS and self._io_lock is not None and self._io_lock.inline:
+        elif kind != CONSENSUS and self._io_lock is not None and self._io_lock.is_inline:
             self._io_lock.later(self._take_in_listener, frame)
         else:
             self._owner.frame_received(self, frame)
@@ -347,7 +347,7 @@ class Link(asyncio.Protocol):
                 return
         self._is_clear = False
         self._backlog.append(data)  # behind what may wait there
-        if self._io_lock is not None and self._io_lock.inline:
+        if self._io_lock is not None and self._io_lock.is_inline:
             self._io_lock.later(self._write_backlog)
         else:
             self._write_backlog()

@@ -218,7 +218,7 @@ class TcpTransport:
         if not cluster_id or peer.cluster_id in (0, cluster_id):
             return
         for link in peer.links():
-            if self._direct_polling is not None and self._direct_polling[0].inline:
+            if self._direct_polling is not None and self._direct_polling[0].is_inline:
                 self._direct_polling[0].later(link.abort)
             else:
                 link.abort()
@@ -312,7 +312,7 @@ class TcpTransport:
         task = peer.dialling.get(channel)
         if self._closing or not peer.addr or (task is not None and not task.done()):
             return
-        if self._direct_polling is not None and self._direct_polling[0].inline:
+        if self._direct_polling is not None and self._direct_polling[0].is_inline:
             self._direct_polling[0].later(self._keep_dialling, peer, channel)
             return
         peer.dialling[channel] = self._spawn(self._dial_for_ever(peer, channel))

@@ -271,16 +271,16 @@ def test_a_barrier_right_behind_an_attach_is_one_of_the_cluster(tmp_path: Path) 
     with cluster(tmp_path, (1, 1)) as made:
         node, other = made.nodes[0].node, made.nodes[1].node
         node.detach()
-        gate, letters = threading.Event(), node._listener._request_queue._requests
+        gate, queued = threading.Event(), node._listener._request_queue._requests
         node._listener.put(Request(lambda request: gate.wait(DEADLINE_S), detached_too=True))
-        eventually(lambda: not letters)
+        eventually(lambda: not queued)
         results: list[object] = []
         attaching = threading.Thread(target=node.attach)
         attaching.start()
-        eventually(lambda: len(letters) == 1)
+        eventually(lambda: len(queued) == 1)
         meeting = threading.Thread(target=lambda: results.append(node.barrier(DEADLINE_S)))
         meeting.start()
-        eventually(lambda: len(letters) == 2)
+        eventually(lambda: len(queued) == 2)
         gate.set()
         attaching.join(DEADLINE_S)
         other.barrier(DEADLINE_S)

@@ -176,22 +176,22 @@ def test_those_that_are_begun_tell_of_their_end_by_themselves() -> None:
 def test_many_are_settled_by_another_thread_in_any_order() -> None:
     async def main(pool: Fibers) -> None:
         wakeups = WakeupQueue()
-        letters: list[Submission] = []
+        queued: list[Submission] = []
 
         def work(number: int) -> object:
             submission = Submission(str(number).encode(), wakeups)
             assert submission.of_fiber
-            letters.append(submission)
+            queued.append(submission)
             submission.wait()
             submission.leave()
             return submission.result
 
         tasks = [asyncio.create_task(pool.run(lambda n=i: work(n))) for i in range(200)]  # type: ignore[misc]
         await asyncio.sleep(0)
-        assert len(letters) == 200
+        assert len(queued) == 200
 
         def settle() -> None:
-            for some in (letters[::3], letters[1::3], letters[2::3]):
+            for some in (queued[::3], letters[1::3], letters[2::3]):
                 wakeups.held = True
                 for item in some:
                     item.settle(item.command)

@@ -27,7 +27,7 @@ from waiting import DEADLINE_S, eventually
 
 from ..host_clusters import Cluster, HostedNode, cluster
 
-pytestmark = pytest.mark.skipif(not PolledConnections.available, reason="only the listener's thread steers here")
+pytestmark = pytest.mark.skipif(not PolledConnections.available, reason="inline commits need epoll")
 
 
 def _writers(
@@ -174,7 +174,7 @@ def test_a_window_that_opens_while_a_thread_commits_inline(tmp_path: Path) -> No
 
         polled.wait = wait_first  # type: ignore[method-assign]
         outcomes: dict[str, object] = {}
-        _join(_writers(made.nodes[0], 1, 50, outcomes.__setitem__))  # one at least is steered by its own thread
+        _join(_writers(made.nodes[0], 1, 50, outcomes.__setitem__))  # one at least runs inline
         assert other.wait(DEADLINE_S)
         assert not isinstance(other.result, Exception)
         assert not any(isinstance(outcome, Error) for outcome in outcomes.values())
@@ -224,7 +224,7 @@ class _Interrupt(BaseException):
 
 @pytest.mark.patches
 @pytest.mark.parametrize("problem", [KeyError("a bug"), _Interrupt()])
-def test_a_node_that_fails_under_a_steering_thread_stops_and_settles_everything(
+def test_a_node_that_fails_under_a_committing_thread_stops_and_settles_everything(
     tmp_path: Path, problem: BaseException
 ) -> None:
     with cluster(tmp_path) as made:
@@ -233,7 +233,7 @@ def test_a_node_that_fails_under_a_steering_thread_stops_and_settles_everything(
         step = replica.step
 
         def fail(*arguments: object) -> None:
-            if io_lock.inline:
+            if io_lock.is_inline:
                 raise problem
             step(*arguments)  # type: ignore[arg-type]
 
@@ -309,11 +309,11 @@ def test_what_a_signal_handler_raises_comes_out_with_the_io_lock_in_hand() -> No
 
     io_lock, polled, main = IoLock(), PolledConnections(), threading.get_ident()
     selector = ListenerSelector(io_lock, polled, RequestQueue())
-    steering = threading.Event()
+    committing = threading.Event()
 
     def commit_inline() -> None:
         with io_lock.lock:
-            steering.set()
+            committing.set()
             for _ in range(3):
                 signal.pthread_kill(main, signal.SIGUSR1)
                 time.sleep(0.05)
@@ -325,7 +325,7 @@ def test_what_a_signal_handler_raises_comes_out_with_the_io_lock_in_hand() -> No
         thread.start()
         with pytest.raises(Alert):
             selector.select(DEADLINE_S)
-        assert steering.is_set()
+        assert committing.is_set()
         io_lock.lock.release()  # an error, if it were another thread's
         io_lock.lock.acquire()
         io_lock.abandon()
@@ -420,7 +420,7 @@ def test_two_nodes_send_on_one_connection(tmp_path: Path) -> None:
         assert one.get_extra_info("sockname") == other.get_extra_info("peername")
 
 
-def test_the_listener_sleeps_through_a_voyage_and_is_woken_once_after_it() -> None:
+def test_the_listener_sleeps_through_an_inline_commit_and_is_woken_once_after_it() -> None:
     io_lock, polled = IoLock(), PolledConnections()
     with ListenerSelector(io_lock, polled, RequestQueue()):
         for _ in range(3):
@@ -432,7 +432,7 @@ def test_the_listener_sleeps_through_a_voyage_and_is_woken_once_after_it() -> No
     polled.close()
 
 
-def test_what_a_steering_thread_could_not_send_leaves_before_what_is_sent_later() -> None:
+def test_what_a_committing_thread_could_not_send_leaves_before_what_is_sent_later() -> None:
     async def send() -> None:
         near, far = socket.socketpair()
         near.setblocking(False)
@@ -444,10 +444,10 @@ def test_what_a_steering_thread_could_not_send_leaves_before_what_is_sent_later(
         link._transport = taken  # type: ignore[assignment]
         link.poll_directly(io_lock, polled)
         large, small = b"a" * 5_000_000, b"b" * 10
-        io_lock.inline = True
+        io_lock.is_inline = True
         link.send_encoded(large)
         turn.flush()
-        io_lock.inline = False  # the listener has taken over, and sends before its loop has come round
+        io_lock.is_inline = False  # the listener has taken over, and sends before its loop has come round
         link.send_encoded(small)
         turn.flush()
         await asyncio.sleep(0.01)

@@ -1,4 +1,4 @@
-"""Letters between threads: none is lost, whatever the moment at which the loop begins or ends; and the window."""
+"""Requests between threads: none is lost, whatever the moment at which the loop begins or ends; and the window."""
 
 import asyncio
 import threading
@@ -146,7 +146,7 @@ def test_no_request_is_lost_when_the_loop_begins_and_ends_under_the_writers() ->
         for number in range(500):
             item = Submission(b"") if number % 2 else Request(lambda request: None)
             request_queue.put(item)
-            assert item.wait(DEADLINE_S), "a letter was lost"
+            assert item.wait(DEADLINE_S), "a request was lost"
             results.append(item.result)
 
     writers = [threading.Thread(target=write) for _ in range(4)]

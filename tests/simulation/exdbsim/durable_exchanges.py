@@ -23,7 +23,7 @@ from exdbsim.durable_machine import DurableMachine
 from exdbsim.exchange_faults import ExchangeFaults
 from exdbsim.exchange_machine import ExchangeMachine
 from exdbsim.exchange_store import CheckedStore, Finished
-from exdbsim.exchange_world import Desk, ExchangeWorld
+from exdbsim.exchange_world import CoordinatorFactory, ExchangeWorld
 from exdbsim.folder_disk import FolderDisk
 from exdbsim.node import SimNode
 from exdbsql.cluster.core.phases import ENDED
@@ -176,7 +176,7 @@ class DurableExchanges(ExchangeWorld):
     has_disks = True
 
     def __init__(
-        self, seed: int, coordinator: Desk | None = None, trace: bool = False, gentle: bool | None = None
+        self, seed: int, coordinator: CoordinatorFactory | None = None, trace: bool = False, gentle: bool | None = None
     ) -> None:
         super().__init__(seed, coordinator, trace, gentle)
         self.mischief = DurableFaults(self)

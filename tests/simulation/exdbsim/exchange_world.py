@@ -48,7 +48,7 @@ from exdbsql.schema.errors import (
 
 DEADLY = 0.02
 """How likely a node dies at a frame of an exchange."""
-Desk = Callable[[int, int, Any, Any], ExchangeCoordinator]
+CoordinatorFactory = Callable[[int, int, Any, Any], ExchangeCoordinator]
 """Makes a node's exchange coordinator: id, incarnation, store, line."""
 
 
@@ -93,7 +93,7 @@ class ExchangeWorld(World):
     has_disks = False
 
     def __init__(
-        self, seed: int, coordinator: Desk | None = None, trace: bool = False, gentle: bool | None = None
+        self, seed: int, coordinator: CoordinatorFactory | None = None, trace: bool = False, gentle: bool | None = None
     ) -> None:
         ranks = [1] * (2 + seed % 3)
         super().__init__(seed, trace=trace, gentle=gentle, machine=ExchangeMachine, ranks=ranks, disks=self.has_disks)
