@@ -147,7 +147,7 @@ def test_a_schema_that_is_too_long_to_tell_other_nodes_is_refused_at_once(tmp_pa
     long = exdb.load_dictionary(f"{SCHEMA}; COMMENT ON TABLE t IS '{'x' * 5_000_000}'")
     with pytest.raises(exdb.InvalidParameterError, match=r"dictionary: it has 50\d+ bytes") as caught:
         exdb.open_database("x", long, clusterParams=params, state_dir=tmp_path)
-    assert "once the cluster runs" in (caught.value.hint or "")
+    assert "once the cluster is running" in (caught.value.hint or "")
 
 
 def test_a_database_that_is_full_refuses_the_write_and_loses_nothing() -> None:
