@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.database import Database as Engine
     from exdbsql.engine.mvcc.catalog import Catalog
     from exdbsql.engine.mvcc.table import TableStore
-    from exdbsql.engine.txn.session_sequences import GivenValues
+    from exdbsql.engine.txn.session_sequences import SessionValues
     from exdbsql.engine.txn.transaction import Transaction
     from exdbsql.replication.replicator import Replication
     from exdbsql.schema.model.dictionary import Dictionary
@@ -39,7 +39,7 @@ class BlockContext(Protocol):
     alone: bool
     failed: bool
     cursors: dict[str, DeclaredCursor]
-    given_values: GivenValues
+    given_values: SessionValues
 
     @property
     def modes(self) -> ModesContext:

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 
 from exdbsql.commands.control import Truncate
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.txn.foreign_keys import Links
+from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.identifiers import did_you_mean, quote_name
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
@@ -70,7 +70,7 @@ def named_table(tables: Mapping[str, TableStore], name: str) -> TableStore | Non
     return found if schema == ("pg_temp" if found.definition.is_temporary else "public") else None
 
 
-def _add_referring(stores: dict[TableStore, None], links: Links, *, cascade: bool) -> None:
+def _add_referring(stores: dict[TableStore, None], links: ForeignKeyGraph, *, cascade: bool) -> None:
     waiting = list(stores)
     while waiting:
         parent = waiting.pop()

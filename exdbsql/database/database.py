@@ -16,9 +16,9 @@ from exdbsql.dbapi.async_connection import AsyncConnection
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import Storage
+from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.query.definitions.corrected_definitions import corrected_feature
 from exdbsql.engine.query.definitions.new_expressions import new_expression
-from exdbsql.engine.query.parser.nesting import with_room
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.single_change import SingleChange
 from exdbsql.engine.txn.transaction import Transaction

@@ -14,11 +14,12 @@ from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.statement_cache import DdlText, PlannedStatement, StatementCache
 from exdbsql.commands.truncate import named_table
 from exdbsql.engine.ddl.new_columns import needs_transaction
-from exdbsql.engine.ddl.temporary import SessionCatalog, for_temporary
+from exdbsql.engine.ddl.temporary import for_temporary
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.definitions.date_literals import converting_in_session
 from exdbsql.engine.query.functions.user_functions import UserFunctions
+from exdbsql.engine.txn.catalogs import SessionCatalog
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.ddl.parser import parse_ddl

@@ -28,7 +28,7 @@ from uuid import UUID
 from exdbsql.cluster.threads import fibers
 from exdbsql.common.statement_arguments import sendable
 from exdbsql.engine.txn.deferral import Deferral
-from exdbsql.engine.txn.session_sequences import GivenValues
+from exdbsql.engine.txn.session_sequences import SessionValues
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -84,7 +84,7 @@ class _Entry:
     call: Call
     values: Any
     outcome: Any
-    before: GivenValues
+    before: SessionValues
     given: dict[int, list[Any]]
     deferral: Deferral
 

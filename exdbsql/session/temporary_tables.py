@@ -7,9 +7,9 @@ when the session ends.
 from collections.abc import Callable, Iterable
 
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.ddl.private_catalog import PrivateCatalog
 from exdbsql.engine.ddl.temporary import execute_temporary, is_empty, names_to_drop, rows_to_forget
 from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.foreign_key_actions import check_all
 from exdbsql.engine.txn.single_change import SingleChange

@@ -12,9 +12,9 @@ from exdbsql.commands.control import READ_COMMITTED, Modes
 from exdbsql.commands.declared_cursors import DeclaredCursor
 from exdbsql.commands.settings import Settings, Values
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.txn.session_sequences import GivenValues
+from exdbsql.engine.txn.session_sequences import SessionValues
 from exdbsql.engine.txn.single_change import SingleChange
-from exdbsql.engine.txn.transaction import Mark, Transaction
+from exdbsql.engine.txn.transaction import Savepoint, Transaction
 from exdbsql.replication.early_data import EarlyData
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError, ProgrammingError
@@ -29,7 +29,7 @@ class Savepoint:
     """A named transaction position with its statement log length, settings, cursors and access mode."""
 
     name: str
-    mark: Mark
+    mark: Savepoint
     statements: int
     values: Values
     cursors: frozenset[str]
@@ -82,7 +82,7 @@ class TransactionBlock:
         self.early: EarlyData | None = None
         self.failed = False
         self.modes = TransactionModes(settings)
-        self.given_values = GivenValues()
+        self.given_values = SessionValues()
         self.temporary = TemporaryTables(engine)
         self.cursors: dict[str, DeclaredCursor] = {}
         self._settings = settings
@@ -137,7 +137,7 @@ class TransactionBlock:
                 self.log = StatementLog(self, self.dictionary)
         return self.transaction
 
-    def replace(self, transaction: Transaction, marks: Sequence[Mark]) -> None:
+    def replace(self, transaction: Transaction, marks: Sequence[Savepoint]) -> None:
         """Go on with another transaction in which the statements of the log ran again; `marks` lie between them."""
         old, self.transaction = self.transaction, transaction
         for savepoint in self._savepoints:
