@@ -11,7 +11,7 @@ from typing import Any
 from exdbsql.cluster.information import ClusterInfo, ClusterState, ExchangeReport, NodeInfo, QuorumReport
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow, wrong
 from exdbsql.cluster.threads.waits import Wait
-from exdbsql.commands.context import DatabaseContext, SessionContext
+from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.replication.replicator import Replication
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import BusyError, NotClusterError, OperationalError
@@ -22,7 +22,7 @@ class NodeCalls:
 
     __slots__ = ("_database", "_session", "_waiting")
 
-    def __init__(self, database: DatabaseContext, session: SessionContext) -> None:
+    def __init__(self, database: CommandDatabase, session: CommandSession) -> None:
         self._database = database
         self._session = session
         self._waiting: set[Wait] = set()  # tasks of one loop may have several calls of a connection under way

@@ -13,7 +13,7 @@
 
 from dataclasses import dataclass
 
-from exdbsql.commands.context import SessionContext
+from exdbsql.commands.context import CommandSession
 from exdbsql.common.result import Answer, Shape
 from exdbsql.schema.types.token_reader import TokenReader
 
@@ -63,7 +63,7 @@ def read_alter_cluster(reader: TokenReader) -> AlterCluster:
 _SHAPE = Shape("ALTER CLUSTER")
 
 
-def alter_cluster(session: SessionContext, statement: AlterCluster) -> Answer:
+def alter_cluster(session: CommandSession, statement: AlterCluster) -> Answer:
     """Carry it out; what is to be said goes into the session's notices.
 
     Raises:

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
 
 
-class ModesContext(Protocol):
+class CommandModes(Protocol):
     """The isolation level and access mode of a session."""
 
     isolation: str
@@ -33,16 +33,16 @@ class ModesContext(Protocol):
         """Set the default modes of later transactions."""
 
 
-class BlockContext(Protocol):
+class CommandBlock(Protocol):
     """The transaction block of a session."""
 
-    alone: bool
+    autocommitting: bool
     failed: bool
     cursors: dict[str, DeclaredCursor]
     given_values: SessionValues
 
     @property
-    def modes(self) -> ModesContext:
+    def modes(self) -> CommandModes:
         """The modes of the current or next transaction."""
 
     @property
@@ -82,7 +82,7 @@ class BlockContext(Protocol):
         """Execute ROLLBACK TO SAVEPOINT."""
 
 
-class SessionContext(Protocol):
+class CommandSession(Protocol):
     """The session that executes a utility statement."""
 
     engine: Engine
@@ -92,7 +92,7 @@ class SessionContext(Protocol):
     may_use_files: bool
 
     @property
-    def block(self) -> BlockContext:
+    def block(self) -> CommandBlock:
         """The transaction block."""
 
     @property
@@ -138,13 +138,13 @@ class SessionContext(Protocol):
     def execute_ddl(self, ddl: DdlText) -> None:
         """Execute a DDL statement."""
 
-    def carry_out_cancellable(self, work: Callable[..., Any], *arguments: Any) -> Any:
+    def run_cancellable(self, work: Callable[..., Any], *arguments: Any) -> Any:
         """Run a cancellable function under the concurrency guard."""
 
-    def change_as_one(self, change: Callable[[Transaction], None], *, replicated: bool = True) -> None:
+    def change_atomically(self, change: Callable[[Transaction], None], *, replicated: bool = True) -> None:
         """Apply a change as one atomic statement."""
 
-    def enter_anew(self, *, replicated: bool) -> Transaction:
+    def enter_statement(self, *, replicated: bool) -> Transaction:
         """Return the transaction for a new statement."""
 
     def commit(self) -> None:
@@ -160,7 +160,7 @@ class SessionContext(Protocol):
         """Drop all temporary tables of the session."""
 
 
-class DatabaseContext(Protocol):
+class CommandDatabase(Protocol):
     """The database in which a utility statement runs."""
 
     name: str

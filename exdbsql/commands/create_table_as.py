@@ -4,7 +4,7 @@ As in PostgreSQL, the table has no constraints. The query runs only on this node
 statement and the rows.
 """
 
-from exdbsql.commands.context import SessionContext
+from exdbsql.commands.context import CommandSession
 from exdbsql.commands.control import CreateTableAs
 from exdbsql.commands.statement_cache import PlannedStatement
 from exdbsql.common.result import ColumnInfo
@@ -16,7 +16,7 @@ from exdbsql.schema.sqlstate import SYNTAX_ERROR
 
 
 def create_table_as(
-    session: SessionContext, transaction: Transaction, query: PlannedStatement, statement: CreateTableAs
+    session: CommandSession, transaction: Transaction, query: PlannedStatement, statement: CreateTableAs
 ) -> int:
     """Make the table and fill it; how many rows it has.
 
@@ -29,11 +29,7 @@ def create_table_as(
         raise ProgrammingError("too many column names were specified", sqlstate=SYNTAX_ERROR)
     names = [*statement.columns, *[column.name for column in columns[len(statement.columns) :]]]
     transaction.check_tables(query.tables)
-    rows = (
-        session.carry_out_cancellable(query.statement.call, transaction, query.bind(None))
-        if statement.with_data
-        else []
-    )
+    rows = session.run_cancellable(query.statement.call, transaction, query.bind(None)) if statement.with_data else []
     parts = [f"{quote_name(name)} {_type_text(column)}" for name, column in zip(names, columns, strict=True)]
     kind, ending = f"{statement.kind} " if statement.kind else "", ""
     if statement.on_commit is not None:

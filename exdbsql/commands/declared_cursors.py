@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from exdbsql.commands.context import SessionContext
+from exdbsql.commands.context import CommandSession
 from exdbsql.common.result import Answer, Row, Shape
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
@@ -143,7 +143,7 @@ def _turned(how: str, count: int) -> tuple[str, int]:
     return ("backward" if how == "forward" else "forward"), -count
 
 
-def run_cursor(session: SessionContext, statement: Declare | Fetch | Close) -> Answer:
+def run_cursor(session: CommandSession, statement: Declare | Fetch | Close) -> Answer:
     """Carry out one of them.
 
     Raises:
@@ -165,9 +165,9 @@ def run_cursor(session: SessionContext, statement: Declare | Fetch | Close) -> A
     return Shape("CLOSE CURSOR"), None, 0, None
 
 
-def _declare(session: SessionContext, statement: Declare) -> Answer:
+def _declare(session: CommandSession, statement: Declare) -> Answer:
     block = session.block
-    if block.alone and not statement.hold:
+    if block.autocommitting and not statement.hold:
         raise OperationalError(
             "DECLARE CURSOR can only be used in transaction blocks",
             sqlstate=states.NO_ACTIVE_SQL_TRANSACTION,
@@ -177,7 +177,7 @@ def _declare(session: SessionContext, statement: Declare) -> Answer:
         raise ProgrammingError(f'cursor "{statement.name}" already exists', sqlstate=states.DUPLICATE_CURSOR)
     session.plan_query(statement.query)
     shape, rows, _, _ = session.run(statement.query)
-    cursor = DeclaredCursor(shape, rows or [], statement.backward, statement.hold, held=block.alone)
+    cursor = DeclaredCursor(shape, rows or [], statement.backward, statement.hold, held=block.autocommitting)
     block.cursors[statement.name] = cursor
     return Shape("DECLARE CURSOR"), None, 0, None
 

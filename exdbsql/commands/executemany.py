@@ -13,7 +13,7 @@ from exdbsql.engine.txn.transaction import Transaction
 Run = Callable[[Any, tuple[Any, ...]], int]
 
 
-class _MoreIsAsked(Exception):
+class _NotBatchable(Exception):
     """The statement is no plain INSERT."""
 
 
@@ -39,7 +39,7 @@ class _Collector:
         """The statement ends when all rows are there."""
 
     def __getattr__(self, name: str) -> Any:
-        raise _MoreIsAsked(name)
+        raise _NotBatchable(name)
 
 
 def run_inserts(call: Run, transaction: Transaction, values: Iterable[tuple[Any, ...]]) -> int | None:
@@ -47,7 +47,7 @@ def run_inserts(call: Run, transaction: Transaction, values: Iterable[tuple[Any,
     collector = _Collector(transaction)
     try:
         count = sum([call(collector, one) for one in values])
-    except _MoreIsAsked:
+    except _NotBatchable:
         return None
     if not collector.rows:
         return 0

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from exdbsql.commands.context import SessionContext
+from exdbsql.commands.context import CommandSession
 from exdbsql.common.result import Answer, Shape
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
@@ -97,7 +97,7 @@ def read_deallocate(reader: TokenReader) -> Deallocate:
     return Deallocate(None) if reader.accept("all") else Deallocate(reader.name("a name or ALL"))
 
 
-def run_prepared(session: SessionContext, statement: Prepare | Execute | Deallocate) -> Answer:
+def run_prepared(session: CommandSession, statement: Prepare | Execute | Deallocate) -> Answer:
     """Carry out one of them.
 
     Raises:
@@ -125,7 +125,7 @@ def run_prepared(session: SessionContext, statement: Prepare | Execute | Dealloc
     return Shape("DEALLOCATE"), None, 0, None
 
 
-def _known(session: SessionContext, name: str) -> Prepare:
+def _known(session: CommandSession, name: str) -> Prepare:
     found = session.prepared.get(name)
     if found is None:
         raise ProgrammingError(
@@ -136,7 +136,7 @@ def _known(session: SessionContext, name: str) -> Prepare:
     return found
 
 
-def _values(session: SessionContext, found: Prepare, arguments: tuple[str, ...]) -> tuple[object, ...]:
+def _values(session: CommandSession, found: Prepare, arguments: tuple[str, ...]) -> tuple[object, ...]:
     if found.types and len(found.types) != len(arguments):
         raise ProgrammingError(
             f'wrong number of parameters for prepared statement "{found.name}"',

@@ -20,7 +20,7 @@ from typing import Any, Final
 
 from exdbsql.cluster.information import ExchangeReport, MemberInfo, QuorumReport
 from exdbsql.commands.cluster_calls import NodeCalls
-from exdbsql.commands.context import DatabaseContext, SessionContext
+from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.control import Show
 from exdbsql.common.result import Answer, ColumnInfo, Row, Shape
 from exdbsql.schema import sqlstate as states
@@ -39,7 +39,7 @@ def _answer(shape: Shape, rows: Sequence[Row]) -> Answer:
     return shape, list(rows), len(rows), None
 
 
-def show(database: DatabaseContext, session: SessionContext, statement: Show) -> Answer:
+def show(database: CommandDatabase, session: CommandSession, statement: Show) -> Answer:
     """The rows of a SHOW statement.
 
     Raises:
@@ -54,7 +54,7 @@ def show(database: DatabaseContext, session: SessionContext, statement: Show) ->
         raise
 
 
-def _show(database: DatabaseContext, session: SessionContext, statement: Show) -> Answer:
+def _show(database: CommandDatabase, session: CommandSession, statement: Show) -> Answer:
     match statement.words:
         case ("tables",):
             return _tables(database, session)
@@ -94,7 +94,7 @@ _FORMS: Final = (
 )
 
 
-def _value_of(session: SessionContext, name: str) -> str:
+def _value_of(session: CommandSession, name: str) -> str:
     """A setting's value; where there is none, whoever asked may have meant another form of SHOW.
 
     Raises:
@@ -124,7 +124,7 @@ _CREATE_TABLE: Final = _shape("SHOW", "table", "create table")
 _ALL: Final = _shape("SHOW", "name", "setting")
 
 
-def _tables(database: DatabaseContext, session: SessionContext) -> Answer:
+def _tables(database: CommandDatabase, session: CommandSession) -> Answer:
     counts = database.engine.stats()["rows"]
     tables = [table for _, table in sorted(session.dictionary.tables.items())]
     return _answer(
@@ -194,7 +194,7 @@ _NODES: Final = _shape("SHOW", "node:integer", "address", "rank:integer", "state
 _QUORUM: Final = _shape("SHOW", "node", "address", "rank:integer", "counts:integer", "state")
 
 
-def _nodes(session: SessionContext) -> Answer:
+def _nodes(session: CommandSession) -> Answer:
     report: QuorumReport = session.cluster.quorum_report()
     return _answer(
         _NODES,
@@ -211,7 +211,7 @@ def _nodes(session: SessionContext) -> Answer:
     )
 
 
-def _quorum(session: SessionContext) -> Answer:
+def _quorum(session: CommandSession) -> Answer:
     """One row for each node, then the sum and what follows from it."""
     report: QuorumReport = session.cluster.quorum_report()
     rows: list[Row] = [
@@ -230,7 +230,7 @@ def _with_silence(member: MemberInfo) -> str:
     return f"{member.state}, silent for {member.silent_s:.0f} s" if member.silent_s else member.state
 
 
-def _cluster(session: SessionContext) -> Answer:
+def _cluster(session: CommandSession) -> Answer:
     calls = session.cluster
     report: QuorumReport = calls.quorum_report()
     state, info = calls.cluster_state(), calls.info()

@@ -53,10 +53,10 @@ class PlannedStatement:
         dictionary: the dictionary it was planned for; it is stale once the engine has another.
         run: the compiled statement, called with a transaction and its values.
         bind: the user's parameters to those values; in a generic plan it may raise NeedsTypedPlan.
-        read: the shortcut of a small query: rows from the user's parameters and a snapshot, or None; none on the first run.
-        write: the shortcut of a change of one row: a count from the user's parameters and the engine, or None; as `read`.
+        read: the fast path of a small query: rows from the user's parameters and a snapshot, or None; none on the first run.
+        write: the fast path of a change of one row: a count from the user's parameters and the engine, or None; as `read`.
         first_write: the same for a change that begins a transaction: gives that.
-        literals: what the shortcuts want to know of the text.
+        literals: what the fast paths want to know of the text.
         shape: kind and columns.
         gives_rows: whether `run` gives rows rather than a count.
         writes: whether it changes rows.
@@ -160,7 +160,7 @@ class PlannedStatement:
         return True
 
     def _first_read(self, literals: tuple[Any, ...], parameters: Any, snapshot: int) -> list[Row] | None:
-        """Stands in the place of the shortcut until a text comes again: then it is worth compiling."""
+        """Stands in the place of the fast path until a text comes again: then it is worth compiling."""
         self.read = self._lazy_read.get()
         return None if self.read is None else self.read(literals, parameters, snapshot)
 
@@ -240,10 +240,10 @@ class DdlText:
 class StatementCache:
     """The statement cache of one catalog. It is thread-safe because each step is one atomic dict operation."""
 
-    def __init__(self, catalog: Catalog, own: UserFunctions | None = None) -> None:
+    def __init__(self, catalog: Catalog, user_functions: UserFunctions | None = None) -> None:
         self._catalog = catalog
-        self.own = own or UserFunctions()
-        self._planner = Planner(catalog, self.own)
+        self.user_functions = user_functions or UserFunctions()
+        self._planner = Planner(catalog, self.user_functions)
         self.planned: dict[str, PlannedStatement] = {}
         self._once: dict[str, bool] = {}
         self._bases: dict[int, PlannedStatement] = {}

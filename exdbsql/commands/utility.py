@@ -8,7 +8,7 @@ undo them.
 from typing import Final
 
 from exdbsql.commands.cluster_statements import AlterCluster, alter_cluster
-from exdbsql.commands.context import DatabaseContext, SessionContext
+from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.control import (
     Begin,
     Commit,
@@ -42,7 +42,7 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import InternalError, OperationalError, ProgrammingError
 
 
-def run_own(session: SessionContext, database: DatabaseContext, statement: Control | DdlText) -> Answer:
+def run_utility(session: CommandSession, database: CommandDatabase, statement: Control | DdlText) -> Answer:
     """Carry out one of them; the session has checked that its transaction has not failed.
 
     Raises:
@@ -75,7 +75,7 @@ def run_own(session: SessionContext, database: DatabaseContext, statement: Contr
         case Truncate():
             block.check_writable("TRUNCATE")
             is_replicated = has_replicated(session.tables, statement)
-            session.change_as_one(
+            session.change_atomically(
                 lambda transaction: truncate(transaction, session.tables, statement), replicated=is_replicated
             )
             return _done("TRUNCATE TABLE")
@@ -104,7 +104,7 @@ def run_own(session: SessionContext, database: DatabaseContext, statement: Contr
     raise InternalError(f"no rule for {statement}")
 
 
-def _no_effect(session: SessionContext, statement: NoEffect) -> Answer:
+def _no_effect(session: CommandSession, statement: NoEffect) -> Answer:
     statement.check(session.dictionary)
     if statement.needs_roles:
         # Every dump sets client_min_messages to warning, and its user must still learn that nothing is protected.
@@ -112,7 +112,7 @@ def _no_effect(session: SessionContext, statement: NoEffect) -> Answer:
     return _done(statement.tag)
 
 
-def _begin(session: SessionContext, modes: Modes, tag: str) -> Answer:
+def _begin(session: CommandSession, modes: Modes, tag: str) -> Answer:
     if session.block.is_open:
         session.notice("WARNING: there is already a transaction in progress")
         session.block.set_modes(modes)
@@ -121,10 +121,10 @@ def _begin(session: SessionContext, modes: Modes, tag: str) -> Answer:
     return _done(tag)
 
 
-def _commit(session: SessionContext, chain: bool) -> Answer:
+def _commit(session: CommandSession, chain: bool) -> Answer:
     block = session.block
     modes = _modes_to_chain(session, "COMMIT") if chain else None
-    if block.alone:
+    if block.autocommitting:
         session.notice("WARNING: there is no transaction in progress")
     has_failed = block.failed
     if has_failed:
@@ -137,7 +137,7 @@ def _commit(session: SessionContext, chain: bool) -> Answer:
     return _done("ROLLBACK" if has_failed else "COMMIT")
 
 
-def _rollback(session: SessionContext, chain: bool) -> Answer:
+def _rollback(session: CommandSession, chain: bool) -> Answer:
     modes = _modes_to_chain(session, "ROLLBACK") if chain else None
     session.block.rollback()
     if modes is not None:
@@ -145,13 +145,13 @@ def _rollback(session: SessionContext, chain: bool) -> Answer:
     return _done("ROLLBACK")
 
 
-def _modes_to_chain(session: SessionContext, what: str) -> Modes:
+def _modes_to_chain(session: CommandSession, what: str) -> Modes:
     """What was said for this transaction, for the next one too.
 
     Raises:
         OperationalError: there is none (25P01).
     """
-    if session.block.alone:
+    if session.block.autocommitting:
         raise OperationalError(
             f"{what} AND CHAIN can only be used in transaction blocks", sqlstate=states.NO_ACTIVE_SQL_TRANSACTION
         )
@@ -162,17 +162,17 @@ def _modes_to_chain(session: SessionContext, what: str) -> Modes:
 _DEFAULTS: Final = "default_transaction_"
 
 
-def _set_modes(session: SessionContext, modes: Modes, for_session: bool) -> Answer:
+def _set_modes(session: CommandSession, modes: Modes, for_session: bool) -> Answer:
     if for_session:
         session.block.modes.choose_for_session(modes, in_transaction=_is_undone(session, _DEFAULTS))
-    elif session.block.alone:
+    elif session.block.autocommitting:
         session.notice("WARNING: SET TRANSACTION can only be used in transaction blocks")
     else:
         session.block.set_modes(modes)
     return _done("SET")
 
 
-def _create_table_as(session: SessionContext, database: DatabaseContext, statement: CreateTableAs) -> Answer:
+def _create_table_as(session: CommandSession, database: CommandDatabase, statement: CreateTableAs) -> Answer:
     known = session.tables.get(statement.name)
     is_temporary = statement.on_commit is not None
     if statement.if_not_exists and known is not None and known.definition.is_temporary >= is_temporary:
@@ -187,20 +187,20 @@ def _create_table_as(session: SessionContext, database: DatabaseContext, stateme
         count = create_table_as(session, transaction, session.plan_query(statement.query), statement)
 
     uses_replicated = not is_temporary or session.plan_query(statement.query).uses_replicated
-    session.change_as_one(make, replicated=uses_replicated)
+    session.change_atomically(make, replicated=uses_replicated)
     return Shape("SELECT"), None, count, None
 
 
-def _set_constraints(session: SessionContext, names: tuple[str, ...] | None, deferred: bool) -> Answer:
-    if session.block.alone:
+def _set_constraints(session: CommandSession, names: tuple[str, ...] | None, deferred: bool) -> Answer:
+    if session.block.autocommitting:
         session.notice("WARNING: SET CONSTRAINTS can only be used in transaction blocks")
     else:
-        session.enter_anew(replicated=not deferred).set_constraints(names, deferred=deferred)
+        session.enter_statement(replicated=not deferred).set_constraints(names, deferred=deferred)
     return _done("SET CONSTRAINTS")
 
 
-def _set(session: SessionContext, statement: SetVariable) -> Answer:
-    name, in_transaction = statement.name, not session.block.alone
+def _set(session: CommandSession, statement: SetVariable) -> Answer:
+    name, in_transaction = statement.name, not session.block.autocommitting
     if name in ("transaction_isolation", "transaction_read_only"):
         raise ProgrammingError(
             f'parameter "{name}" is set with SET TRANSACTION', sqlstate=states.INVALID_PARAMETER_VALUE
@@ -217,13 +217,13 @@ def _set(session: SessionContext, statement: SetVariable) -> Answer:
     return _done(statement.tag)
 
 
-def _is_undone(session: SessionContext, name: str) -> bool:
+def _is_undone(session: CommandSession, name: str) -> bool:
     """Whether what is set now ends with a transaction that is rolled back. How transactions are to be is said before the first of them: were it
     undone with that, the next ones would have another level, without a word."""
-    return session.block.is_open if name.startswith(_DEFAULTS) else not session.block.alone
+    return session.block.is_open if name.startswith(_DEFAULTS) else not session.block.autocommitting
 
 
-def _discard(session: SessionContext, what: str) -> Answer:
+def _discard(session: CommandSession, what: str) -> Answer:
     block = session.block
     if what == "all":
         if block.is_open:
@@ -242,7 +242,7 @@ def _discard(session: SessionContext, what: str) -> Answer:
     return _done(f"DISCARD {what.upper()}")
 
 
-def _exchange(session: SessionContext, exchange: Exchange) -> Answer:
+def _exchange(session: CommandSession, exchange: Exchange) -> Answer:
     kind = "SCATTER" if exchange.push else "GATHER"
     call = session.cluster.scatter if exchange.push else session.cluster.gather
     return exchange_answer(kind, call(exchange.tables, exchange.nodes, exchange.keep or "error"))

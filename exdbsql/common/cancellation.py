@@ -14,11 +14,12 @@ bytecodes. A long C call, such as a sort, finishes first.
 """
 
 import ctypes
+import sys
 import threading
+from collections.abc import Callable
 from time import monotonic, sleep
-from typing import ClassVar, Final
+from typing import Any, ClassVar, Final
 
-from exdbsql.common import swallowed
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.sqlstate import QUERY_CANCELED
 
@@ -39,6 +40,42 @@ _LOST_AFTER_S: Final = 0.1
 _PAUSE_S: Final = 0.005
 """How often it is looked whether the interpreter has swallowed a request: it does so with an exception that arrives in a destructor or in the
 callback of a weak reference."""
+
+_loss_handlers: Final[dict[int, Callable[[type[Any]], None]]] = {}
+_hook_lock: Final = new_lock()
+
+
+class _UnraisableHook:
+    """In the place of `sys.unraisablehook`, which it hands on to."""
+
+    def __init__(self, kind: type[BaseException], next_hook: Callable[[Any], None]) -> None:
+        self.kind = kind
+        self.next_hook = next_hook
+
+    def __call__(self, unraisable: Any) -> None:
+        if not issubclass(unraisable.exc_type, self.kind):
+            self.next_hook(unraisable)
+            return
+        lost = _loss_handlers.get(threading.get_ident())
+        if lost is not None:
+            lost(unraisable.exc_type)
+
+
+def _install_hook(thread: int, kind: type[BaseException], lost: Callable[[type[Any]], None]) -> None:
+    """From here on an exception of this kind that is swallowed in `thread` is not printed; `lost` is called there instead."""
+    with _hook_lock:
+        _loss_handlers[thread] = lost
+        if not isinstance(sys.unraisablehook, _UnraisableHook):
+            sys.unraisablehook = _UnraisableHook(kind, sys.unraisablehook)
+
+
+def _remove_hook(thread: int) -> None:
+    """Nothing is under way in `thread` any more."""
+    with _hook_lock:
+        _loss_handlers.pop(thread, None)
+        hook = sys.unraisablehook
+        if not _loss_handlers and isinstance(hook, _UnraisableHook):
+            sys.unraisablehook = hook.next_hook
 
 
 class StatementCancelled(BaseException):
@@ -107,7 +144,7 @@ class Cancellation:
                 self.requested = False
                 return
             self._lost = None
-            swallowed.watch(thread, StatementCancelled, self._note_lost)
+            _install_hook(thread, StatementCancelled, self._note_lost)
             if not self._followed:
                 self._followed = True
                 threading.Thread(target=self._follow, name="exdbsql cancel", daemon=True).start()
@@ -149,4 +186,4 @@ class Cancellation:
                 while True:
                     pass
             except StatementCancelled:
-                swallowed.unwatch(threading.get_ident())
+                _remove_hook(threading.get_ident())

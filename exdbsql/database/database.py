@@ -29,7 +29,7 @@ from exdbsql.schema.ddl.features import new_feature
 from exdbsql.schema.errors import IntegrityError, InterfaceError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.session.session import Session
-from exdbsql.session.watchdog import StatementWatch
+from exdbsql.session.watchdog import Watchdog
 
 _END_TIMEOUT_S: Final = 5.0
 """How long `close` waits for what other threads run to stop."""
@@ -59,7 +59,7 @@ class Database:
         self.engine = engine
         engine.name = name
         self.statements = StatementCache(engine)
-        self.watch = StatementWatch()
+        self.watch = Watchdog()
         self.replication = replication
         self.storage = storage
         self.waits_at_commit = replication is not None or storage is not None
@@ -253,7 +253,7 @@ class Database:
             self._closed = True
             sessions = list(self._sessions)
         for session in sessions:  # all at once: none goes on while others are waited for
-            session.wind_up()
+            session.begin_shutdown()
         deadline = monotonic() + _END_TIMEOUT_S
         for session in sessions:
             session.end(deadline - monotonic())

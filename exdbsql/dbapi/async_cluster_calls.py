@@ -26,7 +26,7 @@ class AsyncClusterCalls(ABC):
     _connection: Connection
     _loop: asyncio.AbstractEventLoop
     _here: Session | None
-    _turn: asyncio.Lock
+    _call_lock: asyncio.Lock
     _left: asyncio.Task[Any] | None = None
     """What was last left to itself, because the task that waited for it was cancelled."""
 
@@ -102,12 +102,12 @@ class AsyncClusterCalls(ABC):
         self._check_loop()
         if self._here is not None:
             return await self._run_beside(work)
-        return await self._in_turn_to_its_end(self._run_beside(work))
+        return await self._run_locked(self._run_beside(work))
 
-    async def _in_turn_to_its_end(self, work: Coroutine[Any, Any, T]) -> T:
-        """Have `work` done in the connection's turn, which lasts until it ends, also where the task that asked for it is cancelled before."""
+    async def _run_locked(self, work: Coroutine[Any, Any, T]) -> T:
+        """Have `work` done under the connection's lock, which lasts until it ends, also where the task that asked for it is cancelled before."""
         try:
-            await self._turn.acquire()
+            await self._call_lock.acquire()
         except BaseException:
             work.close()
             raise
@@ -120,13 +120,13 @@ class AsyncClusterCalls(ABC):
             raise
 
     def _call_ended(self, call: asyncio.Task[Any]) -> None:
-        self._turn.release()
+        self._call_lock.release()
         if not call.cancelled():
             call.exception()  # perhaps nobody else asks for it
 
     @property
     def _is_held_up(self) -> bool:
-        """Whether something over the network has the turn that nobody waits for any more, and that may never end."""
+        """Whether something over the network holds the lock that nobody waits for any more, and that may never end."""
         return self._here is None and self._left is not None and not self._left.done()
 
     async def _run_beside(self, work: Callable[[], T]) -> T:

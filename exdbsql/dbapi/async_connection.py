@@ -67,7 +67,7 @@ class AsyncConnection(AsyncClusterCalls):
         self._connection = connection
         session = self._session = connection.session
         self._here = session if isinstance(session, Session) else None
-        self._turn = asyncio.Lock()
+        self._call_lock = asyncio.Lock()
         self._transaction = asyncio.Lock()
         self._transaction_call: object = None
         self._share = _SHARE
@@ -84,7 +84,7 @@ class AsyncConnection(AsyncClusterCalls):
         return (
             session is not None
             and self._share > 0
-            and not self._turn.locked()
+            and not self._call_lock.locked()
             and _get_running_loop() is self._loop
             and session.answers_at_once(sql, parameters)
         )
@@ -95,7 +95,7 @@ class AsyncConnection(AsyncClusterCalls):
         if self._share <= 0:
             self._share = _SHARE
             await asyncio.sleep(0)
-        async with self._turn:
+        async with self._call_lock:
             session = self._here
             if session is not None and statement is not None and session.is_short(*statement):
                 return await self._in_fiber(work)
@@ -147,19 +147,19 @@ class AsyncConnection(AsyncClusterCalls):
     async def commit(self) -> None:
         """Commit the open transaction, if there is one; errors as :meth:`Connection.commit`."""
         self._check_loop()
-        async with self._turn:
+        async with self._call_lock:
             if self._here is None:
                 await self._in_thread(self._connection.commit)
                 return
             if self._fibers is not None and self._here.commits_soon:
                 await self._fibers.run(self._connection.commit)
                 return
-        await self._in_turn_to_its_end(self._in_thread(self._connection.commit))
+        await self._run_locked(self._in_thread(self._connection.commit))
 
     async def rollback(self) -> None:
         """Undo the open transaction, if there is one."""
         self._check_loop()
-        async with self._turn:
+        async with self._call_lock:
             if self._here is not None:
                 self._connection.rollback()
             else:
@@ -172,7 +172,7 @@ class AsyncConnection(AsyncClusterCalls):
             self._connection.autocommit = value
 
         self._check_loop()
-        async with self._turn:
+        async with self._call_lock:
             if self._here is not None:
                 work()
             else:
@@ -232,7 +232,7 @@ class AsyncConnection(AsyncClusterCalls):
             self._connection.close()
             self._let_go()
             return
-        async with self._turn:
+        async with self._call_lock:
             self._connection._check_open()
             try:
                 await self._in_thread(self._connection.close)

@@ -66,7 +66,7 @@ class AsyncCursor:
         return await self._fetch(self._cursor.fetchall)
 
     async def _fetch(self, fetch: Callable[[], T]) -> T:
-        """In the connection's turn. A task that is cancelled meanwhile does not get what comes, so the result is given up."""
+        """Under the connection's lock. A task that is cancelled meanwhile does not get what comes, so the result is given up."""
         has_begun = False
 
         def work() -> T:

@@ -28,7 +28,7 @@ from exdbsql.common.call_arguments import (
 from exdbsql.common.interface import DISCONNECTED, ClusterCalls, SessionInterface
 from exdbsql.common.result import Parameters
 from exdbsql.dbapi.cursor import Cursor
-from exdbsql.dbapi.factory_cursor import ShapedCursor
+from exdbsql.dbapi.factory_cursor import FactoryCursor
 from exdbsql.dbapi.retry import check_arguments, pauses, run_transaction
 from exdbsql.dbapi.row_factories import RowFactory, tuple_row
 from exdbsql.schema import errors
@@ -85,7 +85,7 @@ class Connection:
         """
         self._check_open()
         factory = row_factory or self.row_factory
-        return Cursor(self) if factory is tuple_row else ShapedCursor(self, factory)
+        return Cursor(self) if factory is tuple_row else FactoryCursor(self, factory)
 
     def execute(self, sql: str, parameters: Parameters = None) -> Cursor:
         """Call :meth:`Cursor.execute` on a new cursor and return the cursor."""

@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn, Self
 
 from exdbsql.commands.control import parse_control
 from exdbsql.commands.copy.statement import Copy as Statement
-from exdbsql.commands.copy.stream import Copy
 from exdbsql.common.result import Answer, Parameters, Row
 from exdbsql.common.statement_arguments import check_text
+from exdbsql.dbapi.copy_stream import Copy
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.errors import InterfaceError, ProgrammingError
 from exdbsql.schema.sqlstate import SYNTAX_ERROR

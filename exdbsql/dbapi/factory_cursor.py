@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from exdbsql.dbapi.connection import Connection
 
 
-class ShapedCursor(Cursor):
+class FactoryCursor(Cursor):
     """A cursor that builds rows with `row_factory`, which may be changed before `execute`."""
 
     __slots__ = ("_make", "row_factory")

@@ -7,13 +7,13 @@ from exdbsql.engine.txn.single_change import SingleChange
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError
-from exdbsql.session.concurrency_guard import Turns
-from exdbsql.session.consistency import Guarantees
+from exdbsql.session.concurrency_guard import ConcurrencyGuard
+from exdbsql.session.consistency import Consistency
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.transaction_block import TransactionBlock
 
 
-class SessionCommits(Turns):
+class SessionCommits(ConcurrencyGuard):
     """The part of a session that commits and rolls back.
 
     Attributes:
@@ -25,7 +25,7 @@ class SessionCommits(Turns):
         super().__init__(in_cluster=database.replication is not None)
         self._database = database
         self._replication = database.replication
-        self.guarantees = Guarantees(database)
+        self.consistency = Consistency(database)
         self.settings = Settings()
         self.block = TransactionBlock(database.engine, self.settings)
         self.block.early = None if database.replication is None else database.replication.log.early
@@ -76,7 +76,7 @@ class SessionCommits(Turns):
     def _commit_and_wait(self, transaction: Transaction) -> None:
         self._running.thread = BUSY
         try:
-            self.guarantees.commit(transaction)
+            self.consistency.commit(transaction)
         finally:
             self._running.thread = self._running.at_rest
 
@@ -109,7 +109,7 @@ class SessionCommits(Turns):
         temporary = self.block.temporary
         before = temporary.catalog
         try:
-            temporary.commit(transaction, self.guarantees.commit)
+            temporary.commit(transaction, self.consistency.commit)
         finally:
             if temporary.catalog is not before:
                 try:

@@ -22,7 +22,7 @@ from exdbsql.schema.values.numbers import numeric_overflow
 from exdbsql.session.transaction_block import TransactionBlock
 
 
-class Turns:
+class ConcurrencyGuard:
     """The part of a session that rejects concurrent use.
 
     Attributes:
@@ -41,7 +41,7 @@ class Turns:
         self._in_cluster = in_cluster
         self._decimal_context = SessionContext()
 
-    def carry_out(self, work: Callable[[Any, Any], Any], first: Any, second: Any) -> Any:
+    def run_guarded(self, work: Callable[[Any, Any], Any], first: Any, second: Any) -> Any:
         """Run ``work(first, second)`` as what the session does now; it says itself where it can be cancelled. An error fails the transaction.
 
         Raises:
@@ -78,9 +78,9 @@ class Turns:
         finally:
             running.thread = running.at_rest
 
-    def carry_out_cancellable(self, work: Callable[..., Any], *arguments: Any) -> Any:
+    def run_cancellable(self, work: Callable[..., Any], *arguments: Any) -> Any:
         """The same for work that can be cancelled throughout."""
-        return self.carry_out(self._cancellable, work, arguments)
+        return self.run_guarded(self._cancellable, work, arguments)
 
     def _cancellable(self, work: Callable[..., Any], arguments: tuple[Any, ...]) -> Any:
         self._running.thread = get_ident()

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 NAMES: Final = ("read_consistency", "synchronous_commit")
 
 
-class Guarantees:
+class Consistency:
     """The read and commit guarantees of one session.
 
     Attributes:
@@ -61,12 +61,12 @@ class Guarantees:
         replication = self._database.replication
         if not self.linearizable or replication is None:
             return
-        is_its_own = block.alone or block.modes.isolation == READ_COMMITTED
+        is_its_own = block.autocommitting or block.modes.isolation == READ_COMMITTED
         if uses_replicated if is_its_own else block.transaction is None:
             replication.read_mark()
 
     def after_query(self) -> None:
-        """A statement has changed no rows, and is alone: what it has taken of sequences is not given again after a crash.
+        """A statement has changed no rows, under autocommit: what it has taken of sequences is not given again after a crash.
 
         Raises:
             OperationalError: the disk refuses: :meth:`Storage.settle`.

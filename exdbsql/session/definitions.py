@@ -82,18 +82,20 @@ class SessionDefinitions(SessionCommits):
     def _execute_ddl(self, ddl: DdlText) -> None:
         block = self.block
         if self._is_about_temporary(ddl):
-            self.change_as_one(lambda transaction: transaction.execute_ddl(ddl.statement, ddl.text), replicated=False)
+            self.change_atomically(
+                lambda transaction: transaction.execute_ddl(ddl.statement, ddl.text), replicated=False
+            )
             return
-        if block.alone:
+        if block.autocommitting:
             if needs_transaction(ddl.statement, self.dictionary):
                 self._database.require_ddl_level(ddl, self.dictionary)
-                self.change_as_one(lambda transaction: transaction.execute_ddl(ddl.statement, ddl.text))
+                self.change_atomically(lambda transaction: transaction.execute_ddl(ddl.statement, ddl.text))
             else:
                 self._database.execute_ddl(ddl)
             return
         self._database.require_quorum()
         self._database.require_ddl_level(ddl, self.dictionary)
-        self.enter_anew(replicated=True).execute_ddl(ddl.statement, ddl.text)
+        self.enter_statement(replicated=True).execute_ddl(ddl.statement, ddl.text)
         if block.log is not None:
             block.log.give_up()
         self._choose_catalog()
@@ -155,19 +157,19 @@ class SessionDefinitions(SessionCommits):
         self, name: str, arguments: Sequence[str], result: str, function: Callable[..., Any], *, strict: bool
     ) -> None:
         """A function of the program's, for all sessions of the database."""
-        self._own.add_function(name, arguments, result, function, strict=strict)
+        self._user_functions.add_function(name, arguments, result, function, strict=strict)
         self._forget_plans()
 
     def create_aggregate(
         self, name: str, arguments: Sequence[str], result: str, accumulator: Callable[[], Any]
     ) -> None:
         """An aggregate of the program's, for all sessions of the database."""
-        self._own.add_aggregate(name, arguments, result, accumulator)
+        self._user_functions.add_aggregate(name, arguments, result, accumulator)
         self._forget_plans()
 
     @property
-    def _own(self) -> UserFunctions:
-        return self._database.statements.own
+    def _user_functions(self) -> UserFunctions:
+        return self._database.statements.user_functions
 
     def _forget_plans(self) -> None:
         for cache in {self._database.statements, self._statements}:
@@ -177,7 +179,7 @@ class SessionDefinitions(SessionCommits):
         """DISCARD PLANS: plan the statements of this session anew."""
         self._statements.forget_plans()
 
-    def enter_anew(self, *, replicated: bool) -> Transaction:
+    def enter_statement(self, *, replicated: bool) -> Transaction:
         """The block's transaction for a statement that was not planned, with the snapshot that its level and the session's wishes ask for.
 
         Raises:
@@ -185,25 +187,25 @@ class SessionDefinitions(SessionCommits):
             NoQuorumError: a linearizable read of `replicated` tables is not possible now.
         """
         block = self.block
-        self.guarantees.before_statement(block, uses_replicated=replicated)
+        self.consistency.before_statement(block, uses_replicated=replicated)
         block.enter()
         if block.log is not None:
             block.log.follow()
         return block.enter()  # which may be another one by now
 
-    def change_as_one(self, change: Callable[[Transaction], None], *, replicated: bool = True) -> None:
+    def change_atomically(self, change: Callable[[Transaction], None], *, replicated: bool = True) -> None:
         """Run a change of rows that was not planned, in the open transaction or as one of its own; of `replicated` tables or of others alone.
 
         Raises:
             Error: what `change` or the commit raises; what it did is undone then.
         """
-        block, alone = self.block, self.block.alone
+        block, autocommitting = self.block, self.block.autocommitting
         try:
-            change(self.enter_anew(replicated=replicated))
-            if alone:
+            change(self.enter_statement(replicated=replicated))
+            if autocommitting:
                 self._commit_block()
         except BaseException:
-            if alone:
+            if autocommitting:
                 block.rollback()
             raise
         finally:
@@ -216,7 +218,7 @@ class SessionDefinitions(SessionCommits):
         """DISCARD TEMP."""
         transaction = self.block.transaction
         if (self.block.temporary.catalog if transaction is None else transaction.temporary) is not None:
-            self.change_as_one(lambda transaction: transaction.drop_temporary(), replicated=False)
+            self.change_atomically(lambda transaction: transaction.drop_temporary(), replicated=False)
 
     def _choose_catalog(self) -> None:
         """Plan the next statements against what the transaction sees."""
@@ -228,13 +230,13 @@ class SessionDefinitions(SessionCommits):
         else:
             below = private or self.engine
             self._catalog = below if temporary is None else SessionCatalog(below, temporary)
-            self._statements = StatementCache(self._catalog, self._database.statements.own)
-        # Shortcuts run outside `carry_out`, where only the default DateStyle is in force.
+            self._statements = StatementCache(self._catalog, self._database.statements.user_functions)
+        # Fast paths run outside `run_guarded`, where only the default DateStyle is in force.
         self._planned = self._statements.planned if self.date_style is DEFAULT else {}
 
     def _prepare(self, sql: str, parameters: Any = None) -> PlannedStatement | Control | DdlText:
         """Look up or plan; an error here fails the transaction just as one of the running statement does."""
-        found: PlannedStatement | Control | DdlText = self.carry_out(self._look_up, sql, parameters)
+        found: PlannedStatement | Control | DdlText = self.run_guarded(self._look_up, sql, parameters)
         return found
 
     def _look_up(self, sql: str, parameters: Any, has_waited: bool = False) -> PlannedStatement | Control | DdlText:

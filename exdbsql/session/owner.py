@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Protocol
 
-from exdbsql.commands.context import DatabaseContext
+from exdbsql.commands.context import CommandDatabase
 
 if TYPE_CHECKING:
     from exdbsql.commands.statement_cache import DdlText
@@ -13,13 +13,13 @@ if TYPE_CHECKING:
     from exdbsql.replication.node_storage import NodeStorage
     from exdbsql.schema.model.dictionary import Dictionary
     from exdbsql.session.session import Session
-    from exdbsql.session.watchdog import StatementWatch
+    from exdbsql.session.watchdog import Watchdog
 
 
-class SessionOwner(DatabaseContext, Protocol):
+class SessionOwner(CommandDatabase, Protocol):
     """The database of a session."""
 
-    watch: StatementWatch
+    watch: Watchdog
     storage: Storage | NodeStorage | None
     waits_at_commit: bool
 

@@ -26,7 +26,7 @@ from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.prepared import Prepare
 from exdbsql.commands.setting_definitions import kilobytes, milliseconds
 from exdbsql.commands.statement_cache import DdlText, PlannedStatement
-from exdbsql.commands.utility import run_own
+from exdbsql.commands.utility import run_utility
 from exdbsql.common.cancellation import BUSY, StatementCancelled
 from exdbsql.common.interface import DISCONNECTED, FAILED, IDLE, KEPT_NOTICES, OPEN
 from exdbsql.common.result import Answer, Parameters, Result, result_of
@@ -120,14 +120,14 @@ class Session(SessionDefinitions):
 
     def cancel(self) -> None:
         """Stop the statement that runs now, from another thread; a COPY also between two parts of its data, a SCATTER or GATHER until its
-        verdict is sought, and a barrier."""
+        outcome is sought, and a barrier."""
         copying = self.copying
         if copying is not None:
             copying.cancel()
         self._cluster.cancel()
         self._running.cancel()
 
-    def wind_up(self) -> bool:
+    def begin_shutdown(self) -> bool:
         """From another thread: have nothing more begin, and stop the statement that runs. Whether nothing runs any more."""
         if self._running.end_when_at_rest():
             return True
@@ -137,7 +137,7 @@ class Session(SessionDefinitions):
     def end(self, timeout_s: float) -> None:
         """From another thread: stop the statement that runs, wait for that so long, and close."""
         deadline = monotonic() + timeout_s
-        while not self.wind_up() and monotonic() < deadline:
+        while not self.begin_shutdown() and monotonic() < deadline:
             sleep(0.005)
         self._close()
 
@@ -174,9 +174,9 @@ class Session(SessionDefinitions):
     def run(self, sql: str, parameters: Parameters = None) -> Answer:
         """Run one statement.
 
-        A small query that was run before has a shortcut, where its snapshot is plain to see: that of a transaction that
+        A small query that was run before has a fast path, where its snapshot is plain to see: that of a transaction that
         has written nothing and keeps no account of what it reads, or the newest where the query is alone. So has a change
-        of one row that is alone, where commits need no log. While a callback of the cluster runs there are none: `carry_out` refuses what comes from it.
+        of one row that is alone, where commits need no log. While a callback of the cluster runs there are none: `run_guarded` refuses what comes from it.
         """
         planned = self._planned.get(sql)
         if planned is not None and planned.dictionary is self._catalog.dictionary:
@@ -189,7 +189,7 @@ class Session(SessionDefinitions):
                         rows = read(planned.literals, parameters, transaction.snapshot)
                         if rows is not None:
                             return planned.shape, rows, len(rows), None
-                elif block.alone and not self.guarantees.linearizable:
+                elif block.autocommitting and not self.consistency.linearizable:
                     rows = read(planned.literals, parameters, self.engine.head[0])
                     if rows is not None:
                         return planned.shape, rows, len(rows), None
@@ -197,9 +197,9 @@ class Session(SessionDefinitions):
                 block = self.block
                 if block.modes.read_only:
                     count = None
-                elif block.alone and self._database.waits_at_commit:
+                elif block.autocommitting and self._database.waits_at_commit:
                     count = None  # its commit waits, as something that the session does: see _run_planned
-                elif block.alone:
+                elif block.autocommitting:
                     try:
                         count = write(planned.literals, parameters, self.engine)
                     except Error:  # a constraint; the general way finds it too, and says it better
@@ -213,15 +213,15 @@ class Session(SessionDefinitions):
         else:
             found = self._prepare(sql, parameters)
             if not isinstance(found, PlannedStatement):
-                return self._run_own(found, parameters)
+                return self._run_utility(found, parameters)
             planned = found
-        outcome = self.carry_out(self._run_planned, planned, parameters)
+        outcome = self.run_guarded(self._run_planned, planned, parameters)
         while outcome is STALE or type(outcome) is PlannedStatement:
             found = outcome if isinstance(outcome, PlannedStatement) else self._prepare(sql, parameters)
             if not isinstance(found, PlannedStatement):
-                return self._run_own(found, parameters)
+                return self._run_utility(found, parameters)
             planned = found
-            outcome = self.carry_out(self._run_planned, planned, parameters)
+            outcome = self.run_guarded(self._run_planned, planned, parameters)
         if planned.gives_rows:
             return planned.shape, outcome, len(outcome), None
         return planned.shape, None, outcome, None
@@ -254,7 +254,7 @@ class Session(SessionDefinitions):
 
     def answers_at_once(self, sql: str, parameters: Parameters = None) -> bool:
         """Whether running this text surely ends soon, and waits for nothing at all."""
-        return not (self.block.alone or self.guarantees.linearizable) and self.is_short(sql, parameters)
+        return not (self.block.autocommitting or self.consistency.linearizable) and self.is_short(sql, parameters)
 
     @property
     def commits_soon(self) -> bool:
@@ -276,7 +276,7 @@ class Session(SessionDefinitions):
         return room_behind(chain.from_iterable(rows.values() for rows in written), FEW_BYTES) >= 0
 
     def _begin_with_one_row(self, planned: PlannedStatement, parameters: Parameters) -> int | None:
-        """By the shortcut of a change that begins a transaction, where it does."""
+        """By the fast path of a change that begins a transaction, where it does."""
         if self.block.transaction is not None:
             return None
         transaction = self._single_change(planned, parameters)
@@ -287,7 +287,7 @@ class Session(SessionDefinitions):
         return 1
 
     def _single_change(self, planned: PlannedStatement, parameters: Parameters) -> SingleChange | None:
-        """A new transaction that has made this change, where the shortcut makes it."""
+        """A new transaction that has made this change, where the fast path makes it."""
         block = self.block
         first = planned.first_write
         if first is None or block.failed or block.has_savepoints or not block.modes.usual:
@@ -307,7 +307,7 @@ class Session(SessionDefinitions):
         Raises:
             NoQuorumError: it may not be made now.
         """
-        if self.block.early is not None or self.guarantees.linearizable or not replication.is_ready:
+        if self.block.early is not None or self.consistency.linearizable or not replication.is_ready:
             return False
         if planned.writes_replicated:
             if replication.holds_up_writes:
@@ -316,7 +316,7 @@ class Session(SessionDefinitions):
         return True
 
     def _commit_one_row(self, planned: PlannedStatement, parameters: Parameters) -> int | None:
-        """A change that is alone, where its commit waits: by the shortcut, where it takes it."""
+        """An autocommit change, where its commit waits: by the fast path, where it takes it."""
         transaction = self._single_change(planned, parameters)
         if transaction is None:
             return None
@@ -334,7 +334,7 @@ class Session(SessionDefinitions):
         and that plan is returned.
         """
         block = self.block
-        if block.alone and planned.first_write is not None and self._database.waits_at_commit:
+        if block.autocommitting and planned.first_write is not None and self._database.waits_at_commit:
             count = self._commit_one_row(planned, parameters)
             if count is not None:
                 return count
@@ -345,10 +345,10 @@ class Session(SessionDefinitions):
             return planned.typed_for(parameters)
         if planned.writes or block.failed:
             self.check_may_run(planned)
-        if block.alone:
-            return self._run_alone(planned, values)
-        if self.guarantees.linearizable:
-            self.guarantees.before_statement(block, uses_replicated=planned.uses_replicated)
+        if block.autocommitting:
+            return self._run_autocommit(planned, values)
+        if self.consistency.linearizable:
+            self.consistency.before_statement(block, uses_replicated=planned.uses_replicated)
         transaction = block.enter()
         if type(transaction) is SingleChange:
             transaction.become_general()  # now: the statement may be cancelled at any moment
@@ -363,11 +363,11 @@ class Session(SessionDefinitions):
             block.early.after_statement(block.enter())  # which may be another one by now: see `replace`
         return outcome
 
-    def _run_alone(self, planned: PlannedStatement, values: tuple[Any, ...], attempt: int = 1) -> Any:
+    def _run_autocommit(self, planned: PlannedStatement, values: tuple[Any, ...], attempt: int = 1) -> Any:
         """One statement as a transaction of its own; under READ COMMITTED, again where another commit came first."""
         modes, running = self.block.modes, self._running
-        if self.guarantees.linearizable:
-            self.guarantees.before_statement(self.block, uses_replicated=planned.uses_replicated)
+        if self.consistency.linearizable:
+            self.consistency.before_statement(self.block, uses_replicated=planned.uses_replicated)
         transaction = self.block.start()
         try:
             if planned.dictionary is not self._catalog.dictionary:
@@ -378,7 +378,7 @@ class Session(SessionDefinitions):
             if planned.writes:
                 self._commit_transaction(transaction)
             elif self._database.storage is not None:
-                self.guarantees.after_query()
+                self.consistency.after_query()
             if self.settings.before is not None:  # the statement called set_config
                 self.settings.end_transaction(undo=False)
             return outcome
@@ -401,21 +401,21 @@ class Session(SessionDefinitions):
             if self.settings.before is not None:
                 self.settings.end_transaction(undo=True)
         pause(attempt)
-        return self._run_alone(planned, values, attempt + 1)
+        return self._run_autocommit(planned, values, attempt + 1)
 
     def run_many(self, sql: str, rows: Sequence[Any]) -> Answer:
         """Run one statement for each row of parameters, as one statement: all or nothing."""
         planned = self._prepare(sql, rows[0] if rows else None)
         if not isinstance(planned, PlannedStatement) or planned.gives_rows:
             raise InterfaceError("executemany is for statements that change rows and give none")
-        count = self.carry_out(partial(self._run_planned_many, planned), rows, planned.run_many)
+        count = self.run_guarded(partial(self._run_planned_many, planned), rows, planned.run_many)
         if count is STALE:
             return self.run_many(sql, rows)
         return planned.shape, None, count, None
 
     def insert_rows(self, planned: PlannedStatement, rows: Sequence[Any], insert: Callable[..., int]) -> int:
         """As `run_many`, where `insert` does it, called with a transaction and the rows; how many rows."""
-        count: int | object = self.carry_out(partial(self._run_planned_many, planned), rows, insert)
+        count: int | object = self.run_guarded(partial(self._run_planned_many, planned), rows, insert)
         if not isinstance(count, int):
             raise definitions_conflict()
         return count
@@ -445,8 +445,8 @@ class Session(SessionDefinitions):
         """How many rows changed; or STALE, as `_run_planned`."""
         block = self.block
         self.check_may_run(planned)
-        if self.guarantees.linearizable:
-            self.guarantees.before_statement(block, uses_replicated=planned.uses_replicated)
+        if self.consistency.linearizable:
+            self.consistency.before_statement(block, uses_replicated=planned.uses_replicated)
         transaction, log = block.enter(), block.log
         if type(transaction) is SingleChange:
             transaction.become_general()
@@ -459,7 +459,7 @@ class Session(SessionDefinitions):
             run_many(transaction, rows) if log is None else log.run(planned, run_many, kept_rows(rows))
         )
         self._running.shield()
-        if block.alone:
+        if block.autocommitting:
             self._commit_block()
         elif block.early is not None:
             block.early.after_statement(block.enter())  # which may be another one by now: see `replace`
@@ -476,15 +476,15 @@ class Session(SessionDefinitions):
 
     # --- the session's own statements --------------------------------------------------------------------------------
 
-    def _run_own(self, statement: Control | DdlText, parameters: Parameters) -> Answer:
+    def _run_utility(self, statement: Control | DdlText, parameters: Parameters) -> Answer:
         if parameters:
             raise ProgrammingError("this statement takes no parameters", sqlstate=states.UNDEFINED_PARAMETER)
         try:
             if not isinstance(statement, (Commit, Rollback, RollbackTo)):
                 self.block.check_not_failed()
             if self.date_style is not DEFAULT:
-                return self.date_style.run(run_own, self, self._database, statement)
-            return run_own(self, self._database, statement)
+                return self.date_style.run(run_utility, self, self._database, statement)
+            return run_utility(self, self._database, statement)
         except BaseException:
             self.block.fail()
             raise
@@ -493,7 +493,7 @@ class Session(SessionDefinitions):
         """Put the settings into force."""
         if not self.block.is_open:  # what is set for transactions is for the next one
             self.block.modes.refresh()
-        self.guarantees.refresh(self.settings)
+        self.consistency.refresh(self.settings)
         style = parse_date_style(self.settings.get("datestyle"))
         if style != self.date_style:
             self.date_style = style

@@ -41,7 +41,7 @@ class TransactionBlock:
 
     Attributes:
         transaction: the engine's, or None where no statement has begun it.
-        alone: each statement is a transaction of its own: autocommit, and no BEGIN. Kept, because every statement asks.
+        autocommitting: each statement is a transaction of its own: autocommit, and no BEGIN. Kept, because every statement asks.
         early: sends rows while the transaction runs, where the node was told to; else None.
         failed: a statement failed.
         modes: isolation level and read-only mode.
@@ -60,7 +60,7 @@ class TransactionBlock:
             "_engine",
             "_savepoints",
             "_settings",
-            "alone",
+            "autocommitting",
             "cursors",
             "definitions_changed",
             "dictionary",
@@ -78,7 +78,7 @@ class TransactionBlock:
         self._savepoints: list[Savepoint] = []
         self.log: StatementLog | None = None
         self.transaction: Transaction | None = None
-        self.alone = False
+        self.autocommitting = False
         self.early: EarlyData | None = None
         self.failed = False
         self.modes = TransactionModes(settings)
@@ -153,12 +153,12 @@ class TransactionBlock:
         """
         self.modes.choose(modes)
         self.is_explicit = True
-        self.alone = False
+        self.autocommitting = False
 
     def take(self, *, undo: bool = False) -> Transaction | None:
         """End the block, and hand its transaction to whoever commits it or rolls it back; `undo`: what it has set, too."""
         self.is_explicit = self.failed = False
-        self.alone = self._autocommit
+        self.autocommitting = self._autocommit
         self._savepoints.clear()
         if self._settings.before is None:
             self.modes.forget()
@@ -221,7 +221,7 @@ class TransactionBlock:
 
     def fail(self) -> None:
         """A statement failed: refuse the next ones, where there is a block; undo it, where it was alone."""
-        if self.alone and self.transaction is not None:
+        if self.autocommitting and self.transaction is not None:
             self.rollback()
         self.failed = self.is_open
 
@@ -283,7 +283,7 @@ class TransactionBlock:
         Raises:
             OperationalError: there is no transaction to set it in (25P01).
         """
-        if self.alone:
+        if self.autocommitting:
             raise _no_block("SAVEPOINT")
         transaction = self.transaction  # where there is none yet, the snapshot is left to the first statement
         mark = Mark(0, temporary=self.temporary.catalog) if transaction is None else transaction.savepoint()
@@ -331,7 +331,7 @@ class TransactionBlock:
         self.failed = False
 
     def _find(self, name: str) -> int:
-        if self.alone:
+        if self.autocommitting:
             raise _no_block("a savepoint")
         for position in range(len(self._savepoints) - 1, -1, -1):
             if self._savepoints[position].name == name:

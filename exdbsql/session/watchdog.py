@@ -79,7 +79,7 @@ class _Seen:
     resident: int
 
 
-class StatementWatch:
+class Watchdog:
     """Enforces the statement limits of one database."""
 
     def __init__(self) -> None:

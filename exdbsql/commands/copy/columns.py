@@ -18,7 +18,7 @@ ReadColumn = Callable[[Sequence[str]], Sequence[Any]]
 _TRUTH: Final = {"t": True, "f": False, "true": True, "false": False, "1": True, "0": False}
 
 
-class _AsEver(Exception):
+class _NeedsParser(Exception):
     """These fields may not be what `int` or `float` takes them for."""
 
 
@@ -41,7 +41,7 @@ def _check_digits(fields: Sequence[str]) -> None:
     """Python reads more than PostgreSQL: other scripts' digits, and underscores."""
     joined = "".join(fields)
     if "_" in joined or not joined.isascii():
-        raise _AsEver
+        raise _NeedsParser
 
 
 def _integers(kind: SqlType) -> ReadColumn:
@@ -51,7 +51,7 @@ def _integers(kind: SqlType) -> ReadColumn:
         _check_digits(fields)
         values = list(map(int, fields))
         if values and not low <= min(values) <= max(values) <= high:
-            raise _AsEver
+            raise _NeedsParser
         return values
 
     return read
@@ -61,16 +61,16 @@ def _floats(fields: Sequence[str]) -> Sequence[Any]:
     _check_digits(fields)
     values = list(map(float, fields))
     if not isfinite(sum(values)):  # infinite or no number, by its text or by its size
-        raise _AsEver
+        raise _NeedsParser
     if 0.0 in values and any(not value and field.strip(" +-0.") for value, field in zip(values, fields, strict=True)):
-        raise _AsEver  # too small, perhaps
+        raise _NeedsParser  # too small, perhaps
     return values
 
 
 def _short_texts(length: int) -> ReadColumn:
     def read(fields: Sequence[str]) -> Sequence[Any]:
         if fields and max(map(len, fields)) > length:
-            raise _AsEver
+            raise _NeedsParser
         return fields
 
     return read

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from typing import Any, Final, TypeVar
 
-from exdbsql.commands.context import SessionContext
+from exdbsql.commands.context import CommandSession
 from exdbsql.commands.copy.advice import BLANK_LINE
 from exdbsql.commands.copy.reading import RowReader, place, type_mismatch
 from exdbsql.commands.copy.statement import Copy
@@ -41,7 +41,7 @@ class CopyIn:
         NotSupportedError: a condition on a column that is not among those named.
     """
 
-    def __init__(self, session: SessionContext, copy: Copy) -> None:
+    def __init__(self, session: CommandSession, copy: Copy) -> None:
         self._session = session
         self._copy = copy
         table = _table_of(session, copy)
@@ -68,7 +68,7 @@ class CopyIn:
         if self._is_cancelled:
             self.abort("cancelled")
             raise OperationalError(StatementCancelled.message, sqlstate=states.QUERY_CANCELED)
-        made: T = self._session.carry_out_cancellable(work, *arguments)
+        made: T = self._session.run_cancellable(work, *arguments)
         return made
 
     def write(self, data: bytes | str) -> None:
@@ -171,7 +171,7 @@ def _first_wrong(planned: PlannedStatement, transaction: Transaction, rows: Sequ
 # --- the statement's parts ---------------------------------------------------------------------------------------------
 
 
-def _table_of(session: SessionContext, copy: Copy) -> Table:
+def _table_of(session: CommandSession, copy: Copy) -> Table:
     dictionary = session.dictionary
     store = named_table(session.tables, copy.table)
     if store is not None:
@@ -253,7 +253,7 @@ def _insert_text(table: Table, columns: Sequence[Column]) -> str:
 
 
 def _condition(
-    session: SessionContext, copy: Copy, table: Table, columns: tuple[Column, ...]
+    session: CommandSession, copy: Copy, table: Table, columns: tuple[Column, ...]
 ) -> Callable[[tuple[Any, ...]], bool] | None:
     """WHERE as a function of a row as it was read."""
     if not copy.where:

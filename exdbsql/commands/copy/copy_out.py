@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from exdbsql.commands.context import SessionContext
+from exdbsql.commands.context import CommandSession
 from exdbsql.commands.copy.copy_in import check_forced, column_names, no_relation
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.copy.writing import RowWriter
@@ -24,7 +24,7 @@ class CopyOut:
         NotSupportedError: the statement returns no rows.
     """
 
-    def __init__(self, session: SessionContext, copy: Copy) -> None:
+    def __init__(self, session: CommandSession, copy: Copy) -> None:
         text = copy.query or _query_of(session, copy)
         planned = session.plan(text)
         if not planned.gives_rows:
@@ -52,7 +52,7 @@ class CopyOut:
         return Shape("COPY"), None, self._count, None
 
 
-def _query_of(session: SessionContext, copy: Copy) -> str:
+def _query_of(session: CommandSession, copy: Copy) -> str:
     dictionary = session.dictionary
     store = named_table(session.tables, copy.table)
     if store is None:

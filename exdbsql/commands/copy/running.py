@@ -12,7 +12,7 @@ from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 from typing import BinaryIO
 
-from exdbsql.commands.context import SessionContext
+from exdbsql.commands.context import CommandSession
 from exdbsql.commands.copy.copy_in import PIECE, CopyIn
 from exdbsql.commands.copy.copy_out import CopyOut
 from exdbsql.commands.copy.replaced_file import replacing
@@ -22,7 +22,7 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 
 
-def run_copy(session: SessionContext, copy: Copy) -> Answer:
+def run_copy(session: CommandSession, copy: Copy) -> Answer:
     """Carry out a COPY with a file.
 
     Raises:
@@ -48,7 +48,7 @@ def run_copy(session: SessionContext, copy: Copy) -> Answer:
     return _from_file(session, copy, copy.file) if copy.is_from else _to_file(session, copy, copy.file)
 
 
-def _from_file(session: SessionContext, copy: Copy, name: str) -> Answer:
+def _from_file(session: CommandSession, copy: Copy, name: str) -> Answer:
     copying = CopyIn(session, copy)
     with _opened(lambda: Path(name).open("rb"), name, "read") as file:
         while data := file.read(PIECE):
@@ -56,7 +56,7 @@ def _from_file(session: SessionContext, copy: Copy, name: str) -> Answer:
     return copying.finish()
 
 
-def _to_file(session: SessionContext, copy: Copy, name: str) -> Answer:
+def _to_file(session: CommandSession, copy: Copy, name: str) -> Answer:
     copying = CopyOut(session, copy)
     with _opened(lambda: replacing(Path(name)), name, "write") as file:
         while data := copying.read():

@@ -5,7 +5,7 @@ import weakref
 import pytest
 
 from exdbsql.common.cancellation import Cancellation
-from exdbsql.session.watchdog import Limits, StatementWatch
+from exdbsql.session.watchdog import Limits, Watchdog
 
 pytestmark = pytest.mark.threads
 
@@ -15,7 +15,7 @@ class Running(Cancellation):
 
 
 def test_a_session_that_is_gone_is_forgotten_while_others_are_watched() -> None:
-    watch = StatementWatch()  # without its thread, which would do the same at some time
+    watch = Watchdog()  # without its thread, which would do the same at some time
     limits = Limits(timeout_s=1000)
     stays, goes = Running(), Running()
     goes.thread = 1  # the last that is seen of it is a statement
