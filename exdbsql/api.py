@@ -82,11 +82,11 @@ def init_runtime(
     for name, value in (("is_disk", is_disk), ("is_shm", is_shm), ("is_debug", is_debug), ("cluster", cluster)):
         _check_bool(name, value)
     if tmgr not in TRANSACTION_MANAGERS:
-        raise InvalidParameterError(f"tmgr: {tmgr!r} is no transaction manager", hint='"mvcc"')
+        raise InvalidParameterError(f"tmgr: unknown transaction manager {tmgr!r}", hint='"mvcc"')
     if cluster and tmgr != "mvcc":
-        raise InvalidParameterError(f'tmgr: only "mvcc" goes with cluster=True, not {tmgr!r}')
+        raise InvalidParameterError(f'tmgr: cluster=True requires "mvcc", not {tmgr!r}')
     if tmgr != "mvcc":
-        raise NotSupportedError(f'the transaction manager {tmgr!r} is not supported; "mvcc" is')
+        raise NotSupportedError(f'the transaction manager {tmgr!r} is not supported; use "mvcc"')
     if is_shm and not name_lock.IS_SUPPORTED:
         raise NotSupportedError("databases cannot be shared between processes (is_shm=True) on this system")
     _runtime = Runtime(is_disk, tmgr, is_shm, is_debug, cluster)
@@ -119,7 +119,7 @@ def load_dictionary(schema: str | Path, persistent: bool = False, debug: bool = 
         _require_disk("persistent")
     dictionary = load_startup_schema(schema)
     if debug and canonical(dictionary).digest() != dictionary.digest():
-        raise InternalError("the dictionary does not survive printing and reading")
+        raise InternalError("the dictionary differs after it is printed as DDL and parsed again")
     return dictionary
 
 
@@ -194,7 +194,9 @@ def open_database(
     """
     runtime = _runtime
     if runtime is None:
-        raise InterfaceError("init_runtime() comes before open_database()", hint="exdbsql.init_runtime(cluster=True)")
+        raise InterfaceError(
+            "init_runtime() must be called before open_database()", hint="exdbsql.init_runtime(cluster=True)"
+        )
     if not isinstance(dbname, str) or not dbname:
         raise InvalidParameterError(f"dbname: expected a name, got {dbname!r}")
     if not isinstance(dictionary, Dictionary):

@@ -37,7 +37,7 @@ class NodeCalls:
         replication = self._database.replication
         if replication is None:
             raise NotClusterError(
-                f"the database {self._database.name} is in no cluster",
+                f"the database {self._database.name} is not in a cluster",
                 hint="open it with clusterParams after init_runtime(cluster=True)",
             )
         return replication

@@ -75,7 +75,7 @@ def alter_cluster(session: CommandSession, statement: AlterCluster) -> Answer:
             calls.detach()
         case "ATTACH":
             for name in calls.attach(None, "discard" if statement.discard else "error"):
-                session.notice(f"NOTICE: what this node gave up is saved in {name}")
+                session.notice(f"NOTICE: discarded local changes were saved in {name}")
         case "STOP":
             calls.stop()
         case "REMOVE NODE":

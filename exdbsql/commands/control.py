@@ -348,7 +348,7 @@ def _discard(reader: TokenReader) -> Control:
 def _lock(reader: TokenReader) -> Control:
     raise reader.not_supported(
         "LOCK TABLE",
-        hint="Nobody waits here: the first to commit wins. ISOLATION LEVEL SERIALIZABLE guards what was read.",
+        hint="Transactions take no locks: the first to commit wins. Use ISOLATION LEVEL SERIALIZABLE to protect reads.",
     )
 
 

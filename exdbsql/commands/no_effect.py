@@ -81,7 +81,7 @@ def read_alter(reader: TokenReader) -> NoEffect | None:
         return None
     _role(reader)
     if reader.next_is_symbol(","):
-        raise reader.not_supported("OWNER TO together with other actions", hint="Make it a statement of its own.")
+        raise reader.not_supported("OWNER TO together with other actions", hint="Use a separate statement.")
     relations = (Relation(name),) if kind.value in _RELATION_KINDS and not if_exists else ()
     return NoEffect(f"ALTER {kind.value.upper()}", "OWNER TO", relations, (name,) if kind.value == "type" else ())
 

@@ -85,7 +85,7 @@ def _show(database: CommandDatabase, session: CommandSession, statement: Show) -
         case (name,):
             return _setting(name, _value_of(session, name))
     raise ProgrammingError(
-        f"nothing to show for {' '.join(statement.words)!r}", sqlstate=states.SYNTAX_ERROR, hint=_FORMS
+        f"unrecognized SHOW target {' '.join(statement.words)!r}", sqlstate=states.SYNTAX_ERROR, hint=_FORMS
     )
 
 
@@ -264,8 +264,8 @@ def _cluster(session: CommandSession) -> Answer:
         facts["other nodes say"] = "\n".join(state.reasons)
     if _have_forgotten(report, state.state):
         facts["what helps"] = (
-            "all members are here, and too few of them remember: ALTER CLUSTER FORCE RECOVERY, at the node where"
-            ' "log: applied here" is the highest, goes on from what that node has'
+            "all members are connected, but too few have kept their state: run ALTER CLUSTER FORCE RECOVERY "
+            'on the node with the highest "log: applied here" to continue from its data'
         )
     return _answer(_CLUSTER, [(name, str(value)) for name, value in facts.items()])
 

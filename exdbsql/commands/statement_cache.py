@@ -352,6 +352,9 @@ def _read_ddl(sql: str, dictionary: Dictionary) -> DdlText:
     statements: Sequence[DdlStatement] = parse_ddl(sql, dictionary.types)
     if len(statements) != 1:
         raise ProgrammingError(
-            "more than one statement", sqlstate=states.SYNTAX_ERROR, hint="pass them one by one", statement=sql
+            "more than one statement",
+            sqlstate=states.SYNTAX_ERROR,
+            hint="execute each statement separately",
+            statement=sql,
         )
     return DdlText(sql, statements[0])

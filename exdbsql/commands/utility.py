@@ -101,7 +101,7 @@ def run_utility(session: CommandSession, database: CommandDatabase, statement: C
             block.check_writable(statement.tag)
             session.execute_ddl(statement)
             return _done(statement.tag)
-    raise InternalError(f"no rule for {statement}")
+    raise InternalError(f"unhandled utility statement {statement}")
 
 
 def _no_effect(session: CommandSession, statement: NoEffect) -> Answer:

@@ -55,13 +55,13 @@ def parse_address(text: str, *, default_port: int | None = None, lowest_port: in
     """
     host, port_text = _split(text)
     if not host or any(c.isspace() or c in "/@,?#" for c in host):
-        raise _bad(text, "the host is missing" if not host else f"{host!r} is no host name")
+        raise _bad(text, "the host is missing" if not host else f"{host!r} is not a valid host name")
     if port_text is None:
         if default_port is None:
             raise _bad(text, "the port is missing")
         return Address(host, default_port)
     if not (port_text.isascii() and port_text.isdigit()):
-        raise _bad(text, f"{port_text!r} is no port number")
+        raise _bad(text, f"{port_text!r} is not a port number")
     port = int(port_text[:9])
     if not lowest_port <= port <= 65535:
         raise _bad(text, f"port {port} is not between {lowest_port} and 65535")
@@ -72,7 +72,7 @@ def _split(text: str) -> tuple[str, str | None]:
     if text.startswith("["):
         host, bracket, rest = text[1:].partition("]")
         if not bracket or (rest and not rest.startswith(":")):
-            raise _bad(text, "the bracket does not end the host")
+            raise _bad(text, "the host must end with a closing bracket")
         return host, rest[1:] if rest else None
     if text.count(":") > 1:
         raise _bad(text, "an IPv6 host needs brackets, as in [::1]:5500")

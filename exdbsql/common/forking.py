@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from typing import Protocol
 from weakref import WeakSet
 
-HINT = "this process was forked, and has none of its parent's databases and connections: open them after the fork"
+HINT = "a forked process cannot use its parent's databases and connections: open them after the fork"
 
 
 class Forkable(Protocol):

@@ -22,9 +22,7 @@ from exdbsql.schema.errors import OperationalError
 
 FOLDER_VARIABLE: Final = "EXDBSQL_SHARED_DIR"
 BACKLOG: Final = 1024
-OPEN_AGAIN: Final = (
-    "open_database(dbname=..., is_shm=True) opens it; what was in the memory of a process that has ended is gone"
-)
+OPEN_AGAIN: Final = "open it with open_database(dbname=..., is_shm=True); in-memory data is lost when its process exits"
 """What to do when the process that has the database is gone."""
 
 _SHOWN: Final = 20
@@ -51,20 +49,22 @@ def _folder() -> Path:
     except OSError as error:
         raise unusable(folder, error.strerror or str(error)) from error
     if not stat.S_ISDIR(found.st_mode):
-        raise unusable(folder, "it is no folder", states.INSUFFICIENT_PRIVILEGE)
+        raise unusable(folder, "it is not a directory", states.INSUFFICIENT_PRIVILEGE)
     if found.st_uid != os.geteuid():
         raise unusable(folder, f"it belongs to user {found.st_uid}", states.INSUFFICIENT_PRIVILEGE)
     if found.st_mode & 0o077:
-        raise unusable(folder, f"others may use it (mode {found.st_mode & 0o777:o})", states.INSUFFICIENT_PRIVILEGE)
+        raise unusable(
+            folder, f"other users have access (mode {found.st_mode & 0o777:o})", states.INSUFFICIENT_PRIVILEGE
+        )
     return folder
 
 
 def unusable(folder: Path, why: str, sqlstate: str = states.IO_ERROR) -> OperationalError:
     """The error of a folder by way of which nothing can be shared."""
     return OperationalError(
-        f"databases cannot be shared by way of {folder}: {why}",
+        f"databases cannot be shared through {folder}: {why}",
         sqlstate=sqlstate,
-        hint=f"it must be a folder of this user with mode 700; the environment variable {FOLDER_VARIABLE} names another one",
+        hint=f"use a directory that this user owns, with mode 700; set {FOLDER_VARIABLE} to choose another one",
     )
 
 
@@ -103,7 +103,7 @@ def connect_as(name: SharedName, timeout_s: float) -> socket.socket:
     except OSError as error:
         connected.close()
         raise OperationalError(
-            f"{name}: the process that has this database takes no connection: {error.strerror or error}",
+            f"{name}: could not connect to the process that owns this database: {error.strerror or error}",
             sqlstate=states.CANNOT_CONNECT,
             retryable=True,
         ) from error

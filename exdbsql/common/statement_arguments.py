@@ -9,7 +9,7 @@ from exdbsql.schema.errors import InterfaceError
 def check_text(sql: object) -> None:
     """Raise InterfaceError unless the statement is a string."""
     if not isinstance(sql, str):
-        raise InterfaceError(f"a statement is a str, not {type(sql).__name__}")
+        raise InterfaceError(f"a statement must be a str, not {type(sql).__name__}")
 
 
 def sendable(parameters: Any) -> Any:

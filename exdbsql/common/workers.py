@@ -42,7 +42,7 @@ class Workers:
             RuntimeError: `end` was called.
         """
         if self._has_ended:
-            raise RuntimeError(f"{self._name}: the threads have ended")
+            raise RuntimeError(f"{self._name}: the thread pool is shut down")
         self._queue.put(work)
         self._under_way += 1
         while self._ends:

@@ -63,18 +63,18 @@ def _checked(target: str | Path) -> Path:
     """The folder's own path, links followed."""
     text = str(target)
     if ":memory:" in text or "\0" in text:
-        raise InterfaceError(f"{text!r} is no folder", hint="connect() opens a database in memory")
+        raise InterfaceError(f"{text!r} is not a directory", hint="connect() opens a database in memory")
     try:
         path = Path(target).expanduser().resolve()
         if not path.exists():
             _refuse_address(text)
             return path
         if not path.is_dir():
-            raise InterfaceError(f"{text!r} is a file, and a database is kept in a folder", hint=TARGETS)
+            raise InterfaceError(f"{text!r} is a file, not a database directory", hint=TARGETS)
         if not is_free(path):
             raise InterfaceError(
-                f"the folder {text!r} holds other things and no database",
-                hint="Name a folder that is empty, or one that does not exist: it is made.",
+                f"directory {text!r} is not empty and contains no database",
+                hint="Specify an empty directory, or a new one to be created.",
             )
         return path
     except (OSError, RuntimeError) as problem:  # RuntimeError: "~somebody" without a home
@@ -88,5 +88,5 @@ def _refuse_address(text: str) -> None:
     except InterfaceError:
         return
     raise InterfaceError(
-        f"there is no folder {text!r}", hint=f"connect('exdb://{address}/') opens a node over the network"
+        f"directory {text!r} does not exist", hint=f"connect('exdb://{address}/') opens a node over the network"
     )

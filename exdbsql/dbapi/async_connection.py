@@ -62,7 +62,7 @@ class AsyncConnection(AsyncClusterCalls):
             loop = asyncio.get_running_loop()
         except RuntimeError:
             raise InterfaceError(
-                "an AsyncConnection is made where an event loop runs", hint="call it within asyncio.run()"
+                "an AsyncConnection requires a running event loop", hint="call it within asyncio.run()"
             ) from None
         self._connection = connection
         session = self._session = connection.session
@@ -105,7 +105,7 @@ class AsyncConnection(AsyncClusterCalls):
         """Raise InterfaceError where this is not the connection's loop: nothing of it may be touched elsewhere."""
         if _get_running_loop() is not self._loop:
             raise InterfaceError(
-                "an AsyncConnection is for the event loop in which it was made, and this is another one",
+                "this AsyncConnection belongs to another event loop",
                 hint="connect within each loop: database.connect_async()",
             )
 

@@ -82,7 +82,7 @@ class Copy:
     @property
     def _to_server(self) -> CopyInput:
         if self._input is None:
-            raise InterfaceError("COPY ... TO gives data and takes none")
+            raise InterfaceError("cannot write to COPY ... TO")
         return self._input  # type: ignore[return-value]  # by its direction
 
     # --- COPY TO -------------------------------------------------------------------------------------------------------
@@ -90,7 +90,7 @@ class Copy:
     @property
     def _from_server(self) -> CopyOutput:
         if self._output is None:
-            raise InterfaceError("COPY ... FROM takes data and gives none")
+            raise InterfaceError("cannot read from COPY ... FROM")
         return self._output  # type: ignore[return-value]  # by its direction
 
     def read(self) -> bytes:

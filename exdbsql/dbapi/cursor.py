@@ -148,7 +148,7 @@ class Cursor:
             if rows is None:
                 raise InterfaceError(
                     "there is no result to fetch from",
-                    hint="execute a statement that gives rows first, a SELECT for example",
+                    hint="first execute a statement that returns rows, such as SELECT",
                 )
             self._iterator = iter(rows)
         return self._iterator
@@ -293,7 +293,7 @@ class Cursor:
 
 def _given_up() -> NoReturn:
     raise InterfaceError(
-        "the rest of this result was given up when fetching from it was interrupted or failed",
+        "the rest of this result was discarded after an interrupted or failed fetch",
         hint="run the query again",
     )
 

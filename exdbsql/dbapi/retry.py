@@ -76,14 +76,14 @@ def check_arguments(
     """Raise InterfaceError for an invalid argument."""
     levels = (READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE)
     if isolation is not None and not (isinstance(isolation, str) and isolation.lower() in levels):
-        raise InterfaceError(f"run_transaction: isolation is one of {', '.join(levels)}, got {isolation!r}")
+        raise InterfaceError(f"run_transaction: isolation must be one of {', '.join(levels)}, got {isolation!r}")
     if not callable(work):
         raise InterfaceError(f"run_transaction: expected a function, got {type(work).__name__}")
     if not isinstance(retries, int) or isinstance(retries, bool) or retries < 0:
-        raise InterfaceError(f"run_transaction: retries is a number from 0, got {retries!r}")
+        raise InterfaceError(f"run_transaction: retries must be a non-negative integer, got {retries!r}")
     for name, value in (("first_pause_s", first_pause_s), ("longest_pause_s", longest_pause_s)):
         if not isinstance(value, int | float) or not 0 <= value < 86400:
-            raise InterfaceError(f"run_transaction: {name} is a number of seconds, got {value!r}")
+            raise InterfaceError(f"run_transaction: {name} must be a number of seconds, got {value!r}")
 
 
 def run_transaction(
@@ -184,7 +184,7 @@ def _require_committed(
         status = _status(con, unknown.transaction_id)
     if status != "committed":
         raise OperationalError(
-            f"transaction {unknown.transaction_id} is void", sqlstate=SERIALIZATION_FAILURE, retryable=True
+            f"transaction {unknown.transaction_id} was aborted", sqlstate=SERIALIZATION_FAILURE, retryable=True
         ) from unknown
 
 

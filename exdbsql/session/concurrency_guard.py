@@ -101,8 +101,8 @@ class ConcurrencyGuard:
             )
         if self._running.thread == get_ident():
             return InterfaceError(
-                "a statement of this connection is running, and has called what uses the connection",
-                hint="give a function of SQL a connection of its own: db.connect()",
+                "a user-defined function cannot use the connection that is executing it",
+                hint="open a separate connection for the function: db.connect()",
             )
         return InterfaceError(
             "another thread is using this connection", hint="give each thread a connection of its own: db.connect()"
@@ -120,4 +120,4 @@ def as_error(problem: BaseException) -> Error:
             return OperationalError("out of memory", sqlstate=states.OUT_OF_MEMORY)
         case RecursionError():
             return OperationalError("the statement is nested too deeply", sqlstate=states.STATEMENT_TOO_COMPLEX)
-    return InternalError(f"a bug of exdbsql: {type(problem).__name__}: {problem}")
+    return InternalError(f"internal error: {type(problem).__name__}: {problem}")

@@ -126,7 +126,7 @@ class SessionDefinitions(SessionCommits):
         """
         found = self._prepare(sql)
         if not isinstance(found, PlannedStatement):
-            raise ProgrammingError("a query or a change of rows was expected", sqlstate=states.SYNTAX_ERROR)
+            raise ProgrammingError("expected a query or a data-modifying statement", sqlstate=states.SYNTAX_ERROR)
         return found
 
     def plan_query(self, sql: str) -> PlannedStatement:
@@ -275,5 +275,5 @@ class SessionDefinitions(SessionCommits):
         try:
             self._database.wait_ready()
         except NoQuorumError as error:
-            error.hint = f"The others may have what this node does not know yet: {missing}."
+            error.hint = f"This node may not have received the definition yet: {missing}."
             raise

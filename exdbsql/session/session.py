@@ -110,7 +110,7 @@ class Session(SessionDefinitions):
     @autocommit.setter
     def autocommit(self, value: bool) -> None:
         if not isinstance(value, bool):
-            raise InterfaceError(f"autocommit is True or False, not {value!r}")
+            raise InterfaceError(f"autocommit must be True or False, not {value!r}")
         self.block.autocommit = value
 
     def take_notices(self) -> list[str]:
@@ -407,7 +407,7 @@ class Session(SessionDefinitions):
         """Run one statement for each row of parameters, as one statement: all or nothing."""
         planned = self._prepare(sql, rows[0] if rows else None)
         if not isinstance(planned, PlannedStatement) or planned.gives_rows:
-            raise InterfaceError("executemany is for statements that change rows and give none")
+            raise InterfaceError("executemany requires a data-modifying statement that returns no rows")
         count = self.run_guarded(partial(self._run_planned_many, planned), rows, planned.run_many)
         if count is STALE:
             return self.run_many(sql, rows)
@@ -431,7 +431,7 @@ class Session(SessionDefinitions):
     def _begin_copy(self, kind: Callable[["Session", Copy], T], sql: str) -> T:
         statement = self._prepare(sql)
         if not isinstance(statement, Copy) or statement.file is not None:
-            raise InterfaceError("a stream is for COPY ... FROM STDIN and COPY ... TO STDOUT")
+            raise InterfaceError("a stream requires COPY ... FROM STDIN or COPY ... TO STDOUT")
         try:
             self.block.check_not_failed()
             return self.date_style.run(kind, self, statement)

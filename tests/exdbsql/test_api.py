@@ -53,7 +53,7 @@ NUMBERS = {
 
 
 def test_the_errors_of_the_cluster_have_their_numbers() -> None:
-    """REFERENCE section 7; whoever changes this breaks programs that tell errors by number."""
+    """Programs identify errors by these numbers, so they must not change."""
     for name, (code, retryable) in NUMBERS.items():
         kind = getattr(exdb, name)
         error = kind("what went wrong")
@@ -197,7 +197,7 @@ def test_connect_without_a_target_is_a_database_of_its_own() -> None:
     ],
 )
 def test_what_is_no_folder_for_whoever_wrote_it(target: str, hint: str) -> None:
-    with pytest.raises(exdb.InterfaceError, match="no folder") as caught:
+    with pytest.raises(exdb.InterfaceError, match="does not exist") as caught:
         exdb.connect(target)
     assert hint in str(caught.value.hint)
 

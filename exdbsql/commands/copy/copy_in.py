@@ -269,6 +269,6 @@ def _condition(
     except ProgrammingError as error:
         if error.sqlstate == states.UNDEFINED_COLUMN:
             raise NotSupportedError(
-                f"COPY FROM ... WHERE on a column that is not read ({', '.join(names)} are) is not supported"
+                f"COPY FROM ... WHERE on a column outside the input columns ({', '.join(names)}) is not supported"
             ) from error
         raise

@@ -89,7 +89,7 @@ class Records:
         self._rest_length += len(text)
         if self._rest_length > LONGEST_RECORD:
             raise DataError(
-                f"a record of more than {LONGEST_RECORD} characters", sqlstate=states.PROGRAM_LIMIT_EXCEEDED
+                f"record is longer than {LONGEST_RECORD} characters", sqlstate=states.PROGRAM_LIMIT_EXCEEDED
             )
         self._rest.append(text)
         if self._options.is_csv:

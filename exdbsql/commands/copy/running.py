@@ -41,9 +41,9 @@ def run_copy(session: CommandSession, copy: Copy) -> Answer:
         raise ProgrammingError(
             "permission denied to COPY to or from a file",
             sqlstate=states.INSUFFICIENT_PRIVILEGE,
-            detail="The file would be the node's, not the client's.",
-            hint="COPY ... FROM STDIN and TO STDOUT (in the shell \\copy) use the client's files; server_files = true under "
-            "[sql] in the node's configuration allows the node's.",
+            detail="The path refers to a file on the server.",
+            hint="Use COPY ... FROM STDIN or TO STDOUT (\\copy in the shell) for client files. To allow server "
+            "files, set server_files = true under [sql] in the node's configuration.",
         )
     return _from_file(session, copy, copy.file) if copy.is_from else _to_file(session, copy, copy.file)
 

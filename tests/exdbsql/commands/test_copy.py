@@ -197,7 +197,7 @@ def test_psycopg2_s_way(connect: Connect) -> None:
     cur.copy_expert("COPY t TO STDOUT", text)
     cur.copy_expert("COPY t TO STDOUT", data)
     assert text.getvalue() == data.getvalue().decode() == "1\té\t1.50\n2\ttwo\t1.50\n"
-    with pytest.raises(InterfaceError, match="a statement is a str"):
+    with pytest.raises(InterfaceError, match="a statement must be a str"):
         cur.copy_expert(b"COPY t TO STDOUT", data)  # type: ignore[arg-type]  # that is refused
 
 

@@ -20,12 +20,12 @@ def test_an_address_is_read_and_printed_back(text: str, host: str, port: int) ->
     [
         ("localhost", "port is missing"),
         (":5500", "host is missing"),
-        ("a:b", "no port number"),
+        ("a:b", "not a port number"),
         ("a:0", "between 1 and"),
         ("a:70000", "between 1 and"),
         ("::1:5500", "brackets"),
         ("[::1", "bracket"),
-        ("a b:5500", "no host name"),
+        ("a b:5500", "not a valid host name"),
         ("a:" + "9" * 5000, "between 1 and"),
     ],
 )

@@ -22,7 +22,7 @@ def test_one_thread_works_in_order_and_through_to_the_end() -> None:
         workers.submit(partial(done.append, number))
     workers.end(wait=True)
     assert done == list(range(1000))
-    with pytest.raises(RuntimeError, match="have ended"):
+    with pytest.raises(RuntimeError, match="is shut down"):
         workers.submit(lambda: None)
 
 

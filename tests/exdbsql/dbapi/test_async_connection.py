@@ -105,7 +105,7 @@ def test_a_fetch_that_is_cancelled_leaves_no_gap(service: SqlService) -> None:
             with pytest.raises(asyncio.CancelledError):
                 await fetching
             for fetch in (cursor.fetchone, cursor.fetchall, cursor.fetchmany):
-                with pytest.raises(exdb.InterfaceError, match="given up"):
+                with pytest.raises(exdb.InterfaceError, match="was discarded"):
                     await fetch()
             await cursor.execute("SELECT 1")
             assert await cursor.fetchall() == [(1,)]
@@ -571,7 +571,7 @@ def test_a_connection_is_for_the_loop_in_which_it_was_made(database: Database) -
             lambda: con.set_autocommit(True),
             lambda: con.run_transaction(lambda own: own.commit()),
         ):
-            with pytest.raises(exdb.InterfaceError, match="another one"):
+            with pytest.raises(exdb.InterfaceError, match="another event loop"):
                 await use()
         assert con.transaction_state == "open"
 

@@ -108,7 +108,7 @@ def test_a_fetch_that_is_interrupted_leaves_no_gap(service: SqlService, fetch: C
         with pytest.raises(KeyboardInterrupt):
             fetch(cursor)
         session.next_page = next_page
-        with pytest.raises(InterfaceError, match="given up"):
+        with pytest.raises(InterfaceError, match="was discarded"):
             fetch(cursor)
 
 
@@ -211,7 +211,7 @@ def test_what_is_no_statement_is_a_syntax_error(con: Connection, sql: str) -> No
 
 @pytest.mark.parametrize("sql", [None, 3, b"SELECT 1"])
 def test_a_statement_is_a_text(con: Connection, sql: Any) -> None:
-    with pytest.raises(InterfaceError, match="a statement is a str"):
+    with pytest.raises(InterfaceError, match="a statement must be a str"):
         con.execute(sql)
 
 

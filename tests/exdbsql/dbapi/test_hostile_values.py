@@ -158,7 +158,7 @@ def test_a_series_without_end_can_be_cancelled(connect: Connect) -> None:
 def test_a_function_that_uses_the_connection_that_calls_it(database: Database) -> None:
     con = database.connect()
     con.create_function("again", ["integer"], "integer", lambda n: con.execute("SELECT ?::integer", (n,)).fetchone()[0])
-    with pytest.raises(Error, match="has called what uses the connection"):
+    with pytest.raises(Error, match="cannot use the connection that is executing it"):
         con.execute("SELECT again(1)")
     con.rollback()
     own = database.connect()
