@@ -1,6 +1,6 @@
 """Selects the catalog that a session plans against, and executes DDL.
 
-Most sessions use the database's catalog. A session with uncommitted DDL (:mod:`exdbsql.engine.ddl.private_catalog`) or
+Most sessions use the database's catalog. A session with uncommitted DDL (:mod:`exdbsql.engine.txn.catalogs`) or
 temporary tables (:mod:`exdbsql.engine.ddl.temporary`) has a private catalog and private plans.
 """
 

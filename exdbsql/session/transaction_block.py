@@ -25,7 +25,7 @@ from exdbsql.session.transaction_modes import TransactionModes
 
 
 @dataclass(slots=True)
-class Savepoint:
+class NamedSavepoint:
     """A named transaction position with its statement log length, settings, cursors and access mode."""
 
     name: str
@@ -75,7 +75,7 @@ class TransactionBlock:
         self.dictionary: Callable[[], Dictionary] = lambda: engine.dictionary
         self._autocommit = False
         self.is_explicit = False
-        self._savepoints: list[Savepoint] = []
+        self._savepoints: list[NamedSavepoint] = []
         self.log: StatementLog | None = None
         self.transaction: Transaction | None = None
         self.autocommitting = False
@@ -288,7 +288,7 @@ class TransactionBlock:
         transaction = self.transaction  # where there is none yet, the snapshot is left to the first statement
         mark = Mark(0, temporary=self.temporary.catalog) if transaction is None else transaction.savepoint()
         self._savepoints.append(
-            Savepoint(
+            NamedSavepoint(
                 name,
                 mark,
                 0 if self.log is None else len(self.log),
