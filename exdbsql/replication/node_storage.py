@@ -45,9 +45,10 @@ from exdbsql.cluster.replica.disk import replay
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.checkpoints import Checkpoints, Content
 from exdbsql.engine.durability.image import ALL, OWN, image, load
+from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.durability.storage import compare_schema
-from exdbsql.engine.log.redo import Redo, Replay, changes_to_wire, read
+from exdbsql.engine.log.redo import Redo, changes_to_wire, read
 from exdbsql.engine.log.wal import NODE_FORMAT, WriteAheadLog, is_left
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
@@ -157,7 +158,7 @@ class NodeStorage:
             if begins:
                 self._checkpoints.write_whole(self._without_log)
         except BaseException:
-            self._log.let_go()
+            self._log.close_files()
             raise
 
     # ---- what the disk holds ----
@@ -375,7 +376,7 @@ class NodeStorage:
         if self.is_alone and self._checkpoints.is_due:
             self._checkpoints.begin(self._without_log)
         if self._checkpoints.is_under_way:
-            self._checkpoints.go_on()
+            self._checkpoints.advance()
 
     def sync(self) -> None:
         """Return when the disk has what the engine has written; errors as of `settle`."""
@@ -459,7 +460,7 @@ class NodeStorage:
             self._log.sync()
         self._hard, self._next_index, self._keeps_log = hard, save.first_index + len(save.entries), True
         if self._checkpoints.is_under_way:
-            self._checkpoints.go_on()
+            self._checkpoints.advance()
 
     @property
     def wants_checkpoint(self) -> bool:
@@ -478,7 +479,7 @@ class NodeStorage:
     def work(self) -> None:
         """Write some of a checkpoint that is under way."""
         if self._checkpoints.is_under_way:
-            self._checkpoints.go_on()
+            self._checkpoints.advance()
 
     def erase(self) -> None:
         """The node is off the list: from now on its replicated tables are its own."""
@@ -559,7 +560,7 @@ class NodeStorage:
     def after_fork(self) -> None:
         """In a forked process: the files are the parent's."""
         self.engine.redo = None
-        self._log.let_go()
+        self._log.close_files()
 
 
 def _tell_of_others(folder: Path) -> None:

@@ -20,7 +20,7 @@ from typing import Any, Final
 from exdbsql.cluster.state_machine import Origin, Part
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.atomic import copy_of
-from exdbsql.engine.query.parser.nesting import with_room
+from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.replication.replicated_state import position_of
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.write_set import WriteSet

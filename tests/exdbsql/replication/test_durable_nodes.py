@@ -702,12 +702,12 @@ def test_files_of_another_format_are_refused(tmp_path: Path) -> None:
     with nodes(tmp_path, is_disk=True) as made:
         made.crash(0)
         (folder,) = tmp_path.rglob("node-0")
-        with pytest.raises(exdb.OperationalError, match="no file of format 1 of exdbsql, but of format 3"):
+        with pytest.raises(exdb.OperationalError, match="not an exdbsql file of format 1; found format 3"):
             exdb.connect(str(folder))
         for path in (*folder.glob("*.checkpoint"), *folder.glob("*.wal")):
             content = path.read_bytes()
             path.write_bytes(content[:8] + (1).to_bytes(4, "big") + content[12:])
-        with pytest.raises(exdb.OperationalError, match="no file of format 3 of exdbsql, but of format 1"):
+        with pytest.raises(exdb.OperationalError, match="not an exdbsql file of format 3; found format 1"):
             made.start(0)
 
 
@@ -738,7 +738,7 @@ def test_a_schema_that_was_corrected_before_there_was_a_cluster(tmp_path: Path) 
         made.ready()
         made.connect(0).execute("INSERT INTO x VALUES ('a', 1)")
         made.crash(0)
-        with pytest.raises(exdb.ProgrammingError, match="other definitions than the schema") as caught:
+        with pytest.raises(exdb.ProgrammingError, match="differ from the given schema") as caught:
             made.start(0, schema=f"{SCHEMA} CREATE TABLE more (id integer PRIMARY KEY)")
         assert caught.value.detail == "table more: only in the schema"
         made.start(0)
@@ -751,7 +751,7 @@ def test_rows_that_a_node_has_before_there_is_a_cluster_keep_its_schema(tmp_path
         made.start(0)
         made.connect(0).execute("INSERT INTO l VALUES (1)")
         made.crash(0)
-        with pytest.raises(exdb.ProgrammingError, match="other definitions than the schema"):
+        with pytest.raises(exdb.ProgrammingError, match="differ from the given schema"):
             made.start(0, schema="CREATE TABLE another (id integer PRIMARY KEY)")
         made.start(0)
         assert made.connect(0).execute("SELECT * FROM l").fetchall() == [(1,)]

@@ -7,7 +7,8 @@ from typing import Any
 from unittest.mock import patch
 
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
-from exdbsql.engine.log.redo import Redo, Replay
+from exdbsql.engine.durability.replay import Replay
+from exdbsql.engine.log.redo import Redo
 from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.replication.exchange_store import ClusterExchangeStore
 from exdbsql.replication.in_doubt_recovery import InDoubtRecovery
