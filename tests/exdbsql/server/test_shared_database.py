@@ -267,7 +267,7 @@ def test_a_name_whose_process_does_not_serve_it(monkeypatch: pytest.MonkeyPatch)
 
 def test_a_lock_that_cannot_be_made(folder: Path) -> None:
     shared_file(SharedName("orders"), "lock").mkdir()
-    with pytest.raises(exdb.OperationalError, match="cannot be shared by way of .*: Is a directory"):
+    with pytest.raises(exdb.OperationalError, match="cannot be shared through .*: Is a directory"):
         opened()
 
 
@@ -406,13 +406,13 @@ def test_a_node_of_a_cluster(tmp_path: Path, other: OtherProcess) -> None:
 
 def test_a_folder_that_others_may_use_is_refused(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     folder.chmod(0o750)
-    with pytest.raises(exdb.OperationalError, match=r"others may use it \(mode 750\)") as caught:
+    with pytest.raises(exdb.OperationalError, match=r"other users have access \(mode 750\)") as caught:
         opened()
     assert caught.value.sqlstate == "42501" and FOLDER_VARIABLE in str(caught.value.hint)
     folder.chmod(0o700)
     for path, why in (
         ("file", "File exists"),
-        ("link", "it is no folder"),
+        ("link", "it is not a directory"),
         ("none/there", "No such file"),
         ("x" * 99, "long"),
     ):
