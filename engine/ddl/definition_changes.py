@@ -85,6 +85,6 @@ def refuse_by_rows(
     if what is not None:
         raise DdlNotSupportedError(
             f"{what} on {after.kind.value} table {after.name} cannot be made in a cluster: "
-            "its rows may break it on one node and not on another",
+            "existing rows could violate it on some nodes only",
             hint="Declare it in CREATE TABLE, or in the transaction that creates the table.",
         )

@@ -131,7 +131,7 @@ def test_a_deleted_row_that_the_target_still_refers_to_refuses_the_operation() -
     with pytest.raises(IntegrityError, match='"child_up_fkey" on table "child"') as caught:
         ship(["parent", "child"], a, b)
     assert (caught.value.sqlstate, caught.value.retryable) == ("23503", False)
-    assert "put that back, or delete what refers to it" in (caught.value.hint or "")
+    assert "restore that row or delete the referencing rows" in (caught.value.hint or "")
     assert rows(b, "parent") == [(1,)]
     put(a, "parent", (1,))
     ship(["parent", "child"], a, b)

@@ -4,13 +4,14 @@ import contextlib
 import gc
 import random
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from exdbsql.engine.database import Database
+from exdbsql.engine.mvcc import definition_compiler
 from exdbsql.engine.mvcc.gc_tuning import BULK
-from exdbsql.engine.query.definitions import row_functions
 from exdbsql.engine.txn import certification
 from exdbsql.engine.txn.certification import WINDOW
 from exdbsql.engine.txn.serializable import SERIALIZABLE, SerializableTransaction
@@ -301,7 +302,8 @@ def test_what_an_expression_raises_over_rows_is_a_verdict(
     def fails(row: object) -> Any:
         raise ValueError("no such thing")
 
-    monkeypatch.setattr(row_functions, "accepted_function", lambda table, catalog: fails)
+    failing = replace(definition_compiler.compiler(), accepted_function=lambda table, catalog: fails)
+    monkeypatch.setattr(definition_compiler, "_compiler", failing)
     cluster.position += 1
     for db in cluster.nodes:
         verdict = db.apply_ddl(cluster.position, parse_ddl(ddl))
