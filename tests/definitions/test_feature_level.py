@@ -94,7 +94,7 @@ def test_exactly_the_statements_that_the_release_rejects_need_the_level():
 
 
 def test_functions_that_the_release_lacks_are_listed():
-    known = released.run("from exdbsql.engine.query.functions.scalar import FUNCTIONS; print(*FUNCTIONS)").split()
+    known = released.run("from exdbsql.engine.query.functions import FUNCTIONS; print(*FUNCTIONS)").split()
     assert FUNCTIONS.keys() - known == ADDED
 
 
