@@ -191,7 +191,7 @@ def test_many_are_settled_by_another_thread_in_any_order() -> None:
         assert len(queued) == 200
 
         def settle() -> None:
-            for some in (queued[::3], letters[1::3], letters[2::3]):
+            for some in (queued[::3], queued[1::3], queued[2::3]):
                 wakeups.held = True
                 for item in some:
                     item.settle(item.command)
