@@ -81,7 +81,7 @@ class _Shapeless:
             TableWrites(one.table_id, there[one.table_id].shape, one.rows) if one.table_id in there else one
             for one in write_set.tables
         )
-        as_now = WriteSet(write_set.snapshot_position, tables, write_set.guards)
+        as_now = WriteSet(write_set.snapshot_position, tables, write_set.read_set)
         return self._engine.apply_write_set(index, origin, as_now, prepared)
 
 
