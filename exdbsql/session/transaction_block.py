@@ -286,7 +286,7 @@ class TransactionBlock:
         if self.autocommitting:
             raise _no_block("SAVEPOINT")
         transaction = self.transaction  # where there is none yet, the snapshot is left to the first statement
-        mark = Mark(0, temporary=self.temporary.catalog) if transaction is None else transaction.savepoint()
+        mark = Savepoint(0, temporary=self.temporary.catalog) if transaction is None else transaction.savepoint()
         self._savepoints.append(
             NamedSavepoint(
                 name,
