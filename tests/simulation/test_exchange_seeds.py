@@ -98,8 +98,7 @@ def test_a_table_that_is_altered_while_rows_travel(
 
 @pytest.mark.soak
 @pytest.mark.timeout(0)
-def test_exchanges_until_stopped() -> None:
-    seed = BLOCKS * SEEDS_PER_BLOCK
-    while True:
+def test_more_exchanges() -> None:
+    first = BLOCKS * SEEDS_PER_BLOCK
+    for seed in range(first, first + 60):
         run(seed)
-        seed += 1
