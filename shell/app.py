@@ -149,7 +149,7 @@ def _run_script(context: Context, path: str, dispatcher: Dispatcher) -> ExitCode
 def _include(context: Context, path: str, dispatcher: Dispatcher) -> Outcome:
     """``\\i``"""
     if not path:
-        raise CommandError("\\i takes the name of a file")
+        raise CommandError("\\i requires a file name")
     return run_file(context, path, dispatcher.run)
 
 

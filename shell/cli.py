@@ -45,10 +45,10 @@ class _OrderedCommand(click.Command):
 
 @main.command()
 @click.argument("folder", metavar="DIR", type=click.Path(file_okay=False, path_type=Path))
-@click.option("--nodes", default=3, show_default=True, help="How many nodes the cluster has.")
-@click.option("--sql-port", default=5500, show_default=True, help="SQL port of node 0; node i gets this plus i.")
+@click.option("--nodes", default=3, show_default=True, help="Number of nodes in the cluster.")
+@click.option("--sql-port", default=5500, show_default=True, help="SQL port of node 0; node i uses this port + i.")
 @click.option(
-    "--cluster-port", default=5600, show_default=True, help="Cluster port of node 0; node i gets this plus i."
+    "--cluster-port", default=5600, show_default=True, help="Cluster port of node 0; node i uses this port + i."
 )
 @click.option("--name", default="exdb", show_default=True, help="Name of the database.")
 def init(folder: Path, nodes: int, sql_port: int, cluster_port: int, name: str) -> None:
@@ -78,10 +78,10 @@ def serve(config: Path) -> None:
 @main.command(cls=_OrderedCommand)
 @click.argument("target", required=False)
 @click.option(
-    "-c", "--command", "commands", multiple=True, metavar="SQL", help="Run SQL or a \\command, and end; repeatable."
+    "-c", "--command", "commands", multiple=True, metavar="SQL", help="Run SQL or a \\command and exit; repeatable."
 )
 @click.option(
-    "-f", "--file", "files", multiple=True, metavar="FILE", help="Run a script, and end; - is standard input."
+    "-f", "--file", "files", multiple=True, metavar="FILE", help="Run a script and exit; - is standard input."
 )
 @click.option(
     "--on-error",
@@ -94,7 +94,7 @@ def serve(config: Path) -> None:
     "--format",
     "format_",
     type=click.Choice(FORMATS),
-    help="How results are written  [default: table, or tsv in a pipe]",
+    help="Output format.  [default: table, or tsv in a pipe]",
 )
 @click.option("--readonly", is_flag=True, help="Refuse every statement that may write.")
 def shell(

@@ -84,7 +84,7 @@ class Hosts:
             wire.close()
             if error.sqlstate != states.CONNECTION_FAILURE:
                 raise
-            raise no_answer(f"{address}: it takes connections, but does not greet") from error
+            raise no_answer(f"{address}: the connection was accepted, but the handshake did not complete") from error
         except BaseException:
             wire.close()
             raise

@@ -37,12 +37,14 @@ def read_options(target: Target) -> ClientOptions:
     for name, text in target.options:
         if name not in ClientOptions.__slots__:
             known = ", ".join(ClientOptions.__slots__)
-            raise InterfaceError(f"unknown option {name!r} in {target}", hint=f"known are {known}, all in seconds")
+            raise InterfaceError(
+                f"unknown option {name!r} in {target}", hint=f"valid options are {known}, all in seconds"
+            )
         options = replace(options, **{name: _seconds(name, text)})
     if 2 * options.heartbeat > options.heartbeat_timeout:
         raise InterfaceError(
-            f"heartbeat is {options.heartbeat:g} s, and heartbeat_timeout {options.heartbeat_timeout:g} s",
-            hint="heartbeat_timeout is at least twice as long, so that the node is asked before it is given up",
+            f"heartbeat is {options.heartbeat:g} s, but heartbeat_timeout is only {options.heartbeat_timeout:g} s",
+            hint="heartbeat_timeout must be at least twice as long as heartbeat",
         )
     return options
 
@@ -54,6 +56,6 @@ def _seconds(name: str, text: str) -> float:
         value = -1.0
     if not (0 < value < LONGEST_S or (value == 0 and name == "heartbeat")):
         raise InterfaceError(
-            f"{name}: expected seconds, got {text!r}", hint=f"a number below {LONGEST_S:.0f}, as in 2.5"
+            f"{name}: expected seconds, got {text!r}", hint=f"use a number below {LONGEST_S:.0f}, such as 2.5"
         )
     return value

@@ -64,7 +64,7 @@ def _packed(rows: Sequence[Sequence[Any]]) -> Iterator[bytes]:
             yield codec.pack_rows(rows[start : start + _ROWS])
     except InternalError as error:
         raise ProgrammingError(
-            f"a value is no SQL value: {error.message.rpartition(': ')[2]}", sqlstate=states.DATATYPE_MISMATCH
+            f"a COPY value is not a SQL value: {error.message.rpartition(': ')[2]}", sqlstate=states.DATATYPE_MISMATCH
         ) from error
 
 
@@ -91,7 +91,7 @@ class RemoteCopyOut:
             case [b"", [*answer]]:
                 self._answer = self._make_answer(answer)
                 return b""
-        raise ProtocolError("the part of the COPY cannot be read")
+        raise ProtocolError("invalid COPY data in the reply")
 
     def finish(self) -> Answer:
         """How many rows there were; what was not read is passed over."""

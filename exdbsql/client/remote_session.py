@@ -179,7 +179,7 @@ class RemoteSession:
     @autocommit.setter
     def autocommit(self, value: bool) -> None:
         if not isinstance(value, bool):
-            raise InterfaceError(f"autocommit is True or False, not {value!r}")
+            raise InterfaceError(f"autocommit must be True or False, not {value!r}")
         self._ask("autocommit", value)
         self._autocommit = value
 
@@ -260,7 +260,7 @@ class RemoteSession:
         """
         if wire is not self._wire:
             raise InterfaceError(
-                "the connection that this result came by was lost", sqlstate=states.CONNECTION_DOES_NOT_EXIST
+                "the connection that returned this result was lost", sqlstate=states.CONNECTION_DOES_NOT_EXIST
             )
         match self._ask("next", result_id, PAGE_ROWS):
             case [bytes(page), bool(is_last)]:
@@ -436,12 +436,12 @@ class RemoteSession:
         message = f"{error.message}; whether the {what} took effect is not known"
         if self._names is None:
             return OperationalError(
-                message, sqlstate=states.TRANSACTION_RESOLUTION_UNKNOWN, hint="look before you repeat it"
+                message, sqlstate=states.TRANSACTION_RESOLUTION_UNKNOWN, hint="check the data before you retry"
             )
         return CommitOutcomeUnknownError(
             message,
             transaction_id=text_of_bound(bound, request_id) if bound else text_of(name_of(self._names, request_id)),
-            hint="ask transaction_status(transaction_id) at another node before you repeat it",
+            hint="call transaction_status(transaction_id) on another node before you retry",
         )
 
     def _disconnect(self) -> None:

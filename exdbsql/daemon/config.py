@@ -84,8 +84,8 @@ class SqlSection(_Section):
     def _only_loopback(self) -> "SqlSection":
         if not self.allow_remote and not parse_address(self.listen, lowest_port=0).is_loopback:
             raise ValueError(
-                f"listen = {self.listen!r} is reachable from the network, and this version has no authentication; "
-                "say allow_remote = true if every host that can reach it may do everything"
+                f"listen = {self.listen!r} is reachable from the network, and this version has no authentication; set "
+                "allow_remote = true to give full access to every host that can reach it"
             )
         return self
 
@@ -254,7 +254,7 @@ def _explain(item: Any) -> str:
         case "extra_forbidden":
             return f"{key}: unknown key{_did_you_mean(item['loc'])}"
         case "missing":
-            return f"{key}: missing, and it has no default"
+            return f"{key}: missing required key"
         case "value_error":
             return f"{key}: {item['ctx']['error']}"
         case _:

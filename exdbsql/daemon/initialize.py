@@ -12,7 +12,7 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import InterfaceError
 
 SAMPLE_SCHEMA = """\
--- The dictionary of the cluster. Every node starts from the same text; later DDL, typed at any node, is replicated.
+-- The initial schema. Every node must start with the same schema. Later DDL on any node is replicated.
 
 -- Replicated (the default): every commit reaches every node before it returns.
 CREATE TABLE sites (
@@ -29,14 +29,14 @@ CREATE TABLE readings (
 );
 CREATE INDEX readings_by_time ON readings (taken_at);
 
--- Distributed: nothing travels by itself; SCATTER and GATHER ship what the other side lacks.
+-- Distributed: changes are sent to other nodes only by SCATTER and GATHER.
 CREATE DISTRIBUTED TABLE observations (
     id   integer PRIMARY KEY,
     node integer NOT NULL,
     note text
 );
 
--- Local: every node has the table, with rows of its own that never leave it.
+-- Local: every node has the table, but its rows are never sent to other nodes.
 CREATE LOCAL TABLE scratch (
     id   integer PRIMARY KEY,
     note text
@@ -50,29 +50,29 @@ _CONFIG = """\
 [database]
 name = {name}
 schema = "schema.sql"
-is_disk = false              # true: what is committed is on the disk, and the node comes back with it; the same on all nodes
-state_dir = "state{node_id}"      # the marker of membership lies here, and what is on the disk
-db_segment_size = 0          # bytes that the rows may take; 0 = no bound of ours
+is_disk = false              # true: commits are stored on disk; use the same value on all nodes
+state_dir = "state{node_id}"      # folder for the membership file and the stored data
+db_segment_size = 0          # memory limit for rows, in bytes; 0 = no limit
 
 [sql]
-# There is no authentication yet: anyone who can connect may do everything, so this is loopback.
+# There is no authentication yet: every client has full access, so the node listens on loopback.
 listen = "{host}:{sql_port}"
 workers = 32                 # statements that run at the same time
 max_connections = 2000
 
 [cluster]
-nodeId = {node_id}                   # this node's place in the list
+nodeId = {node_id}                   # this node's index in the list
 nodes = [
 {members}
 ]
 
 [cluster.nwparams]
 connectTimeout = 5000        # ms
-connectInterval = 200        # ms between tries
-keepAliveTime = 1000         # ms; a silent node is given up after keepAliveTime * keepAliveProbes
+connectInterval = 200        # ms between attempts
+keepAliveTime = 1000         # ms; a silent node is disconnected after keepAliveTime * keepAliveProbes
 keepAliveProbes = 10
 
-[cluster.window]             # transactions that commit at about the same time travel together
+[cluster.window]             # batches transactions that commit at about the same time
 bsize = 0                    # bytes
 length = 0                   # transactions; 0 turns the window off
 timeout = 1                  # ms
@@ -96,7 +96,7 @@ class InitPlan:
             InterfaceError: no nodes, ports that run into each other or out of range.
         """
         if not 1 <= self.nodes <= 64:
-            raise _bad(f"a cluster has between 1 and 64 nodes, not {self.nodes}")
+            raise _bad(f"a cluster must have between 1 and 64 nodes, not {self.nodes}")
         for base in (self.sql_port, self.cluster_port):
             if not 1 <= base <= 65535 - self.nodes + 1:
                 raise _bad(f"ports {base} to {base + self.nodes - 1} are not all between 1 and 65535")
@@ -127,9 +127,9 @@ def write_cluster(folder: str | Path, plan: InitPlan) -> list[Path]:
     present = [path for path in files if path.exists()]
     if present:
         raise InterfaceError(
-            f"{present[0]} is already there, and init overwrites nothing",
+            f"{present[0]} already exists, and init does not overwrite files",
             sqlstate=states.DUPLICATE_OBJECT,
-            detail=f"already there: {', '.join(path.name for path in present)}",
+            detail=f"existing files: {', '.join(path.name for path in present)}",
             hint="choose another folder, or remove these files",
         )
     try:

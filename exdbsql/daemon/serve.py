@@ -118,7 +118,7 @@ class NodeProcess:
         clients = self.service.max_connections
         if clients < self._config.sql.max_connections:
             self._say(
-                f"{self._name} takes at most {clients} clients: the system allows it too few open files for max_connections"
+                f"{self._name} accepts at most {clients} clients: the limit of open files is too low for max_connections"
             )
 
     def _listen(self) -> None:

@@ -124,7 +124,7 @@ class FrameReader:
         while len(buffer) >= LENGTH.size:
             (length,) = LENGTH.unpack_from(buffer)
             if length > self.limit:
-                raise ProtocolError(f"a frame of {length} bytes, and {self.limit} is the limit")
+                raise ProtocolError(f"frame of {length} bytes exceeds the limit of {self.limit}")
             end = LENGTH.size + length
             if len(buffer) < end:
                 return
@@ -150,7 +150,7 @@ def decode(body: bytes) -> list[Any]:
     """
     message = codec.unpack(body)
     if not isinstance(message, list) or not message:
-        raise ProtocolError(f"a frame holds a list, not {type(message).__name__}")
+        raise ProtocolError(f"a frame must contain a list, not {type(message).__name__}")
     return message
 
 
@@ -163,7 +163,7 @@ def encode(message: list[Any], limit: int = DEFAULT_FRAME_LIMIT) -> bytes:
     body = codec.pack(message)
     if len(body) > limit:
         raise OperationalError(
-            f"a message of {len(body)} bytes, and {limit} is the limit",
+            f"message of {len(body)} bytes exceeds the limit of {limit}",
             sqlstate="54000",
             hint="send the rows in smaller parts",
         )
@@ -187,9 +187,11 @@ def check_hello(message: list[Any]) -> dict[str, Any]:
     match message:
         case ["hello", {"magic": str(magic), "versions": [*versions]} as values] if magic == MAGIC:
             if VERSION not in versions:
-                raise ProtocolError(f"this node speaks version {VERSION} of the SQL protocol, the client {versions}")
+                raise ProtocolError(
+                    f"this node supports version {VERSION} of the SQL protocol, but the client supports {versions}"
+                )
             return dict(values)
-    raise ProtocolError("the first message is no exdbsql hello; is this a client of something else?")
+    raise ProtocolError("the first message is not an exdbsql hello; the client may be using another protocol")
 
 
 def welcome(values: dict[str, Any]) -> list[Any]:
@@ -214,7 +216,7 @@ def check_welcome(message: list[Any]) -> dict[str, Any]:
             return dict(values)
         case ["refused", [*error]]:
             raise error_from_wire(error)
-    raise ProtocolError("the answer is no exdbsql welcome; is this the SQL port of a node?")
+    raise ProtocolError("the reply is not an exdbsql welcome; check that this is the SQL port of a node")
 
 
 def check_request(message: list[Any]) -> tuple[int, str, list[Any]]:
@@ -231,7 +233,7 @@ def check_request(message: list[Any]) -> tuple[int, str, list[Any]]:
             if len(arguments) != len(expected) or not all(map(isinstance, arguments, expected)):
                 raise ProtocolError(f"wrong arguments for {operation}")
             return request_id, operation, arguments
-    raise ProtocolError("not a request")
+    raise ProtocolError("invalid request")
 
 
 @dataclass(frozen=True, slots=True)
@@ -276,7 +278,7 @@ def check_reply(message: list[Any], request_id: int) -> Reply:
             if len(own) <= 1 and all(one is None or isinstance(one, dict) for one in own):
                 state, _, bound = state.partition(" ")
                 return Reply(status, payload, state, bound, notices, own)
-    raise ProtocolError(f"not the reply to request {request_id}")
+    raise ProtocolError(f"invalid reply to request {request_id}")
 
 
 # --- errors ----------------------------------------------------------------------------------------------------------

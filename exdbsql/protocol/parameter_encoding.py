@@ -48,5 +48,5 @@ def packed(rows: Sequence[Any]) -> bytes:
 def no_sql_value(error: InternalError) -> ProgrammingError:
     """The error of a parameter that the codec does not take."""
     return ProgrammingError(
-        f"a parameter is no SQL value: {error.message.rpartition(': ')[2]}", sqlstate=states.DATATYPE_MISMATCH
+        f"a parameter is not a SQL value: {error.message.rpartition(': ')[2]}", sqlstate=states.DATATYPE_MISMATCH
     )

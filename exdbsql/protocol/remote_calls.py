@@ -50,7 +50,7 @@ def serve_call(calls: ClusterCalls, name: str, arguments: list[Any]) -> Any:
             return calls.transaction_status(transaction_id)
         case "catch_up", []:
             return calls.catch_up()
-    raise ProtocolError(f"no call {name!r} with these arguments")
+    raise ProtocolError(f"unknown cluster call {name!r} or invalid arguments")
 
 
 def _names(value: Any) -> bool:

@@ -168,7 +168,7 @@ class WireSocket:
         if self._heard_at >= self._urged_at:
             self._urged_at = now
         elif now > self._urged_at + silence_limit_s:
-            self._given_up = f"it has not said a word for {silence_limit_s:g} s"
+            self._given_up = f"no response for {silence_limit_s:g} s"
             self.close()
             return
         if self._sending.acquire(timeout=_BRIEFLY_S):
@@ -222,7 +222,7 @@ class WireSocket:
                 return
 
     def _silent(self, waited_s: float) -> Error:
-        return self._lost(TimeoutError(f"it has not said a word for {waited_s:g} s"))
+        return self._lost(TimeoutError(f"no response for {waited_s:g} s"))
 
     def _lost(self, error: OSError | None) -> Error:
         why = self._given_up or ("the node closed it" if error is None else error.strerror or str(error))

@@ -118,7 +118,7 @@ def has_left() -> OperationalError:
 
 def closed_id_error() -> OperationalError:
     """The error of a transaction whose commit came when its name had been closed."""
-    return _aborted("the transaction was given up: before its commit came, a node was asked what had become of it")
+    return _aborted("the transaction was aborted because its status was requested before its commit arrived")
 
 
 def _aborted(why: str) -> OperationalError:
@@ -252,7 +252,7 @@ class CommitRegistry:
                     for name, first, second in _rows(codec.unpack(next(chunks))):
                         of_name[name] = first, second
         except (ValueError, TypeError, StopIteration) as problem:
-            raise ProtocolError(f"these bytes are no snapshot: {problem}") from problem
+            raise ProtocolError(f"invalid snapshot: {problem}") from problem
         return made
 
 
@@ -263,5 +263,5 @@ def _parts_of(of_name: dict[bytes, tuple[int, int]]) -> list[list[Any]]:
 
 def _rows(value: Any) -> list[Any]:
     if not isinstance(value, list):
-        raise TypeError("names and what is known of them are a list")
+        raise TypeError("commit IDs and their states must be a list")
     return value

@@ -57,7 +57,7 @@ class Detachment:
             if self._is_over:
                 transaction.rollback()
                 raise OperationalError(
-                    "the node has attached to its cluster meanwhile",
+                    "the node attached to its cluster during the transaction",
                     sqlstate=states.SERIALIZATION_FAILURE,
                     retryable=True,
                 )
@@ -91,8 +91,8 @@ class Detachment:
                     f"attaching would lose {len(changes)} local changes to replicated tables",
                     sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE,
                     detail=list_of(changes),
-                    hint='Undo them; or ALTER CLUSTER ATTACH DISCARD LOCAL CHANGES, attach(on_local_changes="discard") '
-                    "in Python, saves them to a file first.",
+                    hint="Undo the changes, or save them to a file and discard them with ALTER CLUSTER ATTACH "
+                    'DISCARD LOCAL CHANGES (in Python, attach(on_local_changes="discard")).',
                 )
             saved = None
             if changes and discard_to is not None:
@@ -235,7 +235,8 @@ class KeptTables:
             where = f"saved in {save_rows(self.save_folder, stores, 'LOCAL and DISTRIBUTED tables')}"
         for store in stores:
             log.warning(
-                "table %s was altered or made anew while this node was away, in a way that its rows here could not follow: %d %s rows are %s",
+                "table %s was altered or recreated while this node was away, and its rows cannot be "
+                "converted: %d %s rows are %s",
                 store.name,
                 len(store.rows),
                 store.kind.value,

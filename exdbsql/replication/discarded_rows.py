@@ -52,10 +52,10 @@ class DiscardedRows:
         """As :meth:`Detachment.end`, for what was changed before the node started outside of its cluster once more."""
         if self.folder is None:
             raise ClusterError(
-                "attaching would lose changes to replicated tables that this node made before it was started again",
+                "attaching would lose changes to replicated tables that this node made before it was restarted",
                 sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE,
-                hint='ALTER CLUSTER ATTACH DISCARD LOCAL CHANGES, attach(on_local_changes="discard") in Python, saves all replicated '
-                "rows to a file first.",
+                hint='ALTER CLUSTER ATTACH DISCARD LOCAL CHANGES (in Python, attach(on_local_changes="discard"))'
+                " saves all replicated rows to a file first.",
             )
         self.add(save_replicated(self._engine, self.folder))
 
@@ -68,7 +68,7 @@ class DiscardedRows:
 
     def name_in(self, error: Error) -> None:
         """The attach has failed after all: its error says where the files are."""
-        lines = [f"what this node gave up is saved in {path}" for path in self.files]
+        lines = [f"the discarded data is saved in {path}" for path in self.files]
         error.detail = "\n".join([*([error.detail] if error.detail else []), *lines]) or None
 
 
@@ -104,16 +104,16 @@ def write_script(folder: Path, what: str, statements: Iterable[str], tables: str
         folder.mkdir(parents=True, exist_ok=True)
         path = _unused(folder, f"discarded-{what.replace(' ', '-')}-{moment}")
         with path.open("x", encoding="utf-8", errors="surrogatepass") as file:  # a text may have half of a pair
-            file.write(f"-- The {what} of {tables} that this node gave up when it joined, {moment} UTC.\n")
+            file.write(f"-- The {what} of {tables} that this node discarded when it joined, {moment} UTC.\n")
             file.writelines(f"{statement}\n" for statement in statements)
             file.flush()
             sync_file(file.fileno())
         sync_folder(folder)
     except OSError as error:
         raise OperationalError(
-            f"what this node would lose when it joins cannot be saved in {folder}: {error}",
+            f"the data to be discarded cannot be saved in {folder}: {error}",
             sqlstate=states.IO_ERROR,
-            hint="nothing was given up; make room, or give the database another state_dir",
+            hint="nothing was discarded; free disk space or use another state_dir",
         ) from error
     return path
 

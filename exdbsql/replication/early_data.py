@@ -276,7 +276,7 @@ class Parts:
         self.drop(token)
         if kept is None or len(kept.data) != count:
             return OperationalError(
-                "rows that were sent ahead of this commit were given up",
+                "rows that were sent ahead of this commit were discarded",
                 sqlstate=states.SERIALIZATION_FAILURE,
                 hint="run the transaction again",
                 retryable=True,
@@ -295,14 +295,14 @@ class Parts:
         try:
             kind, count = codec.unpack(next(chunks))
             if kind != PART:
-                raise ValueError("the snapshot begins with something else")
+                raise ValueError("unexpected first chunk")
             for _ in range(count):
                 token, position, data = codec.unpack(next(chunks))
                 kept = made._kept.setdefault(token, _Kept(position, []))
                 kept.data.append(data)
                 made._bytes += len(data)
         except (ValueError, TypeError, StopIteration) as problem:
-            raise ProtocolError(f"these bytes are no snapshot: {problem}") from problem
+            raise ProtocolError(f"invalid snapshot: {problem}") from problem
         return made
 
 
@@ -328,5 +328,5 @@ def _read_parts(parts: list[bytes], taken_back: list[Any]) -> dict[int, dict[Key
             for key in map(key_from_wire, keys):
                 tables.get(table_id, {}).pop(key, None)
     except (TypeError, ValueError) as problem:
-        raise ProtocolError(f"these bytes are no rows: {problem}") from problem
+        raise ProtocolError(f"invalid row data: {problem}") from problem
     return tables

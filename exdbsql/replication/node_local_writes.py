@@ -41,7 +41,7 @@ def command_in(entry: bytes) -> bytes:
     """
     command = entry[_COMMAND_AT:]
     if not command or command[:1] == OWN_PART:
-        raise ProtocolError("an entry of the log has no command behind the token of its own part")
+        raise ProtocolError("log entry has no command after its node-local write token")
     return command
 
 
@@ -76,9 +76,9 @@ class LocalWriteTokens:
         try:
             kind, nodes = codec.unpack(chunk)
             if kind != _CHUNK:
-                raise ValueError(f"this is a chunk of {kind!r:.20}")
+                raise ValueError(f"unexpected chunk kind {kind!r:.20}")
             for node_id, incarnation, tokens in nodes:
                 made._of_nodes[node_id] = incarnation, {int(place): bytes(token) for place, token in tokens}
         except (ValueError, TypeError) as problem:
-            raise ProtocolError(f"these bytes are no snapshot: {problem}") from problem
+            raise ProtocolError(f"invalid snapshot: {problem}") from problem
         return made

@@ -204,9 +204,9 @@ class NodeStorage:
     def _of_another_node(self, owner: int) -> OperationalError:
         """With a copy of another member's disk this node would have promised what that one has, and not what it has itself."""
         return OperationalError(
-            f"{self._log.folder} has what node {owner} has kept, and this is node {self._node_id}",
+            f"data directory {self._log.folder} belongs to node {owner}, not node {self._node_id}",
             sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE,
-            hint="Give the node its own folder, or an empty one: it gets the rows from the others then.",
+            hint="Use this node's data directory, or an empty one to copy the rows from the other nodes.",
         )
 
     def _read_state(self, records: Iterator[bytes]) -> tuple[SnapshotData | None, list[Save]]:
@@ -309,9 +309,9 @@ class NodeStorage:
         """
         if detached and self.has_log:
             raise OperationalError(
-                "the disk of this node holds its part of the cluster's log, so it cannot start outside of the cluster",
+                "this node cannot start outside of the cluster because its data directory holds the replicated log",
                 sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE,
-                hint="Start it as a member, and detach() then.",
+                hint="Start the node as a member, then call detach().",
             )
         self.play_before(1 << 63)
         compare_schema(self._schema, self.engine.dictionary, self._given_schema, self._log.folder)
@@ -355,7 +355,7 @@ class NodeStorage:
             self.joined()
         self._former_changes.clear()
         if path is not None:
-            log.warning("what this node had changed of replicated tables while it was detached is saved in %s", path)
+            log.warning("changes made to replicated tables while this node was detached are saved in %s", path)
 
     def joined(self) -> None:
         """The node attaches again, and what it had changed alone has been dealt with."""
@@ -389,9 +389,9 @@ class NodeStorage:
             waited = monotonic() - begun
             if self._is_over or waited > PATIENCE_S:
                 raise OperationalError(
-                    "what this node has taken over from its cluster is not on its disk yet, nor is this commit",
+                    "this commit and the state received from the cluster are not on this node's disk yet",
                     sqlstate=IO_ERROR,
-                    hint="SHOW CLUSTER tells what the node waits for.",
+                    hint="SHOW CLUSTER shows what the node is waiting for.",
                 )
             if waited > SYNCHRONISED_S and not (self._keeps_log or self._replication.keeps_rows):
                 self._write_as_detached()
@@ -568,7 +568,9 @@ def _tell_of_others(folder: Path) -> None:
     cluster waits for what lies here, or begins anew without it."""
     others = [other.name for other in sorted(folder.parent.glob("node-*/")) if other != folder and is_left(other)]
     if others:
-        log.warning("%s is new, and beside it lies %s: is this node's id the right one?", folder, ", ".join(others))
+        log.warning(
+            "data directory %s is new, but %s exists next to it; check this node's id", folder, ", ".join(others)
+        )
 
 
 def _save_record(save: Save) -> bytes:

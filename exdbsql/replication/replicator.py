@@ -138,9 +138,7 @@ class Replication:
         discarded = DiscardedRows(self._engine, self._save_folder, discard=True)
         discarded.before_replacing(another)
         for path in discarded.files:
-            logging.getLogger("exdbsql").warning(
-                "the rows of the cluster that this node had left are saved in %s", path
-            )
+            logging.getLogger("exdbsql").warning("the rows of this node's previous cluster are saved in %s", path)
 
     def _send_early(self, whether: bool) -> None:
         if whether != (self.log.early is not None):
@@ -151,7 +149,7 @@ class Replication:
     @property
     def node(self) -> Any:
         """The cluster node."""
-        assert self._node is not None, "attach_node comes before the first use"
+        assert self._node is not None, "attach_node must be called first"
         return self._node
 
     @property
@@ -217,7 +215,7 @@ class Replication:
         detachment = self._detachment
         if detachment is None:
             if not self.node.is_detached:
-                raise ClusterError(f"node {self.node_id} is attached already")
+                raise ClusterError(f"node {self.node_id} is already attached")
             detachment = Detachment(
                 self._engine
             )  # the others have taken this node off the list, and it has heard of it

@@ -175,7 +175,7 @@ class ReplicatedStateMachine:
                     )
                 )
                 return self._noted(index, token, outcome)
-        raise ProtocolError("an entry of the log is neither a transaction nor DDL")
+        raise ProtocolError("log entry is neither a transaction nor DDL")
 
     def _apply_ddl(self, index: int, text: str, kind: str) -> Error | None:
         statements = self._read_ddl(text)
@@ -266,7 +266,7 @@ def _read_definitions(texts: list[Any], moved: list[Any]) -> tuple[str, dict[int
     try:
         return "\n;\n".join(texts), {int(one): int(upcoming) for one, upcoming in moved}
     except (TypeError, ValueError, OverflowError) as problem:
-        raise ProtocolError(f"these are no definitions: {problem}") from problem
+        raise ProtocolError(f"invalid definitions: {problem}") from problem
 
 
 def _dictionary_of(text: str) -> Dictionary:

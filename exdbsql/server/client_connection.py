@@ -85,7 +85,7 @@ class ClientConnection(asyncio.Protocol):
             for message in self._reader.feed(data):
                 self._take(message)
         except Error as error:
-            log.info("a client is cut off: %s", error.message)
+            log.info("closing a client connection: %s", error.message)
             self._refuse(error)
 
     def pause_writing(self) -> None:
@@ -185,7 +185,7 @@ class ClientConnection(asyncio.Protocol):
             raise OperationalError(
                 f'database "{asked["database"]}" does not exist',
                 sqlstate="3D000",
-                hint=f"this node has {database.name}",
+                hint=f"this node serves database {database.name}",
             )
         session = database.open_session()
         session.may_use_files = service.server_files

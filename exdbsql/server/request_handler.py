@@ -87,7 +87,7 @@ class RequestHandler:
                 error = self.ending
             return self._frame(request_id, FAILED, messages.error_to_wire(error))
         except Exception as error:  # noqa: BLE001 - a bug in one request must not take the client's connection down
-            bug = InternalError(f"a bug of exdbsql: {type(error).__name__}: {error}")
+            bug = InternalError(f"internal error in exdbsql: {type(error).__name__}: {error}")
             return self._frame(request_id, FAILED, messages.error_to_wire(bug))
 
     @property
@@ -199,7 +199,7 @@ class RequestHandler:
             case "call":
                 return serve_call(session.cluster, *arguments)
             case _:
-                raise ProtocolError(f"{operation} is not for the session")
+                raise ProtocolError(f"{operation} is not a session operation")
         return None
 
     # --- COPY --------------------------------------------------------------------------------------------------------
@@ -207,14 +207,14 @@ class RequestHandler:
     @property
     def _incoming(self) -> CopyIn:
         if self._copy_in is None:
-            raise ProtocolError("no COPY FROM is under way")
+            raise ProtocolError("no COPY FROM is in progress")
         return self._copy_in
 
     def _next_of_copy(self) -> list[Any]:
         """A part of the text, and behind the last the answer; parts of bounded size, the client asks for each."""
         outgoing = self._copy_out
         if outgoing is None:
-            raise ProtocolError("no COPY TO is under way")
+            raise ProtocolError("no COPY TO is in progress")
         part = outgoing.read()
         if part:
             return [part, None]
@@ -247,7 +247,7 @@ class RequestHandler:
             raise OperationalError(
                 "this result is no longer open",
                 sqlstate="24000",
-                hint=f"a connection keeps {MAX_OPEN_RESULTS} results that were not read to the end",
+                hint=f"a connection keeps at most {MAX_OPEN_RESULTS} partly read results open",
             )
         rows, position = found
         page, end = self._page(rows, position, page_rows)
@@ -287,4 +287,4 @@ class RequestHandler:
 def _text_or_bytes(data: Any) -> str | bytes:
     if isinstance(data, (str, bytes)):
         return data
-    raise ProtocolError("the data of a COPY are text or bytes")
+    raise ProtocolError("COPY data must be text or bytes")

@@ -107,7 +107,7 @@ class SqlService:
             raise OperationalError(
                 f"cannot serve SQL at {self.address}: {reason}",
                 sqlstate=states.IO_ERROR,
-                hint="stop what listens there, or give another address as sql.listen",
+                hint="stop the process that uses the address, or change sql.listen",
             ) from error
         self.address = Address(host, server.sockets[0].getsockname()[1])
         return server
@@ -168,10 +168,10 @@ class SqlService:
             return self.farewell()
         if len(self.links) >= self.max_connections:
             return OperationalError(
-                f"the node has too many connections: it takes {self.max_connections}",
+                f"the node has too many connections: the limit is {self.max_connections}",
                 sqlstate="53300",
                 retryable=True,
-                hint="max_connections under [sql] in its configuration, and the limit of open files, say how many.",
+                hint="Raise max_connections under [sql] in the node's configuration, and check the limit of open files.",
             )
         if is_strangers(connected):
             return OperationalError("this database belongs to another user", sqlstate=states.INSUFFICIENT_PRIVILEGE)

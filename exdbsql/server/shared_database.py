@@ -89,7 +89,7 @@ class SharedService(SqlService):
     def farewell(self) -> Error:
         """What attached processes are told."""
         return OperationalError(
-            f"the process that had the database {self._name.dbname} has closed it",
+            f"the process that owned the database {self._name.dbname} has closed it",
             sqlstate=states.ADMIN_SHUTDOWN,
             hint=OPEN_AGAIN,
         )
@@ -231,10 +231,10 @@ def open_shared(dbname: str, wanted: Wanted, open_here: Callable[[], Database]) 
                 lock.give_back()
         if time.monotonic() > end:
             raise OperationalError(
-                f"{holder_of(path)} has the database {dbname}, and has not served it for {OPENING_TIMEOUT_S:g} s",
+                f"{holder_of(path)} owns the database {dbname} but did not accept connections within {OPENING_TIMEOUT_S:g} s",
                 sqlstate=states.CANNOT_CONNECT,
                 retryable=True,
-                hint="it may still be opening it, or be paused",
+                hint="the process may be paused or still opening the database",
             )
         time.sleep(_PAUSE_S)
 
@@ -279,27 +279,27 @@ def _check_same(dbname: str, session: RemoteSession, wanted: Wanted) -> None:
     if wanted.node_id is not None and wanted.node_id != node_id:
         what = "in no cluster" if node_id is None else f"node {node_id} of its cluster"
         raise InvalidParameterError(
-            f"clusterParams: nodeId is {wanted.node_id}, and the database {dbname} that another process has is {what}",
+            f"clusterParams: nodeId is {wanted.node_id}, but the shared database {dbname} is {what}",
             hint="give each node a dbname of its own",
         )
     if wanted.is_disk != terms["is_disk"]:
         kind = "durable" if terms["is_disk"] else "in memory"
-        raise InvalidParameterError(f"is_disk: the database {dbname} that another process has is {kind}")
+        raise InvalidParameterError(f"is_disk: the shared database {dbname} is {kind}")
     if wanted.dictionary.digest() == terms["schema"]:
         return
     lines = wanted.dictionary.difference(session.dictionary(), Sides("in this schema", "in the database"))
     if lines:
         raise InvalidParameterError(
-            f"dictionary: the database {dbname} that another process has is of another schema",
+            f"dictionary: the shared database {dbname} has a different schema",
             detail="\n".join(lines),
-            hint=f"give every process the same schema; connect('{SharedName(dbname)}') takes the database as it is",
+            hint=f"give every process the same schema, or use connect('{SharedName(dbname)}'), which does not check it",
         )
 
 
 def _another_has(name: str) -> OperationalError:
     """The error of a database whose name has another one by now."""
     return OperationalError(
-        f"the database {name} that this process had opened has ended; another process has opened one of that name since",
+        f"the shared database {name} was closed, and another process has opened a new one with that name",
         sqlstate=states.CANNOT_CONNECT,
-        hint="open_database() attaches to that one",
+        hint="call open_database() to attach to the new database",
     )

@@ -9,7 +9,7 @@ from exdbsql.shell.execution import executor
 from exdbsql.shell.execution.context import CommandError, Context
 from exdbsql.shell.render.settings import HUMAN_FORMATS
 
-_GROUP = "The cluster"
+_GROUP = "Cluster"
 _SUM = "sum"
 
 
@@ -60,14 +60,16 @@ def gather(context: Context, argument: str) -> None:
 def detach(context: Context, argument: str) -> None:
     """``\\detach``"""
     if argument:
-        raise CommandError("\\detach takes no argument: the node that this shell talks to leaves")
+        raise CommandError("\\detach takes no argument: it detaches the connected node")
     executor.show(context, executor.execute(context, "ALTER CLUSTER DETACH"))
 
 
 def attach(context: Context, argument: str) -> None:
     """``\\attach [discard]``"""
     if argument.lower() not in ("", "discard"):
-        raise CommandError("\\attach takes nothing, or discard: save local changes to a file of the node, then join")
+        raise CommandError(
+            "\\attach accepts only the argument discard, which saves local changes to a file on the node before joining"
+        )
     discard = " DISCARD LOCAL CHANGES" if argument else ""
     executor.show(context, executor.execute(context, f"ALTER CLUSTER ATTACH{discard}"))
 
@@ -91,12 +93,12 @@ def exchange_statement(verb: str, direction: str, argument: str) -> str:
 
 
 COMMANDS = (
-    Command("nodes", "", "the nodes of the cluster, and which of them are here", _GROUP, _showing("NODES"), ("n",)),
-    Command("cluster", "", "what this node knows of the cluster", _GROUP, _showing("CLUSTER")),
-    Command("quorum", "", "why this node may or may not write: the sum by rank", _GROUP, quorum),
-    Command("status", "", "connection, cluster and quorum", _GROUP, status),
+    Command("nodes", "", "list the cluster's nodes and their states", _GROUP, _showing("NODES"), ("n",)),
+    Command("cluster", "", "show this node's cluster state", _GROUP, _showing("CLUSTER")),
+    Command("quorum", "", "show ranks and whether this node has a quorum", _GROUP, quorum),
+    Command("status", "", "show connection, cluster and quorum status", _GROUP, status),
     Command("scatter", "[TABLES] [to NODES]", "push changes of DISTRIBUTED tables", _GROUP, scatter, (), "table"),
     Command("gather", "[TABLES] [from NODES]", "pull changes of DISTRIBUTED tables", _GROUP, gather, (), "table"),
-    Command("detach", "", "leave the cluster: the node is free for local work", _GROUP, detach),
-    Command("attach", "[discard]", "join the cluster again; discard saves and gives up local changes", _GROUP, attach),
+    Command("detach", "", "leave the cluster to work locally", _GROUP, detach),
+    Command("attach", "[discard]", "rejoin the cluster; discard saves and undoes local changes", _GROUP, attach),
 )

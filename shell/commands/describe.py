@@ -17,7 +17,7 @@ from exdbsql.shell.execution.catalog import column_of, quoted_name
 from exdbsql.shell.execution.context import CommandError, Context
 from exdbsql.shell.render.local_result import columns
 
-_GROUP = "What is there"
+_GROUP = "Schema"
 _DESCRIPTION = columns(("column", "text"), ("type", "text"), ("nullable", "text"), ("default", "text"))
 
 
@@ -158,7 +158,7 @@ def _show_matching(context: Context, result: Result, what: str, pattern: str) ->
 def _not_found(name: str, known: list[str]) -> str:
     close = difflib.get_close_matches(name.strip('"').lower(), known, n=1)
     hint = f'; did you mean "{close[0]}"?' if close else ""
-    return f'nothing here is called "{name}"{hint}'
+    return f'relation "{name}" does not exist{hint}'
 
 
 def _describe_relation(context: Context, kind: _Kind, name: str, listed: Result) -> None:
@@ -214,12 +214,10 @@ def _index_text(definition: str, unique: bool) -> str:
 
 
 COMMANDS = (
-    Command(
-        "d", "[NAME]", "describe what has this name; alone, list it all", _GROUP, describe, ("describe",), "relation"
-    ),
+    Command("d", "[NAME]", "describe an object, or list all objects", _GROUP, describe, ("describe",), "relation"),
     Command("dt", "[PATTERN]", "list tables, with * and ? in the pattern", _GROUP, list_tables, ("tables",), "table"),
     Command("di", "[PATTERN]", "list indexes", _GROUP, list_indexes, ("indexes",), "index"),
     Command("dv", "[PATTERN]", "list views", _GROUP, list_views, ("views",), "table"),
     Command("ds", "[PATTERN]", "list sequences", _GROUP, list_sequences, ("sequences",)),
-    Command("sql", "NAME", "the statements that make a table or view", _GROUP, show_sql, ("schema",), "table"),
+    Command("sql", "NAME", "show the DDL of a table or view", _GROUP, show_sql, ("schema",), "table"),
 )

@@ -64,7 +64,8 @@ def _take_statement(context: Context, command: Command, text: str, where: str) -
         if is_complete(text):
             return executor.run_sql(context, text, where)
         raise CommandError(
-            f"\\{command.name} stands behind a statement: end that with a semicolon, or drop it with \\r"
+            f"\\{command.name} cannot follow an unfinished statement: end the statement with a semicolon, or "
+            "discard it with \\r"
         )
     if command.behind == "drops":
         return Outcome.DONE

@@ -9,7 +9,7 @@ from exdbsql.shell.render import settings as table_of_settings
 from exdbsql.shell.render.local_result import columns
 from exdbsql.shell.render.settings import HUMAN_FORMATS, SETTINGS, shown
 
-_GROUP = "How it looks"
+_GROUP = "Formatting"
 
 
 def expanded(context: Context, argument: str) -> None:
@@ -53,7 +53,7 @@ def set_variable(context: Context, argument: str) -> None:
         executor.show_rows(context, columns(("variable", "text"), ("value", "text")), rows)
         return
     if not name.isidentifier():
-        raise CommandError(f'a variable cannot be called "{name}": letters, digits and _ only')
+        raise CommandError(f'invalid variable name "{name}": use letters, digits and _ only')
     variables[name] = _value(value.strip())
     if name == "ON_ERROR_STOP":
         context.stop_on_error = _unquote(value.strip()).lower() not in ("off", "false", "no", "0")
@@ -62,7 +62,7 @@ def set_variable(context: Context, argument: str) -> None:
 def unset_variable(context: Context, argument: str) -> None:
     """``\\unset NAME``"""
     if argument not in context.settings.variables:
-        raise CommandError(f'there is no variable "{argument}"')
+        raise CommandError(f'variable "{argument}" does not exist')
     del context.settings.variables[argument]
 
 
@@ -102,11 +102,11 @@ def _value(text: str) -> bool | int | float | str | None:
 
 
 COMMANDS = (
-    Command("x", "[on|off|auto]", "one line per column", _GROUP, expanded, ("expanded",), "switch"),
+    Command("x", "[on|off|auto]", "show one line per column", _GROUP, expanded, ("expanded",), "switch"),
     Command("timing", "[on|off]", "show how long statements take", _GROUP, timing, ("timer",), "switch"),
     Command("pset", "[NAME [VALUE]]", "show or change a setting", _GROUP, print_setting, (), "setting"),
-    Command("format", "[NAME]", "how results are written", _GROUP, set_format, ("mode",), "format"),
-    Command("set", "[NAME VALUE]", "variables; SQL uses one as :NAME", _GROUP, set_variable, (), "variable"),
-    Command("unset", "NAME", "forget a variable", _GROUP, unset_variable, (), "variable"),
+    Command("format", "[NAME]", "set the output format", _GROUP, set_format, ("mode",), "format"),
+    Command("set", "[NAME VALUE]", "set or list variables; use :NAME in SQL", _GROUP, set_variable, (), "variable"),
+    Command("unset", "NAME", "remove a variable", _GROUP, unset_variable, (), "variable"),
     Command("echo", "TEXT", "write a line", _GROUP, echo, ("print",)),
 )

@@ -61,7 +61,7 @@ def edit(context: Context, argument: str) -> Outcome:
         else:
             text = click.edit(context.last_statement, extension=".sql")
     except (OSError, UnicodeDecodeError, click.ClickException) as error:
-        raise CommandError(f"no edited text: {error}") from error
+        raise CommandError(f"could not edit the text: {error}") from error
     if text is None or executor.is_blank(text):
         return Outcome.DONE
     context.output.say(text.rstrip())
@@ -95,22 +95,22 @@ def commands(run_file: Callable[[Context, str], Outcome]) -> tuple[Command, ...]
         Command(
             "ir",
             "FILE",
-            "the same, relative to the running script",
+            "run a script, relative to the current script",
             _GROUP,
             include_relative,
             ("include_relative",),
             "file",
         ),
-        Command("encoding", "[NAME]", "the encoding of the rest of the script", _GROUP, set_encoding),
+        Command("encoding", "[NAME]", "set the encoding for the rest of the script", _GROUP, set_encoding),
         Command("restrict", "KEY", "refuse the shell's commands until \\unrestrict", _GROUP, restrict),
-        Command("unrestrict", "KEY", "allow them again", _GROUP, unrestrict),
+        Command("unrestrict", "KEY", "allow the shell's commands again", _GROUP, unrestrict),
         Command(
-            "o", "[FILE]", "write results to a file; alone, back to the terminal", _GROUP, output_to, ("out",), "file"
+            "o", "[FILE]", "write results to a file, or to the terminal again", _GROUP, output_to, ("out",), "file"
         ),
         Command(
             "copy",
             "TABLE {FROM | TO} FILE [OPTIONS]",
-            "COPY with a file of yours; (QUERY) TO FILE too",
+            "run COPY with a client-side file; also (QUERY) TO FILE",
             _GROUP,
             copy_with_file,
             completes="table",

@@ -53,7 +53,7 @@ def connect(context: Context, argument: str) -> None:
     if context.link.transaction_state in ("open", "failed"):
         raise CommandError("a transaction is open; COMMIT or ROLLBACK it first")
     if context.link.embedded and context.confirm is not None and not argument:
-        raise CommandError("this database lives in this process; \\c TARGET connects to another and forgets it")
+        raise CommandError("this database is in the shell's process; \\c TARGET closes it and connects to another")
     new = context.link_to(argument) if argument else context.link_to(context.link.target)
     try:
         new.open()
@@ -114,9 +114,9 @@ def _watch_numbers(argument: str) -> tuple[float, int | None]:
         seconds = float(parts[0]) if parts else 2.0
         times = int(parts[1]) if len(parts) > 1 else None
     except ValueError:
-        raise CommandError("\\watch takes seconds, and how many times") from None
+        raise CommandError("\\watch takes seconds and an optional count") from None
     if not 0 <= seconds <= 86400 or len(parts) > 2 or (times is not None and times < 1):
-        raise CommandError("\\watch takes seconds from 0 to 86400, and how many times")
+        raise CommandError("\\watch takes seconds from 0 to 86400 and an optional count")
     return seconds, times
 
 
@@ -131,12 +131,12 @@ COMMANDS = (
     Command(
         "q", "", "leave the shell; an open transaction is rolled back", _GROUP, leave, ("quit", "exit"), behind="drops"
     ),
-    Command("c", "[TARGET]", "connect to host:port or exdb://..., or again to the same", _GROUP, connect, ("connect",)),
-    Command("conninfo", "", "where this shell is connected, and the transaction's state", _GROUP, connection_info),
-    Command("l", "", "the database of this connection", _GROUP, databases, ("databases",)),
-    Command("errverbose", "", "the last error with everything known of it", _GROUP, verbose_error),
-    Command("g", "", "run the statement before it, or the last one again", _GROUP, again, behind="runs"),
-    Command("gx", "", "the same, with one line per column", _GROUP, again_expanded, behind="runs"),
-    Command("watch", "[SECONDS [TIMES]]", "the same, again and again", _GROUP, watch, behind="runs"),
-    Command("r", "", "drop the statement before it", _GROUP, drop, ("reset",), behind="drops"),
+    Command("c", "[TARGET]", "connect to host:port or exdb://..., or reconnect", _GROUP, connect, ("connect",)),
+    Command("conninfo", "", "show the connection and the transaction state", _GROUP, connection_info),
+    Command("l", "", "show the database of this connection", _GROUP, databases, ("databases",)),
+    Command("errverbose", "", "show the last error in full", _GROUP, verbose_error),
+    Command("g", "", "run the current statement, or repeat the last one", _GROUP, again, behind="runs"),
+    Command("gx", "", "like \\g, with one line per column", _GROUP, again_expanded, behind="runs"),
+    Command("watch", "[SECONDS [TIMES]]", "run the statement repeatedly", _GROUP, watch, behind="runs"),
+    Command("r", "", "discard the current statement", _GROUP, drop, ("reset",), behind="drops"),
 )

@@ -90,7 +90,7 @@ def find(commands: Sequence[Command], name: str) -> Command:
     known = [known for command in commands for known in (command.name, *command.aliases)]
     close = difflib.get_close_matches(name, known, n=1)
     hint = f"did you mean \\{close[0]}? " if close else ""
-    raise CommandError(f"there is no command \\{name}; {hint}\\? lists them")
+    raise CommandError(f"unknown command \\{name}; {hint}\\? lists the commands")
 
 
 def help_text(commands: Sequence[Command], topic: str = "") -> str:
@@ -105,5 +105,7 @@ def help_text(commands: Sequence[Command], topic: str = "") -> str:
         lines.append(f"{group}")
         lines += [f"  {c.usage:{width}}  {c.summary}" for c in commands if c.group == group]
         lines.append("")
-    lines.append("Each is also known with a dot instead of the backslash. SQL ends with a semicolon; \\h explains it.")
+    lines.append(
+        "A command can begin with a dot instead of the backslash. SQL ends with a semicolon; \\h shows its syntax."
+    )
     return "\n".join(lines)

@@ -123,7 +123,7 @@ def run_file(context: Context, path: str, run: Run) -> Outcome:
         CommandError: it cannot be read, or scripts include each other without end.
     """
     if context.depth >= _DEEPEST_INCLUDE:
-        raise CommandError(f"{path}: scripts lie more than {_DEEPEST_INCLUDE} deep inside each other")
+        raise CommandError(f"{path}: scripts are nested more than {_DEEPEST_INCLUDE} deep")
     context.depth += 1
     try:
         with open(os.path.expanduser(path), encoding="utf-8") as file:

@@ -142,7 +142,7 @@ class Link:
             if self._connection is connection:
                 raise
             raise ConnectionAbandoned(
-                f"The connection is given up. {fate_of_transaction(before, sql, interrupt)}"
+                f"The connection was abandoned. {fate_of_transaction(before, sql, interrupt)}"
             ) from None
         except (Error, OSError, EOFError) as error:
             if not self._is_lost(error):
@@ -197,8 +197,8 @@ class Link:
                     wait([future], timeout=_WAKE_UP_SECONDS)
                     if monotonic() > told_at:
                         told_at = float("inf")
-                        more = "" if self.embedded else " Ctrl-C twice more gives the connection up."
-                        self.tell(f"The statement was asked to end, and has not yet.{more}")
+                        more = "" if self.embedded else " Press Ctrl-C twice more to abandon the connection."
+                        self.tell(f"Cancellation was requested, but the statement is still running.{more}")
                 return future.result()
             except KeyboardInterrupt:
                 if future.cancel():  # it has not begun, and never will
@@ -232,13 +232,13 @@ def fate_of_transaction(state: str, sql: str, error: BaseException) -> str:
         return "No transaction was open: nothing is lost."
     if isinstance(error, CommitOutcomeUnknownError):
         asked = f"SHOW TRANSACTION STATUS '{error.transaction_id}'"
-        return f"Whether transaction {error.transaction_id} was committed is not known; ask before you repeat it: {asked}, at any node."
+        return f"Whether transaction {error.transaction_id} was committed is not known; run {asked} on any node before you retry."
     # Where the node may have got it, that is a CommitOutcomeUnknownError.
     never_arrived = isinstance(error, Error) and error.sqlstate == states.CONNECTION_FAILURE
     if state in ("open", "failed"):
         if first in ("COMMIT", "END") and not never_arrived:
-            return "Whether the transaction was committed is not known; look before you repeat it."
-        return "The open transaction was rolled back: nothing of it was kept."
+            return "Whether the transaction was committed is not known; check the data before you retry."
+        return "The open transaction was rolled back."
     if never_arrived:
         return "This statement never reached the node, so it has changed nothing."
-    return "Whether this statement took effect is not known; look before you repeat it."
+    return "Whether this statement took effect is not known; check the data before you retry."

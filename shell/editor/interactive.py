@@ -51,7 +51,7 @@ def _history(context: Context, path: Path | None) -> History:
     try:
         return ShellHistory(path, context.settings.history_size)
     except OSError as error:
-        context.output.complain(f"The history is not kept: {error}")
+        context.output.complain(f"The history cannot be saved: {error}")
         return InMemoryHistory()
 
 

@@ -93,7 +93,7 @@ def execute(context: Context, sql: str) -> Result:
     params = _parameters(context, sql)
     context.link.open()
     if was_lost and context.interactive:
-        context.output.complain(f"Connected again to {context.link.target}.")
+        context.output.complain(f"Reconnected to {context.link.target}.")
     copy = stream_copy(sql)
     return context.link.execute(sql, params) if copy is None else run_stream_copy(context, copy, sql)
 

@@ -17,7 +17,7 @@ SELECT [DISTINCT [ON (expression, ...)]] {* | expression [[AS] name]}, ...
     [LIMIT count] [OFFSET start]
 or  TABLE name""",
     ),
-    "VALUES": ("rows from expressions, as a query", "VALUES (expression, ...), ... [ORDER BY ...] [LIMIT count]"),
+    "VALUES": ("compute rows from expressions", "VALUES (expression, ...), ... [ORDER BY ...] [LIMIT count]"),
     "INSERT": (
         "add rows",
         """[WITH ...] INSERT INTO table [(column, ...)] [OVERRIDING {SYSTEM | USER} VALUE]
@@ -37,21 +37,21 @@ or  TABLE name""",
     [WHERE condition] [RETURNING expression, ...]""",
     ),
     "MERGE": (
-        "add, change and remove rows by what another table has",
+        "insert, update or delete rows based on another table",
         """MERGE INTO table [[AS] alias] USING {table | (query)} [[AS] alias] ON condition
     WHEN MATCHED [AND condition] THEN {UPDATE SET column = expression, ... | DELETE | DO NOTHING}
     WHEN NOT MATCHED [AND condition] THEN {INSERT [(column, ...)] VALUES (expression, ...) | DO NOTHING}""",
     ),
     "TRUNCATE": ("remove every row", "TRUNCATE [TABLE] table, ... [RESTART IDENTITY | CONTINUE IDENTITY] [CASCADE]"),
     "COPY": (
-        "load rows from a file or standard input, or write them; \\copy uses files of yours",
+        "copy rows from or to a file or a standard stream; \\copy uses client-side files",
         """COPY {table [(column, ...)] | (query)} {FROM | TO} {'file' | STDIN | STDOUT}
     [(FORMAT {text | csv}, HEADER [MATCH | lines], SKIP_BLANK_LINES, DELIMITER 'c', NULL 'text',
       QUOTE 'c', ESCAPE 'c', ENCODING 'name', ...)]
     [WHERE condition]""",
     ),
     "CREATE TABLE": (
-        "make a table: replicated (the default), distributed, or local to each node",
+        "create a table: replicated (the default), distributed, or local to each node",
         """CREATE [REPLICATED | DISTRIBUTED | LOCAL | TEMPORARY] TABLE [IF NOT EXISTS] name (
     column type [NOT NULL] [DEFAULT expression] [PRIMARY KEY] [UNIQUE] [CHECK (condition)]
         [REFERENCES table (column) [ON {DELETE | UPDATE} {CASCADE | RESTRICT | SET NULL | SET DEFAULT}]]
@@ -62,7 +62,7 @@ or  TABLE name""",
 or  CREATE TABLE name (...) [REPLICATED | DISTRIBUTED | LOCAL]""",
     ),
     "CREATE TABLE AS": (
-        "make a table of what a query gives",
+        "create a table from the result of a query",
         """CREATE [REPLICATED | DISTRIBUTED | LOCAL | TEMPORARY] TABLE [IF NOT EXISTS] name [(column, ...)]
     AS query [WITH [NO] DATA]""",
     ),
@@ -77,17 +77,17 @@ or  CREATE TABLE name (...) [REPLICATED | DISTRIBUTED | LOCAL]""",
     ),
     "DROP TABLE": ("remove tables with their rows and indexes", "DROP TABLE [IF EXISTS] name, ... [CASCADE]"),
     "CREATE INDEX": (
-        "make an index",
+        "create an index",
         """CREATE [UNIQUE] INDEX [IF NOT EXISTS] [name] ON table
     ({column | (expression)} [ASC | DESC] [NULLS {FIRST | LAST}], ...) [NULLS NOT DISTINCT] [WHERE condition]""",
     ),
     "ALTER INDEX": ("rename an index", "ALTER INDEX [IF EXISTS] name RENAME TO name"),
     "DROP INDEX": ("remove indexes", "DROP INDEX [IF EXISTS] name, ..."),
-    "CREATE VIEW": ("give a query a name", "CREATE [OR REPLACE] VIEW name [(column, ...)] AS query"),
+    "CREATE VIEW": ("create a view", "CREATE [OR REPLACE] VIEW name [(column, ...)] AS query"),
     "ALTER VIEW": ("rename a view", "ALTER VIEW [IF EXISTS] name RENAME TO name"),
     "DROP VIEW": ("remove views", "DROP VIEW [IF EXISTS] name, ... [CASCADE]"),
     "CREATE SEQUENCE": (
-        "make a source of numbers, unique over all nodes; nextval('name') takes one",
+        "create a sequence, whose values are unique across all nodes; see nextval('name')",
         """CREATE SEQUENCE [IF NOT EXISTS] name [AS {smallint | integer | bigint}]
     [START [WITH] number] [INCREMENT [BY] number] [CACHE number] [OWNED BY {table.column | NONE}]""",
     ),
@@ -98,7 +98,7 @@ or  CREATE TABLE name (...) [REPLICATED | DISTRIBUTED | LOCAL]""",
 ALTER SEQUENCE [IF EXISTS] name RENAME TO name""",
     ),
     "DROP SEQUENCE": ("remove sequences", "DROP SEQUENCE [IF EXISTS] name, ... [CASCADE]"),
-    "CREATE TYPE": ("make a type whose values are labels in an order", "CREATE TYPE name AS ENUM ('label', ...)"),
+    "CREATE TYPE": ("create an enum type", "CREATE TYPE name AS ENUM ('label', ...)"),
     "ALTER TYPE": (
         "add or rename labels, rename the type",
         """ALTER TYPE name ADD VALUE [IF NOT EXISTS] 'label' [{BEFORE | AFTER} 'label']
@@ -107,12 +107,12 @@ ALTER TYPE name RENAME TO name""",
     ),
     "DROP TYPE": ("remove types", "DROP TYPE [IF EXISTS] name, ... [CASCADE]"),
     "COMMENT": (
-        "say what something is for",
+        "set the comment of an object",
         """COMMENT ON {TABLE | COLUMN | INDEX | SEQUENCE | TYPE | VIEW} name IS {'text' | NULL}
 COMMENT ON CONSTRAINT name ON table IS {'text' | NULL}""",
     ),
     "BEGIN": (
-        "start a transaction; without it each statement is one",
+        "start a transaction; otherwise each statement commits separately",
         """BEGIN [ISOLATION LEVEL {READ COMMITTED | REPEATABLE READ | SERIALIZABLE}] [READ ONLY | READ WRITE]
 or  START TRANSACTION ...""",
     ),
@@ -125,47 +125,47 @@ or  START TRANSACTION ...""",
         "ROLLBACK [AND CHAIN]\nor  ABORT ...\nROLLBACK TO [SAVEPOINT] name",
     ),
     "SAVEPOINT": (
-        "mark a place in the transaction to go back to",
+        "define a savepoint in the transaction",
         "SAVEPOINT name\nRELEASE [SAVEPOINT] name\nROLLBACK TO [SAVEPOINT] name",
     ),
     "DECLARE": (
-        "open a cursor; it ends with its transaction, or WITH HOLD lives on",
+        "open a cursor; it closes with its transaction unless WITH HOLD is given",
         "DECLARE name [[NO] SCROLL] CURSOR [WITH HOLD] FOR query",
     ),
     "FETCH": (
-        "read the next rows of a cursor; MOVE passes over them",
+        "read the next rows of a cursor; MOVE skips them",
         """FETCH [count | NEXT | PRIOR | FIRST | LAST | ALL | ABSOLUTE n | RELATIVE n | {FORWARD | BACKWARD} [count | ALL]]
     [FROM] name
 MOVE ...
 CLOSE {name | ALL}""",
     ),
     "PREPARE": (
-        "give a statement with $1, $2 ... a name, and run it by that",
+        "prepare a statement with parameters $1, $2 ..., and execute it by name",
         """PREPARE name [(type, ...)] AS statement
 EXECUTE name [(value, ...)]
 DEALLOCATE {name | ALL}""",
     ),
     "SCATTER": (
-        "push what other nodes lack of DISTRIBUTED tables, all of it or nothing",
+        "push changes of DISTRIBUTED tables to other nodes, atomically",
         """SCATTER [TABLE] {table, ... | ALL} TO {[NODE] id, ... | ALL} [ON CONFLICT KEEP {SOURCE | TARGET}]
-    ALL nodes are those that are connected; one that is named must be there""",
+    ALL means all connected nodes; a node given by id must be connected""",
     ),
     "GATHER": (
-        "pull what this node lacks of DISTRIBUTED tables, all of it or nothing",
+        "pull changes of DISTRIBUTED tables from other nodes, atomically",
         """GATHER [TABLE] {table, ... | ALL} FROM {[NODE] id, ... | ALL} [ON CONFLICT KEEP {SOURCE | TARGET}]
-    ALL nodes are those that are connected; one that is named must be there""",
+    ALL means all connected nodes; a node given by id must be connected""",
     ),
     "ALTER CLUSTER": (
-        "leave the cluster, join it, end it, change its members, or recover alone",
-        """ALTER CLUSTER DETACH                          leave; the node is free for local work
-ALTER CLUSTER ATTACH [DISCARD LOCAL CHANGES]  join again; local changes are a reason to refuse, or are saved to a file
-ALTER CLUSTER STOP                            end the cluster; waits until it was said at all active nodes
-ALTER CLUSTER REMOVE NODE id                  take a member off the list that will not come back
+        "leave, join or stop the cluster, change its members, or force recovery",
+        """ALTER CLUSTER DETACH                          leave the cluster to work locally
+ALTER CLUSTER ATTACH [DISCARD LOCAL CHANGES]  rejoin; fails on local changes unless DISCARD saves them to a file
+ALTER CLUSTER STOP                            stop the cluster; waits until all active nodes have run it
+ALTER CLUSTER REMOVE NODE id                  remove a member that will not return
 ALTER CLUSTER NODE id RANK rank               give a member another rank
-ALTER CLUSTER FORCE RECOVERY                  go on alone, the others being gone for good""",
+ALTER CLUSTER FORCE RECOVERY                  continue alone after the permanent loss of the other nodes""",
     ),
     "SHOW": (
-        "ask about the database, the cluster, or a setting",
+        "show information about the database, the cluster, or a setting",
         """SHOW {TABLES | COLUMNS FROM table | INDEXES [FROM table] | CREATE TABLE table}
 SHOW {CLUSTER | NODES | QUORUM | TRANSACTION STATUS 'id'}
 SHOW {ALL | setting | TRANSACTION ISOLATION LEVEL}""",
@@ -184,7 +184,7 @@ SET CONSTRAINTS {ALL | name, ...} {DEFERRED | IMMEDIATE}
     "VACUUM": ("accepted; has no effect", "VACUUM [FULL] [FREEZE] [VERBOSE] [ANALYZE] [table, ...]"),
     "ANALYZE": ("accepted; has no effect", "ANALYZE [VERBOSE] [table [(column, ...)], ...]\nor  ANALYSE ..."),
     "REINDEX": ("accepted; has no effect", "REINDEX {INDEX | TABLE | SCHEMA | DATABASE} name"),
-    "DISCARD": ("forget what belongs to the session", "DISCARD {ALL | PLANS | SEQUENCES | TEMPORARY}"),
+    "DISCARD": ("discard session state", "DISCARD {ALL | PLANS | SEQUENCES | TEMPORARY}"),
     "EXPLAIN": (
         "show the plan of a statement, or the Python function it was compiled to",
         "EXPLAIN [ANALYZE | (ANALYZE, SUMMARY {on | off}, FORMAT {text | json})] statement\nEXPLAIN PYTHON statement",

@@ -75,11 +75,11 @@ def retry_advice(error: Error) -> str:
     if isinstance(error, ConflictError) and error.retryable:
         return "helps: run the transaction again from its beginning"
     if isinstance(error, NoQuorumError):
-        return "helps once enough nodes are back (\\quorum shows who is missing)"
+        return "helps once the quorum is restored (\\quorum shows the missing nodes)"
     if error.retryable:
         return "may help"
     if isinstance(error, InternalError):
-        return "does not help: this is a fault of exdbsql"
+        return "does not help: this is a bug in exdbsql"
     own_doing = error.sqlstate in _OWN_DOING or not isinstance(error, OperationalError)
     return "" if own_doing else "does not help"
 

@@ -64,7 +64,7 @@ def _one_of(*choices: str) -> Callable[[str], str]:
 
 def _size(text: str) -> int:
     if not text.isdecimal():
-        raise ValueError("a whole number from 0")
+        raise ValueError("a non-negative integer")
     return int(text)
 
 
@@ -77,13 +77,13 @@ def _on_off(name: str, meaning: str) -> Setting:
 
 
 SETTINGS: tuple[Setting, ...] = (
-    _choice("format", "how results are written", *FORMATS),
-    _choice("expanded", "one line per column; auto: where a row is too wide", "on", "off", "auto"),
-    Setting("null", "what stands for NULL in tables", str),
+    _choice("format", "output format", *FORMATS),
+    _choice("expanded", "one line per column; auto: only if a row is too wide", "on", "off", "auto"),
+    Setting("null", "text shown for NULL in tables", str),
     _on_off("timing", "show how long each statement took"),
     _on_off("pager", "page results that do not fit the terminal"),
     _on_off("footer", "show the row count below a table"),
-    _choice("linestyle", "lines of tables on a terminal", "unicode", "ascii"),
+    _choice("linestyle", "line style of tables on a terminal", "unicode", "ascii"),
     _choice("verbosity", "how much of an error is shown", "terse", "default", "verbose"),
     _on_off("complete_while_typing", "offer completions without Tab"),
     _on_off("confirm", "ask before DROP, and before UPDATE and DELETE without WHERE"),
@@ -105,11 +105,11 @@ def change(settings: Settings, name: str, text: str) -> None:
     """
     setting = BY_NAME.get(name)
     if setting is None:
-        raise ValueError(f'there is no setting "{name}"; there are: {", ".join(BY_NAME)}')
+        raise ValueError(f'unknown setting "{name}"; valid settings: {", ".join(BY_NAME)}')
     try:
         setattr(settings, name, setting.read(text))
     except ValueError as wants:
-        raise ValueError(f'{name} cannot be "{text}": it takes {wants}') from None
+        raise ValueError(f'{name} cannot be "{text}": expected {wants}') from None
 
 
 def load(settings: Settings, path: Path) -> list[str]:

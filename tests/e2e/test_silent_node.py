@@ -23,10 +23,10 @@ def test_whoever_waits_for_a_paused_node_is_told(cluster: LocalCluster) -> None:
     con.execute("INSERT INTO sites VALUES (1, 'one', 'XX')")
     cluster.pause(2)
     try:
-        with pytest.raises(exdbsql.OperationalError, match="not said a word") as caught:
+        with pytest.raises(exdbsql.OperationalError, match="no response") as caught:
             con.execute("SELECT 1")
         assert (caught.value.sqlstate, caught.value.retryable) == ("08006", True)
-        with pytest.raises(exdbsql.OperationalError, match="does not greet") as caught:
+        with pytest.raises(exdbsql.OperationalError, match="handshake did not complete") as caught:
             exdbsql.connect(target(cluster, 2))
         assert caught.value.sqlstate == "08001"
         with exdbsql.connect(target(cluster, 2, 0)) as other:

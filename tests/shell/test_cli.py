@@ -85,7 +85,7 @@ def test_init_writes_and_never_overwrites(tmp_path):
     assert "exdbsql shell 127.0.0.1:7500" in result.output
     again = CliRunner().invoke(main, ["init", "--nodes", "2", str(folder)])
     assert again.exit_code == 1
-    assert "is already there" in again.output
+    assert "already exists" in again.output
     assert CliRunner().invoke(main, ["init", "--nodes", "0", str(tmp_path / "d")]).exit_code == 1
 
 

@@ -113,7 +113,7 @@ def test_a_node_over_the_network_and_its_death(node: tuple[subprocess.Popen[str]
         process.wait()
         shell.type("SELECT 1;\r")
         shell.expect("was lost")
-        shell.expect("The open transaction was rolled back: nothing of it was kept.\n")
+        shell.expect("The open transaction was rolled back.\n")
         shell.expect("alone?>")
         shell.type("\x04")
         assert shell.exit_code() == 0

@@ -491,7 +491,7 @@ def test_the_rest_of_a_result_does_not_come_from_another_node(two: Two) -> None:
     two.line.fails = "behind"
     con.run_transaction(insert(1))
     con.execute("SELECT x + 5 FROM generate_series(1, 10000) AS s(x)")
-    with pytest.raises(InterfaceError, match="this result came by was lost"):
+    with pytest.raises(InterfaceError, match="returned this result was lost"):
         series.fetchall()
 
 

@@ -87,7 +87,7 @@ def silence(client: socket.socket, message: list[Any]) -> None:
 def test_a_silent_node_is_asked_and_then_given_up() -> None:
     with node(silence) as paused:
         con = Connection(connect_remote(f"exdb://127.0.0.1:{paused.port}/?{QUICK}"))
-        with pytest.raises(OperationalError, match="not said a word for 0.2 s") as caught:
+        with pytest.raises(OperationalError, match="no response for 0.2 s") as caught:
             con.execute("SELECT 1")
         assert (caught.value.sqlstate, caught.value.retryable) == ("08006", True)
         assert con.transaction_state == "disconnected"
@@ -209,7 +209,7 @@ def test_a_node_that_does_not_read_is_given_up_while_something_is_sent() -> None
 
     with node(stop_reading) as paused:
         con = Connection(connect_remote(f"exdb://127.0.0.1:{paused.port}/?{QUICK}"))
-        with pytest.raises(OperationalError, match="not said a word") as caught:
+        with pytest.raises(OperationalError, match="no response") as caught:
             con.execute("SELECT ?", ("x" * 50_000_000,))
         assert caught.value.sqlstate == "08006"
         reading.set()
@@ -356,7 +356,7 @@ def test_a_statement_that_is_cancelled_in_vain_tells_that_the_node_is_silent() -
 
         cancelling = threading.Thread(target=cancel, daemon=True)
         cancelling.start()
-        with pytest.raises(OperationalError, match="not said a word for 0.2 s") as caught:
+        with pytest.raises(OperationalError, match="no response for 0.2 s") as caught:
             con.execute("SELECT 1")
         done.set()
         cancelling.join(PATIENT_S)
@@ -365,7 +365,7 @@ def test_a_statement_that_is_cancelled_in_vain_tells_that_the_node_is_silent() -
 
 def test_connect_timeout_bounds_the_greeting() -> None:
     with socket.create_server(("127.0.0.1", 0)) as mute:  # the system takes the connection; nobody greets
-        with pytest.raises(OperationalError, match="does not greet") as caught:
+        with pytest.raises(OperationalError, match="handshake did not complete") as caught:
             connect_remote(f"exdb://127.0.0.1:{mute.getsockname()[1]}/?connect_timeout=0.1")
         assert (caught.value.sqlstate, caught.value.retryable) == ("08001", True)
 
@@ -398,7 +398,7 @@ def test_tcp_asks_after_clients_that_have_vanished(service: SqlService) -> None:
         ("heartbeat=nan", "heartbeat: expected seconds"),
         ("heartbeat_timeout=0", "heartbeat_timeout: expected seconds"),
         ("heartbeat_timeout=inf", "heartbeat_timeout: expected seconds"),
-        ("heartbeat=20", "heartbeat is 20 s, and heartbeat_timeout 30 s"),
+        ("heartbeat=20", "heartbeat is 20 s, but heartbeat_timeout is only 30 s"),
     ],
 )
 def test_options_that_cannot_be_meant(options: str, message: str) -> None:

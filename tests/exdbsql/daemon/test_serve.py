@@ -211,12 +211,12 @@ def test_clients_leave_open_files_for_the_node(tmp_path: Path, monkeypatch: pyte
     monkeypatch.setattr(server, "allow_clients", lambda wanted: 1)
 
     def work(address: str) -> None:
-        with exdb.connect(f"exdb://{address}/"), pytest.raises(exdb.OperationalError, match="it takes 1") as caught:
+        with exdb.connect(f"exdb://{address}/"), pytest.raises(exdb.OperationalError, match="the limit is 1") as caught:
             exdb.connect(f"exdb://{address}/")
         assert caught.value.sqlstate == "53300"
 
     said = run_with(configured(tmp_path, cluster=False), work)
-    assert "takes at most 1 clients" in said[1]
+    assert "accepts at most 1 clients" in said[1]
 
 
 def test_a_schema_with_a_mistake(tmp_path: Path) -> None:

@@ -29,9 +29,9 @@ def test_messages_survive_any_cutting_of_the_stream(messages: list[list[Any]], s
 
 
 def test_a_frame_above_the_limit_is_refused_by_its_length_alone() -> None:
-    with pytest.raises(ProtocolError, match="100 is the limit"):
+    with pytest.raises(ProtocolError, match="exceeds the limit of 100"):
         list(protocol.FrameReader(100).feed(protocol.LENGTH.pack(101)))
-    with pytest.raises(OperationalError, match="is the limit"):
+    with pytest.raises(OperationalError, match="exceeds the limit"):
         protocol.encode(["x" * 101], limit=100)
 
 

@@ -73,7 +73,7 @@ def test_a_detached_node_works_alone_and_comes_back_with_its_own_rows(tmp_path: 
         assert b.scatter(["shared"]).travelled == {("shared", 1, 0): 1}
         b.execute("INSERT INTO t VALUES (3, 'together again')")
         assert [node.node_id for node in a.active_nodes()] == [0, 1]
-        with pytest.raises(exdb.ClusterError, match="attached already"):
+        with pytest.raises(exdb.ClusterError, match="already attached"):
             b.attach()
 
 
@@ -248,7 +248,7 @@ def test_an_attach_that_fails_says_where_the_local_changes_are(tmp_path: Path) -
         with pytest.raises(exdb.NoQuorumError) as caught:
             a.attach(on_local_changes="discard")
         (saved,) = (tmp_path / "0").glob("discarded-local-changes-*.sql")
-        assert f"what this node gave up is saved in {saved}" in str(caught.value.detail)
+        assert f"the discarded data is saved in {saved}" in str(caught.value.detail)
 
 
 def test_the_last_member_may_leave_and_come_back(tmp_path: Path) -> None:

@@ -372,7 +372,9 @@ def test_what_answers_says_nothing() -> None:
         thread = threading.Thread(target=lambda: stranger.accept()[0].close())
         thread.start()
         address = f"127.0.0.1:{stranger.getsockname()[1]}"
-        with pytest.raises(OperationalError, match=f"no node answers at {address}: it takes connections") as caught:
+        with pytest.raises(
+            OperationalError, match=f"no node answers at {address}: the connection was accepted"
+        ) as caught:
             connect_remote(f"exdb://{address}/")
         thread.join()
     assert caught.value.sqlstate == "08001"

@@ -197,7 +197,7 @@ def test_attached_processes_are_told_when_the_one_that_had_it_was_killed(others:
     assert caught.value.sqlstate == "08001"
 
     assert next_one.ask(OPEN.format("orders")) is True  # over what the dead one has left
-    with pytest.raises(exdb.OperationalError, match="orders that this process had opened has ended; another"):
+    with pytest.raises(exdb.OperationalError, match="orders was closed, and another"):
         db.connect()
     with pytest.raises(exdb.OperationalError, match="another"):
         _ = db.dictionary
@@ -214,7 +214,9 @@ def test_a_statement_that_runs_when_the_database_is_closed(other: OtherProcess) 
     other.tell("con.execute('SELECT wait() FROM generate_series(1, 1000)').fetchall()")
     assert began.wait(30)
     db.close()
-    with pytest.raises(Raised, match="OperationalError 57P01: the process that had the database orders has closed it"):
+    with pytest.raises(
+        Raised, match="OperationalError 57P01: the process that owned the database orders has closed it"
+    ):
         other.answer()
     with pytest.raises(Raised, match="OperationalError 08001"):
         other.ask(CONNECT)
@@ -392,7 +394,7 @@ def test_a_node_of_a_cluster(tmp_path: Path, other: OtherProcess) -> None:
             assert rows(con) == [(1, None)]
             with pytest.raises(exdb.NotSupportedError, match="listen"):
                 con.listen()
-        with pytest.raises(exdb.InvalidParameterError, match="nodeId is 1, and the database orders .* is node 0"):
+        with pytest.raises(exdb.InvalidParameterError, match="nodeId is 1, but the shared database orders is node 0"):
             opened(clusterParams=exdb.ClusterParams(1, "TCP", [*members, exdb.ClusterNodeParams("127.0.0.1:1")]))
         with db.connect() as con:
             con.stop()

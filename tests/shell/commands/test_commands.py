@@ -61,7 +61,7 @@ def test_the_help_fits_a_terminal(bench):
 
 def test_an_unknown_command_names_the_nearest(bench):
     assert bench.run("\\timng") is Outcome.FAILED
-    assert bench.complaints() == "ERROR: there is no command \\timng; did you mean \\timing? \\? lists them\n"
+    assert bench.complaints() == "ERROR: unknown command \\timng; did you mean \\timing? \\? lists the commands\n"
 
 
 def test_help_on_sql(bench):
@@ -216,7 +216,7 @@ def test_commands_behind_a_statement(bench):
     with pytest.raises(QuitRequest):
         bench.run("SELECT 1\n\\q")
     assert bench.run("SELECT 1 \\dt") is Outcome.FAILED
-    assert "end that with a semicolon" in bench.complaints()
+    assert "end the statement with a semicolon" in bench.complaints()
     assert bench.run("SELECT 1 \\nonsense") is Outcome.FAILED
     assert len(bench.server.ran) == ran
     bench.run("-- tables\n\\dt")
@@ -264,7 +264,7 @@ def test_include_runs_a_script_and_its_failure_counts(bench, tmp_path):
     assert "No such file" in bench.complaints()
     script.write_text(f"\\i {script}")
     assert bench.run(f"\\i {script}") is Outcome.FAILED
-    assert "deep inside each other" in bench.complaints()
+    assert "scripts are nested more than" in bench.complaints()
 
 
 def test_history(bench, tmp_path):

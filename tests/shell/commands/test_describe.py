@@ -121,7 +121,7 @@ def test_the_list_of_everything_and_patterns(bench):
 
 def test_what_is_not_there(bench):
     assert bench.run("\\d site") is Outcome.FAILED
-    assert bench.complaints() == 'ERROR: nothing here is called "site"; did you mean "sites"?\n'
+    assert bench.complaints() == 'ERROR: relation "site" does not exist; did you mean "sites"?\n'
     assert bench.run("\\dv nothing") is Outcome.FAILED
     assert bench.run("\\sql") is Outcome.FAILED
     assert bench.run("\\sql sties") is Outcome.FAILED

@@ -68,7 +68,7 @@ def test_a_lost_connection_says_what_became_of_the_transaction_and_comes_back(se
     server.breaks_at = "SELECT 1"
     with pytest.raises(ConnectionLostError) as caught:
         link.execute("SELECT 1")
-    assert caught.value.fate == "The open transaction was rolled back: nothing of it was kept."
+    assert caught.value.fate == "The open transaction was rolled back."
     assert link.transaction_state == "disconnected"
     assert link.execute("SELECT 1").rows == [(1,)]
     assert link.transaction_state == "idle"
@@ -133,8 +133,10 @@ def test_ctrl_c_where_the_statement_does_not_end(server, link, monkeypatch):
         link.execute("HANG")
     monkeypatch.undo()
     assert len(pressed) == 3 and {asked.get(timeout=30), asked.get(timeout=30)} == {stuck}
-    assert told == ["The statement was asked to end, and has not yet. Ctrl-C twice more gives the connection up."]
-    assert str(caught.value).startswith("The connection is given up. Whether this statement took effect is not known")
+    assert told == [
+        "Cancellation was requested, but the statement is still running. Press Ctrl-C twice more to abandon the connection."
+    ]
+    assert str(caught.value).startswith("The connection was abandoned. Whether this statement took effect is not known")
     assert link.execute("SELECT 1").rows == [(1,)]
     stuck._cancelled.set()
 

@@ -140,7 +140,7 @@ def test_a_lost_connection_is_told_and_made_again(shell: Terminal) -> None:
     shell.expect("fakedb@node0*>")
     shell.type("LOSE;\r")
     shell.expect("ERROR: the connection to fake:1 was lost: the server closed the connection\n")
-    shell.expect("The open transaction was rolled back: nothing of it was kept.\n")
+    shell.expect("The open transaction was rolled back.\n")
     shell.expect("fakedb@node0?>")
     shell.type("SELECT 1;\r")
     shell.expect("Connected again to fake:1.\n")

@@ -92,7 +92,7 @@ def test_a_lost_connection(bench):
     assert bench.run("SELECT 1; SELECT 2") is Outcome.DISCONNECTED
     assert bench.complaints() == (
         "ERROR: the connection to fake:1 was lost: the server closed the connection\n"
-        "The open transaction was rolled back: nothing of it was kept.\n"
+        "The open transaction was rolled back.\n"
     )
     assert [sql for sql, _ in bench.server.ran] == ["BEGIN", "SELECT 1"]
 
