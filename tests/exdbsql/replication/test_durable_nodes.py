@@ -471,7 +471,7 @@ def test_a_node_that_starts_outside_again_and_attaches(tmp_path: Path) -> None:
         made.start(1, mode_mask=outside)
         with made.connect(1) as con:
             assert con.execute("SELECT * FROM t").fetchall() == [(7, "alone")]
-            with pytest.raises(exdb.ClusterError, match="before it was started again"):
+            with pytest.raises(exdb.ClusterError, match="before it was restarted"):
                 con.attach()
             (saved,) = con.attach(on_local_changes="discard")
             assert "'alone'" in Path(saved).read_text()
@@ -725,7 +725,7 @@ def test_a_node_is_told_that_it_may_have_a_wrong_id(tmp_path: Path, caplog: pyte
     assert not caplog.text, "it has what it kept itself"
     (tmp_path / "node-1" / "lock").write_text(f"{ended.pid}\n")
     start(2)
-    assert "node-2 is new, and beside it lies node-1: is this node's id the right one?" in caplog.text
+    assert "node-2 is new, but node-1 exists next to it; check this node's id" in caplog.text
 
 
 def test_a_schema_that_was_corrected_before_there_was_a_cluster(tmp_path: Path) -> None:
@@ -765,7 +765,7 @@ def test_the_folder_of_another_node_is_refused(tmp_path: Path) -> None:
         lost = tmp_path / "2" / "node-2"
         shutil.rmtree(lost)
         shutil.copytree(tmp_path / "1" / "node-1", lost)
-        with pytest.raises(exdb.OperationalError, match="has what node 1 has kept, and this is node 2") as caught:
+        with pytest.raises(exdb.OperationalError, match="belongs to node 1, not node 2") as caught:
             made.start(2)
         assert caught.value.sqlstate == "55000"
         shutil.rmtree(lost)
