@@ -1,4 +1,4 @@
-"""Puts a shell together and runs it: the options of ``exdbsql shell`` in, an exit code out.
+"""Builds and runs a shell from the options of ``exdbsql shell``.
 
 Exit codes, psql's: 0 everything went well; 1 a statement failed (``-c``, or a script that went on after errors);
 2 the connection could not be made or was lost; 3 a script ended at its first error, or could not be read.
@@ -25,7 +25,7 @@ from exdbsql.shell.render.settings import Settings
 
 
 class ExitCode(IntEnum):
-    """What the shell tells the program that called it."""
+    """The shell's exit status."""
 
     DONE = 0
     SQL_ERROR = 1
@@ -125,7 +125,7 @@ def _run_input(context: Context, dispatcher: Dispatcher) -> int:
 
 
 def greeting(link: Link) -> str:
-    """The first lines that a person sees."""
+    """Return the interactive start-up message."""
     database, node = link.description
     if link.embedded:
         where = "an in-memory database in this process" if link.target == "memory" else f'database "{database}" here'

@@ -1,8 +1,7 @@
 """The command line: ``exdbsql init``, ``serve``, ``shell``, ``discover``.
 
-Each command does no more than call the module that does the work, and turn its errors into one message on standard error
-and an exit code: 1 where the request was wrong, 2 where nothing answered. Modules are imported when their command runs,
-so that ``exdbsql --version`` does not load a database.
+Each command calls its implementation and reports errors on standard error. The exit code is 1 for an invalid request
+and 2 if no node answered. Imports are deferred so that ``exdbsql --version`` does not load the engine.
 """
 
 import codecs
@@ -27,7 +26,7 @@ _BUILD = " (compiled)" if find_spec("exdbsql__mypyc") else ""
 @click.group(context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(version("exdbsql"), prog_name="exdbsql", message=f"%(prog)s %(version)s{_BUILD}")
 def main() -> None:
-    """A SQL database for Python programs whose nodes form a cluster of equals."""
+    """A SQL database for Python programs: embedded, as a server, or as a replicated cluster."""
     for stream in (sys.stdin, sys.stdout, sys.stderr):
         # The C locale names no encoding beyond ASCII, so UTF-8 is used, as for files.
         if isinstance(stream, io.TextIOWrapper) and codecs.lookup(stream.encoding).name == "ascii":
@@ -68,7 +67,7 @@ def init(folder: Path, nodes: int, sql_port: int, cluster_port: int, name: str) 
     "-c", "--config", required=True, metavar="FILE", type=click.Path(path_type=Path), help="The node's TOML file."
 )
 def serve(config: Path) -> None:
-    """Run a node until it is told to stop (Ctrl-C, SIGTERM, its terminal closed)."""
+    """Run a node until Ctrl-C, SIGTERM or SIGHUP."""
     from exdbsql.daemon.config import load_config
     from exdbsql.daemon.serve import serve as run_node
 
@@ -105,8 +104,10 @@ def shell(
     format_: str | None,
     readonly: bool,
 ) -> None:
-    """Open a SQL shell on TARGET: host:port, exdb://host:port/, path/to/folder for a durable database, exdb:///NAME for one that a process
-    of this machine shares, or nothing for one in memory.
+    """Open a SQL shell on TARGET.
+
+    TARGET is host:port or exdb://host:port/ for a server, path/to/folder for a durable database, or exdb:///NAME for a
+    database shared by a local process. The default is an in-memory database.
 
     Exit codes: 0 done, 1 a statement failed, 2 no connection, 3 a script stopped at an error.
     """

@@ -1,6 +1,6 @@
-"""The hosts of an ``exdb://`` target: greeting the first of them that answers.
+"""Connects to the first available host of an ``exdb://`` target.
 
-Each is tried once, in turn, and has `connect_timeout` to take the connection and to greet. What all of them say is in the error.
+Each host is tried once, in order, and has `connect_timeout` to complete the handshake. The error lists every failure.
 """
 
 from collections.abc import Sequence
@@ -21,7 +21,7 @@ CLIENT: Final = f"exdbsql-python {version('exdbsql')}"
 
 @dataclass(frozen=True, slots=True)
 class Greeting:
-    """A node that has greeted: the connection to it, what it said, where it is."""
+    """A completed handshake: the socket, the node's welcome message and its address."""
 
     wire: WireSocket
     welcome: dict[str, Any]
@@ -37,11 +37,11 @@ class Hosts:
 
     @property
     def others(self) -> int:
-        """How many there are where one is lost."""
+        """The number of alternative hosts."""
         return len(self.target.addresses) - 1
 
     def first(self) -> Greeting:
-        """The first of all that answers.
+        """Connect to the first host that answers.
 
         Raises:
             OperationalError: nobody does (08001), or the only one refuses.
@@ -49,7 +49,7 @@ class Hosts:
         return self._first_of(self.target.addresses)
 
     def first_after(self, lost: Address | SharedName) -> Greeting:
-        """The first that answers of those that follow, with the one that was lost as the last."""
+        """Connect to the next host that answers, trying the lost one last."""
         addresses = self.target.addresses
         following = addresses.index(lost) + 1
         return self._first_of(addresses[following:] + addresses[:following])

@@ -1,13 +1,12 @@
-"""What the part after "?" of an ``exdb://`` target says: how long a client waits, for what.
+"""Parses the options after "?" in an ``exdb://`` target. All values are seconds.
 
-| option | default | what it does |
-|---|---|---|
-| connect_timeout | 5 | seconds that each host has to take the connection and to greet; and a node to say a word once a task that waits for it was cancelled |
-| heartbeat | 5 | seconds without a word from the node after which the client asks whether it is there; 0: it never asks, and waits without limit |
-| heartbeat_timeout | 30 | seconds without a word after which the connection is given up as lost (08006, 08007) |
+- `connect_timeout` (5): the time for each host's handshake, and for a node to respond after a waiting task is
+  cancelled.
+- `heartbeat` (5): the period of silence after which the client sends a ping. With 0 it waits indefinitely.
+- `heartbeat_timeout` (30): the period of silence after which the connection is lost (08006, 08007).
 
-A node answers the question beside the statement that runs, however long that takes; only a single long call into C, which keeps the
-interpreter to itself, delays the answer. So the last of the three wants to be longer than the longest such call.
+A node answers pings while statements run, except during a C call that holds the GIL. `heartbeat_timeout` should exceed
+the longest such call.
 """
 
 from dataclasses import dataclass, replace
@@ -20,7 +19,7 @@ LONGEST_S = 86400.0
 
 @dataclass(frozen=True, slots=True)
 class ClientOptions:
-    """Seconds; see the table above."""
+    """The client's timeouts, in seconds."""
 
     connect_timeout: float = 5.0
     heartbeat: float = 5.0

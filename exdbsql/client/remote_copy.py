@@ -1,7 +1,7 @@
-"""COPY over the network: the client's end.
+"""The client side of COPY.
 
-Each part is a request with a reply, and small, so that neither side ever holds more of the stream than one part, and what is wrong with a part
-is known before the next is sent. A client that vanishes has loaded nothing: rows go into the table with the last request.
+Each small chunk is a request with a reply, so neither side buffers more than one chunk of the stream and errors are
+reported early. The last request inserts the rows, so a client that disconnects loads nothing.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -54,7 +54,7 @@ class RemoteCopyIn:
         return self._make_answer(self._send("copydone"))
 
     def abort(self, reason: str) -> None:
-        """Give it up."""
+        """Abort the COPY."""
         self._ask("copyfail", reason)
 
 

@@ -1,13 +1,12 @@
-"""A session at the other end of a socket, with the same face as one in this process.
+"""A network session with the same interface as an in-process session.
 
-One request is under way at a time; `cancel` alone may come from another thread meanwhile. What the transaction's state
-is comes with every reply, so asking for it costs no round trip. A result that did not come whole is fetched page by
-page, and one that nobody wants any more is closed at the server along with the next request.
+One request runs at a time; only `cancel` may be called from another thread. Every reply carries the transaction state.
+Results are fetched by page, and an abandoned result is closed with the next request.
 
-When the connection is lost, the server rolls back what was open. Only where the request could have committed something, and was sent whole,
-is the outcome unknown, and the error says so (08007). It names the transaction where there is a cluster, so that another node can be asked
-(:mod:`exdbsql.replication.commit_ids`). So that more can be said of a change that commits by itself, it is first sent as one for the cluster's log alone, unless
-its table is known to be of another kind. `resume` goes on as a new session with another host of the target.
+The server rolls back when the connection is lost. The outcome is unknown (08007) only if a request that may commit was
+sent in full. In a cluster, the error carries a commit ID that another node can resolve
+(:mod:`exdbsql.replication.commit_ids`). An autocommit change is first sent with a bound ID, unless its table is known
+not to be replicated. `resume` starts a new session on another host of the target.
 """
 
 import itertools
@@ -103,9 +102,10 @@ class RemoteSession:
         """Tables whose changes the log does not have, as statements name them."""
 
     def resume(self) -> bool:
-        """After a loss: go on as a new session with the next host that answers, with the same settings, and on a node that has
-        everything that was committed by then. False where there is no other host, or another session could not be like this one.
-        Where nothing is lost, the same with the first other host that has a quorum; False, and nothing has changed, where there is none.
+        """Fail over to a new session with the same settings, on a node that has applied all earlier commits.
+
+        After a loss, this uses the next host that answers. Otherwise it uses the first other host with a quorum. It
+        returns False, changing nothing, if there is no such host or the session cannot be recreated.
 
         Raises:
             OperationalError: nobody answers, or the node that does has no quorum; still disconnected.
@@ -188,7 +188,7 @@ class RemoteSession:
         return dictionary_from_wire(self._ask("dictionary"))
 
     def take_notices(self) -> list[str]:
-        """What was to be said beside results since the last call."""
+        """Return and clear the pending notices."""
         notices, self._notices = self._notices, []
         return notices
 
@@ -281,8 +281,7 @@ class RemoteSession:
         self._ask("rollback")
 
     def cancel(self) -> None:
-        """Stop the statement that runs now, from another thread. Where this is called again and again, a node that says nothing is given up
-        after `connect_timeout`."""
+        """Cancel the statement from another thread. Repeated calls abandon a silent node after `connect_timeout`."""
         copying = self.copying
         if copying is not None:
             copying.cancel()
@@ -291,7 +290,7 @@ class RemoteSession:
             self._wire.urge([next(self._request_ids), "cancel", under_way], self._hosts.options.connect_timeout)
 
     def close(self) -> None:
-        """Say good-bye; the server rolls back what is open."""
+        """Close the connection. The server rolls back an open transaction."""
         if self._state != DISCONNECTED:
             self._state = DISCONNECTED
             try:

@@ -1,10 +1,10 @@
-"""The configuration of one node: a TOML file, read strictly.
+"""Reads and validates a node's TOML configuration.
 
-A configuration that says something we do not understand is refused, because a misspelt ``qrnak`` that is silently
-ignored is found out on the day when a node fails. Every message names file and key, and says what would be right.
+Unknown keys are errors, because an ignored typo such as ``qrnak`` would surface only when a node fails. Each message
+names the file, the key and the expected value.
 
-The keys of ``[cluster]`` are the parameters of :class:`~exdbsql.cluster.parameters.ClusterParams` by their own names,
-so there is one list to learn. What a file cannot hold is left out: callbacks. Relative paths are relative to the file.
+The keys of ``[cluster]`` are the parameters of :class:`~exdbsql.cluster.parameters.ClusterParams`, except callbacks.
+Paths are relative to the file.
 """
 
 import difflib
@@ -56,7 +56,7 @@ class _Section(BaseModel):
 
 
 class DatabaseSection(_Section):
-    """``[database]``: what is stored, and where its few files lie."""
+    """``[database]``: the schema and storage settings."""
 
     name: str = Field(min_length=1, max_length=63)
     schema_file: str = Field(alias="schema", min_length=1)

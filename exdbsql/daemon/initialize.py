@@ -1,7 +1,6 @@
-"""A cluster's first files: one configuration per node, and a sample schema with a table of each kind.
+"""``exdbsql init``: writes one commented configuration per node and a sample schema with each table kind.
 
-``exdbsql init --nodes 3 DIR`` is meant to be followed by ``exdbsql serve -c DIR/node0.toml`` without an edit, and the
-files are meant to be read: each key that a user may want to change is there with a comment. Nothing is overwritten.
+The files work with ``exdbsql serve`` without editing. Existing files are never overwritten.
 """
 
 import json

@@ -1,7 +1,7 @@
-"""What a node's process says to people, written by a thread that does nothing else.
+"""Writes the node's output and log records from a dedicated thread.
 
-A terminal may be stopped (Ctrl-S), and a pipe be full: whoever writes then waits for as long as that lasts. The listener must not, for the others would
-take its node for dead; nor the end of the process.
+A write blocks on a stopped terminal or a full pipe. It must not block shutdown, or the listener, whose peers would
+consider the node dead.
 """
 
 import logging
@@ -18,8 +18,7 @@ LAST_WORDS_S: Final = 1.0
 
 
 class Output(logging.Handler):
-    """Standard output for lines, and standard error for warnings of the log, where the process has no other place for these. Each begins with the
-    time, as ISO 8601 has it.
+    """Writes lines to standard output, and otherwise unhandled warnings to standard error, with ISO 8601 timestamps.
 
     Used as a context manager; may be called from any thread.
     """

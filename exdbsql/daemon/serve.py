@@ -1,10 +1,10 @@
-"""One process, one node: cluster listener and SQL service, from one configuration file, until it is told to stop.
+"""``exdbsql serve``: runs a node's cluster listener and SQL service.
 
-The order of things matters. The SQL port is taken first, so that a port in use is found before other nodes see this one.
-The listener gets a thread; when it ends by itself (another process has this node's id, the dictionary differs, the
-cluster was stopped) the process ends too, with its reason. On SIGTERM, SIGINT and SIGHUP the service ends first: statements
-that run are stopped, open transactions rolled back, clients told; then the node leaves, handing leadership over, so that
-the others go on without waiting for a time-out.
+The SQL port is bound first, so a port conflict is found before other nodes see this one. The listener runs in a thread.
+If it ends (duplicate node id, different dictionary, stopped cluster), the process exits with the reason.
+
+On SIGTERM, SIGINT or SIGHUP, the service cancels statements, rolls back transactions and notifies clients. The node
+then transfers leadership and leaves, so the others need not wait for a timeout.
 """
 
 import signal
@@ -164,10 +164,10 @@ def open_configured(config: NodeConfig, notify: Callable[[int, NodeInfo], None] 
 
 
 def allow_clients(wanted: int) -> int:
-    """Raise this process's limit of open files, as far as the system lets it, to what so many clients take; how many it then has room for.
+    """Raise the limit of open files as needed and permitted, and return how many clients fit.
 
-    Each client takes one, and the usual limit of 1024 is below the usual `max_connections`. A node without any left could not take the connections
-    of other nodes.
+    The usual limit of 1024 is below the default `max_connections`. A node without free descriptors cannot accept its
+    peers.
     """
     if sys.platform == "win32":
         return wanted

@@ -1,26 +1,27 @@
-"""The SQL protocol between a client and a node: what the bytes mean, without a socket.
+"""Encodes and validates the messages of the client protocol. This module does no I/O.
 
-A frame is a length (four bytes, most significant first) and a msgpack list of that length. The rules:
+A frame is a four-byte big-endian length followed by a msgpack list.
 
-1. The client speaks first: ``["hello", {...}]`` with the magic word and the versions it can speak. The server answers
-   ``["welcome", {...}]`` with the version it chose, or ``["refused", error]`` and closes.
-2. After that the client sends ``[request id, operation, argument...]``; each gets one
-   ``[request id, status, payload, state, notices]``, in the order of the requests. Status 0 is an answer, 1 an error, 2 see below;
-   state is the transaction's ("idle", "open", "failed") after the request. Behind "open" and a space stands what makes the name of its
-   commit, with the number of the request that asks for it, where the cluster's log will have that commit or nobody
-   (``exdbsql/replication/commit_ids.py``). Where the session's own state has changed, it follows as a
-   sixth: the settings that are not at their defaults, or nil where another session could not be made like this one.
-   Behind "idle" stands the same for statements that commit by themselves, when it is new: ``execute+`` is an ``execute`` that has such a name. Where its
-   commit would not be in the log, nothing is done, and the status is 2; the payload says whether that is so of all statements like it.
-3. Two things are taken out of turn. ``cancel`` stops the request that it names, which is answered with an error (57014),
-   and gets no answer itself. ``["ping"]`` is answered with ``["alive"]`` at once, whatever runs; either may come at any time.
-4. A length above the limit ends the connection before anything of that size is allocated. Before the handshake is over
-   the limit is small.
-5. A result comes in pages; the client asks for the next one, so a client that does not read holds up nobody.
-6. An error crosses with its class and all its fields, and is raised as the same class on the other side.
+1. The client sends ``["hello", {...}]`` with the magic word and its versions. The server replies ``["welcome", {...}]``
+   with the chosen version, or ``["refused", error]`` and closes.
+2. A request is ``[request id, operation, argument...]``. Each gets one ``[request id, status, payload, state,
+   notices]``, in request order. Status 0 is success and 1 is an error. `state` is "idle", "open" or "failed". If the
+   session's state changed, a sixth element holds the non-default settings, or nil if the session cannot be recreated
+   elsewhere.
 
-Statements are prepared by their text: a text that the node has seen costs it a look-up, so there is no separate
-"prepare" and nothing to clean up. Authentication and TLS are not part of version 3.
+   If the transaction can commit only through the log, "open" is followed by a space and the prefix of its bound commit
+   ID (:mod:`exdbsql.replication.commit_ids`). The number of the committing request completes the ID. "idle" is followed
+   by the prefix for autocommit statements when that is new. ``execute+`` is an ``execute`` with such an ID. If it would
+   commit outside the log, it does nothing and returns status 2; the payload tells whether this holds for all similar
+   statements.
+3. Two messages bypass the queue and may arrive at any time. ``cancel`` has no reply and makes the named request fail
+   with 57014. ``["ping"]`` is answered immediately with ``["alive"]``.
+4. A length above the limit closes the connection before the memory is allocated. The limit is small during the
+   handshake.
+5. The client requests results page by page, so a slow reader does not block other clients.
+6. An error is sent with its class and all fields, and the client raises the same class.
+
+The node caches prepared statements by text, so there is no prepare operation. Version 3 has no authentication or TLS.
 """
 
 import struct
@@ -133,9 +134,9 @@ class FrameReader:
             yield message
 
     def fill(self, receive: Callable[[int], bytes], size: int) -> int:
-        """Add what `receive` gives for `size`, for the next `feed`; how many bytes.
+        """Buffer the result of ``receive(size)`` for the next `feed`, and return its length.
 
-        Ctrl-C may come right behind it. Python looks for that between two steps of its own, and here all is one: nothing received is lost.
+        Receiving and storing happen in one interpreter step, so KeyboardInterrupt cannot lose data.
         """
         before = len(self._buffer)
         deque(map(self._buffer.extend, map(receive, (size,))), 0)
@@ -179,7 +180,7 @@ def hello(client: str, database: str | None, user: str | None) -> list[Any]:
 
 
 def check_hello(message: list[Any]) -> dict[str, Any]:
-    """What a client's first message says.
+    """Validate the client's first message and return its fields.
 
     Raises:
         ProtocolError: not a hello of ours, or no version in common.
@@ -205,7 +206,7 @@ def refused(error: Error) -> list[Any]:
 
 
 def check_welcome(message: list[Any]) -> dict[str, Any]:
-    """What the server said to our hello.
+    """Validate the server's reply to the hello and return its fields.
 
     Raises:
         Error: the server's own, when it refused.
@@ -238,7 +239,7 @@ def check_request(message: list[Any]) -> tuple[int, str, list[Any]]:
 
 @dataclass(frozen=True, slots=True)
 class Reply:
-    """What rule 2's reply says; `bound` is what stands behind the state, `own` has the sixth, where there is one."""
+    """A reply (rule 2). `bound` is the commit ID prefix, and `own` holds the optional sixth element."""
 
     status: int
     payload: Any
@@ -249,8 +250,10 @@ class Reply:
 
     @property
     def is_farewell(self) -> bool:
-        """Whether the node shuts down, and closes the connection behind this. (Where its cluster's runtime has stopped, which is an error of another
-        class with this code, it serves on.)"""
+        """Whether the node is shutting down and will close the connection.
+
+        A stopped cluster runtime reports the same SQLSTATE with another class, and the node keeps serving.
+        """
         match self.status, self.payload:
             case int(status), ["OperationalError", str(), {"sqlstate": states.ADMIN_SHUTDOWN}]:
                 return status == FAILED

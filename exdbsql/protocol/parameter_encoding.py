@@ -1,4 +1,4 @@
-"""What a client makes of a program's statements and parameters before they are sent."""
+"""Classifies statements and encodes their parameters for the client protocol."""
 
 import re
 from collections.abc import Sequence
@@ -18,8 +18,7 @@ _CHANGE: Final = re.compile(
 
 
 def may_commit(operation: str, arguments: Sequence[Any], *, alone: bool) -> bool:
-    """Whether a request may commit something, so that its outcome is not known where its answer is lost; `alone`: each
-    statement is a transaction of its own."""
+    """Whether a request may commit, so that a lost reply leaves its outcome unknown. `alone` means autocommit."""
     if operation == "commit":
         return True
     if operation.removesuffix(NAMED) not in COMMITTING:
@@ -28,7 +27,7 @@ def may_commit(operation: str, arguments: Sequence[Any], *, alone: bool) -> bool
 
 
 def changed_by(sql: str) -> str | None:
-    """What a statement that may change rows says of which, for who remembers something of the table; None of any other."""
+    """Return a cache key for the table that a statement changes, or None for other statements."""
     found = _CHANGE.match(sql)
     return None if found is None else found[found.lastindex or 0].lower()
 

@@ -1,6 +1,6 @@
-"""The cluster's calls over the network: both ends of the operation "call", side by side.
+"""The client and server sides of the "call" operation, which runs cluster calls over the network.
 
-What crosses are plain lists; the dataclasses of the cluster are taken apart on one end and put together on the other.
+The cluster's dataclasses are sent as plain lists.
 """
 
 from collections.abc import Callable, Sequence
@@ -111,7 +111,7 @@ class RemoteCalls:
         self._call("detach", [])
 
     def force_recovery(self) -> str:
-        """Have the node go on from what it has."""
+        """Force recovery from this node's state."""
         return str(self._call("force_recovery", []))
 
     def remove_node(self, node_id: int) -> None:
@@ -127,7 +127,7 @@ class RemoteCalls:
         return _made(ClusterInfo, self._call("info", []))
 
     def active_nodes(self) -> list[NodeInfo]:
-        """The nodes that are there."""
+        """Return the active nodes."""
         return [_made(NodeInfo, node) for node in self._call("active_nodes", [])]
 
     def get_window(self) -> ClusterWindow:

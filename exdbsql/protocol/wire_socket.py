@@ -1,10 +1,10 @@
-"""The client's socket: connecting to a host, or to a process of this machine by its database's name; one message out, one message in.
+"""The client's TCP or Unix socket, with message framing and heartbeats.
 
-Blocking, because PEP 249 is. Two threads meet here: the one that waits for a reply, and one that sends a cancel.
+Calls block, as PEP 249 requires. One thread may send a cancel while another waits for a reply.
 
-A node that is paused, hung or cut off says nothing, and its socket stays open. So whoever waits asks from time to time whether it is
-there, and gives it up when nothing at all has come for long enough; any byte counts, so neither a long statement nor a long answer
-is cut off. What counts is time spent waiting: a client that was itself paused begins anew.
+The socket of a paused or unreachable node stays open. A waiting client therefore sends pings and closes the connection
+after a period of silence. Any received byte resets the timer, so long statements and replies are not interrupted. Only
+time spent waiting counts: a client that was itself paused restarts the timer.
 """
 
 import contextlib
@@ -58,9 +58,9 @@ def no_answer(where: str) -> OperationalError:
 
 
 def notice_vanished(connected: socket.socket) -> None:
-    """Have TCP find out that the other machine is gone, while nothing is sent: within `_IDLE_S` and `_PROBES` times `_PROBE_S`.
+    """Enable TCP keepalive, which detects a lost machine within `_IDLE_S` + `_PROBES` * `_PROBE_S`.
 
-    A program that is paused answers these, because its system does: it loses nothing. A Unix socket has no other machine.
+    A paused process keeps its connection, because its kernel answers. Unix sockets are unaffected.
     """
     if connected.family == getattr(socket, "AF_UNIX", None):
         return
@@ -92,19 +92,18 @@ class WireSocket:
         self.limit = messages.HANDSHAKE_LIMIT
 
     def set_limit(self, limit: int) -> None:
-        """The handshake is over: messages may have so many bytes."""
+        """Set the maximum message size after the handshake."""
         self.limit = limit
         self._reader.limit = limit
 
     def watch(self, interval_s: float, limit_s: float) -> None:
-        """The handshake is over: from now on, ask after each `interval_s` without a word whether the node is there, and take the
-        connection for lost after `limit_s`. No interval: wait without limit."""
+        """Ping after each `interval_s` of silence, and fail after `limit_s`. Without an interval, wait indefinitely."""
         self._limit_s = limit_s
         self._interval_s = interval_s
         self._socket.settimeout(interval_s or None)
 
     def check_open(self) -> None:
-        """Refuse where the node has closed the connection already: what is sent now would be lost without a word.
+        """Check before sending whether the node has closed the connection.
 
         Raises:
             OperationalError: it has (08006).
@@ -129,7 +128,7 @@ class WireSocket:
             self._send(data, sent)
 
     def finish(self, request_id: int) -> bool:
-        """After Ctrl-C: whether a request has left. One that has in part is sent whole.
+        """After Ctrl-C, finish a partly sent request. Return whether the request was sent.
 
         Raises:
             OperationalError: the connection is lost.
@@ -159,10 +158,10 @@ class WireSocket:
                 raise self._lost(error) from error
 
     def urge(self, message: list[Any], silence_limit_s: float) -> None:
-        """Send this beside the request that is under way, if it can go at once, and have the node say that it is there. Whoever calls this again and
-        again has the connection given up once nothing has come for `silence_limit_s`; the loss is found by who waits for the reply.
+        """Send a message and a ping during a request, if they can be sent immediately. Safe in an event loop.
 
-        Never blocks for long: an event loop may call this.
+        Repeated calls abandon the connection after `silence_limit_s` of silence. The thread that waits for the reply
+        gets the error.
         """
         now = monotonic()
         if self._heard_at >= self._urged_at:
@@ -181,8 +180,8 @@ class WireSocket:
                 self._sending.release()
 
     def receive(self, request_id: int = 0) -> list[Any]:
-        """Wait for the reply to a request, or for the first message. It stays here until `forget` or a later request: whoever is hit by Ctrl-C before he
-        has it may ask again.
+        """Wait for a reply or the first message. It is kept until `forget` or a later request, so the call can be
+        repeated after Ctrl-C.
 
         Raises:
             OperationalError: the connection is lost (08006).
@@ -199,7 +198,7 @@ class WireSocket:
             self._recv()
 
     def forget(self) -> None:
-        """Whoever waited has what was received."""
+        """Release the message that `receive` kept."""
         self._received.clear()
         self._leaving = None
 
@@ -234,7 +233,7 @@ class WireSocket:
         )
 
     def leave(self) -> None:
-        """Close this process's end alone, where another one has the same socket."""
+        """Close this process's descriptor without shutting down the shared socket."""
         self._socket.close()
 
     def close(self) -> None:

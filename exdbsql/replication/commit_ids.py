@@ -1,25 +1,23 @@
-"""Names of commits that are known before the commit is asked for, so that a client whose node is lost meanwhile can ask another one.
+"""Commit IDs, which let a client ask another node for the outcome of a commit after losing its connection.
 
-The name that a node gives to a proposal (`transaction_id`) reaches the client with the error of a commit that went wrong, or not
-at all. So a session over the network has a random number from its node, told when they greet, and a commit is named by it and by the number of the
-request. The name travels as the token of the entry in the log, and every node keeps those of the latest commits. It says "committed", or that it
-does not know: the entry may still come, or have come with a snapshot, or too long ago; or there never was one, where LOCAL and DISTRIBUTED
-tables alone were changed.
+A proposal's `transaction_id` reaches the client only with an error. A commit ID (`name` in the code) is known in
+advance: it consists of a random session number, sent in the handshake, and the request number. It is the token of the
+log entry, and every node keeps the most recent ones. The status is "committed" or "unknown". An unknown entry may still
+arrive, may have come in a snapshot, may be too old, or may not exist because only LOCAL and DISTRIBUTED tables changed.
 
-More can be said of a transaction that has changed replicated tables, which the node tells with the reply to the statement that did. So it can of a statement that
-commits by itself, where the client has said that it may only be committed through the log (``exdbsql/protocol/messages.py``, rule 2). Such a name is *bound*:
+A *bound* ID also allows the status "void" (aborted). A transaction gets one in the reply to its first change of a
+replicated table. An autocommit statement gets one if the client restricts it to the log (rule 2 of
+:mod:`exdbsql.protocol.messages`).
 
-1. It has the node's incarnation in it, and an entry of another incarnation that bears it is void, alike on every node. So when that
-   incarnation is over (R4, ``cluster/replica/deduplication.py``), no commit of this name comes any more.
-2. What has it is committed through the log or not at all: see :meth:`Replication.commit`.
-3. Of each session the latest commit is kept, for the latest `KEPT` sessions that have committed, and where the log was when one was
-   forgotten. The name says how far the log had come when it was given. So a node knows whether it would know of the commit.
+1. The ID contains the node's incarnation, and every node aborts an entry that carries it under another incarnation. The
+   ID cannot commit after its incarnation ends (R4, exactly-once application).
+2. The transaction commits through the log or not at all; see :meth:`Replication.commit`.
+3. Nodes keep the last commit of the `KEPT` most recent sessions, and the log position of the last eviction. The ID
+   contains the position at which it was issued, so a node can tell whether it may have evicted the commit.
 
-Then a name that is not there is one of a transaction that is void for ever, and may run again.
-
-Nobody has to wait for the end of the incarnation: its node may run for years, and the request for the commit may never have reached it, or lie
-in the socket of a process that is paused. Who is asked for a name that is not there has it *closed*, by an entry of the log: whatever bears the name behind that
-place is void, alike on every node. So the question decides, and it does so once: the commit had come by then, or it never takes effect.
+An incarnation may last for years, and the commit request may be lost or wait in the socket of a paused process. A node
+that is asked about an absent ID therefore *closes* it with a log entry, and every node aborts any later entry with that
+ID. If an ID is absent after it is closed or its incarnation ends, the transaction can safely be retried.
 """
 
 import itertools
@@ -45,7 +43,7 @@ _PREFIX: Final = "c-"
 _CHUNK: Final = 1000
 """Sessions, or names, in one chunk of a snapshot."""
 
-Life = tuple[int, int]
+Issuer = tuple[int, int]
 """A node and one of its incarnations."""
 
 COMMITTED: Final = "committed"
@@ -59,7 +57,7 @@ _session_numbers: Final = itertools.count()
 
 
 class BoundCommitId(NamedTuple):
-    """The name of a commit that one incarnation of a node brings into the log, or nobody."""
+    """A commit ID that is valid under only one incarnation of a node."""
 
     node_id: int
     incarnation: int
@@ -69,13 +67,13 @@ class BoundCommitId(NamedTuple):
 
 
 def new_session() -> bytes:
-    """What the names of a session begin with."""
+    """Return a new prefix for a session's commit IDs."""
     number = secrets.token_bytes(SESSION_BYTES)
     return bytes([number[0] & 0x3F | _MARK]) + number[1:]
 
 
 def new_process() -> bytes:
-    """What the tokens begin with that are no names: never the same as of a session."""
+    """Return a new prefix for tokens that are not commit IDs. It never equals a session's prefix."""
     number = secrets.token_bytes(SESSION_BYTES)
     return bytes([number[0] & ~_MARK]) + number[1:]
 
@@ -86,7 +84,7 @@ def new_session_number() -> int:
 
 
 def bound_session(number: int, incarnation: int) -> bytes:
-    """What the bound names of a session begin with, under one incarnation of its node."""
+    """Return the prefix of a session's bound IDs under one incarnation."""
     return (BOUND << 24 | number).to_bytes(4, "big") + _tag(incarnation)
 
 
@@ -95,29 +93,29 @@ def _tag(incarnation: int) -> bytes:
 
 
 def name_of(session: bytes, request_id: int) -> bytes:
-    """The name of what a request commits."""
+    """Return the commit ID of a request."""
     return session + request_id.to_bytes(NAME_BYTES - SESSION_BYTES, "big")
 
 
 def is_bound(token: bytes) -> bool:
-    """Whether this is a bound name."""
+    """Whether this is a bound commit ID."""
     return token[0] >= BOUND
 
 
 def refusal(token: bytes, incarnation: int) -> OperationalError | None:
-    """What makes an entry of this incarnation void that bears this token, if anything does: it was named under another one."""
+    """Return the error that aborts an entry whose token belongs to another incarnation, or None."""
     if token[0] < BOUND or token[4:SESSION_BYTES] == _tag(incarnation):
         return None
     return has_left()
 
 
 def has_left() -> OperationalError:
-    """The error of a transaction that was to be committed by an incarnation of its node, which is over."""
+    """Return the error for a transaction whose incarnation has ended."""
     return _aborted("the node has left its cluster since the transaction began to change rows")
 
 
 def closed_id_error() -> OperationalError:
-    """The error of a transaction whose commit came when its name had been closed."""
+    """Return the error for a commit that arrived after its ID was closed."""
     return _aborted("the transaction was aborted because its status was requested before its commit arrived")
 
 
@@ -126,17 +124,17 @@ def _aborted(why: str) -> OperationalError:
 
 
 def text_of(name: bytes) -> str:
-    """As `transaction_status` takes it."""
+    """Format a commit ID for `transaction_status`."""
     return _PREFIX + name.hex()
 
 
 def bound_text(node_id: int, incarnation: int, position: int, session: bytes) -> str:
-    """What is told to a client, which makes the name of it and of its request: see `text_of_bound`."""
+    """Format the prefix that a client passes to `text_of_bound`."""
     return f"{node_id}-{incarnation:x}-{position:x}-{session.hex()}"
 
 
 def text_of_bound(told: str, request_id: int) -> str:
-    """The bound name of what a request commits, as `transaction_status` takes it."""
+    """Format a request's bound commit ID for `transaction_status`."""
     return f"{_PREFIX}{told}{request_id:016x}"
 
 
@@ -144,14 +142,14 @@ def read_name(text: str) -> bytes | BoundCommitId | None:
     """Inverse of `text_of` and of `text_of_bound`; None where it is the name of something else."""
     if not text.startswith(_PREFIX):
         return None
-    *life, digits = text.removeprefix(_PREFIX).split("-")
+    *issuer, digits = text.removeprefix(_PREFIX).split("-")
     try:
         name = bytes.fromhex(digits)
         if len(name) != NAME_BYTES or not name[0] & _MARK:
             return None
-        if not life:
+        if not issuer:
             return None if is_bound(name) else name
-        node_id, incarnation, position = life
+        node_id, incarnation, position = issuer
         bound = BoundCommitId(int(node_id), int(incarnation, 16), int(position, 16), name)
     except ValueError:
         return None
@@ -159,7 +157,7 @@ def read_name(text: str) -> bytes | BoundCommitId | None:
 
 
 class CommitRegistry:
-    """The names of the latest commits. One thread adds, in the order of the log; any may ask."""
+    """The IDs of recent commits. One thread adds them in log order; any thread may read."""
 
     def __init__(self, kept: int = KEPT) -> None:
         self._kept = kept
@@ -168,11 +166,11 @@ class CommitRegistry:
         """Session -> (request, position in the log) of its latest commit by a bound name; whose is the oldest comes first."""
         self._forgotten = 0
         """The position of the newest of those that were here and are not any more."""
-        self._closed: dict[bytes, Life] = {}
+        self._closed: dict[bytes, Issuer] = {}
         """Of these names nothing is applied any more; with who gave them. None is forgotten while that incarnation may propose."""
 
     def add(self, token: bytes, position: int) -> None:
-        """This was committed; kept where it is a name."""
+        """Record a committed token if it is a commit ID."""
         if token[0] & _MARK:
             self._names[token] = None
             if len(self._names) > self._kept:
@@ -193,29 +191,29 @@ class CommitRegistry:
                 self._forgotten = latest[oldest][1]  # before it is gone: whoever asks meanwhile looks there first
                 del latest[oldest]
 
-    def close(self, name: bytes, given_by: Life, over: Collection[object]) -> None:
-        """Nothing of this name is applied from here on. Where there are too many such names already, nothing happens.
+    def close(self, name: bytes, given_by: Issuer, over: Collection[object]) -> None:
+        """Reject later entries with this ID. Does nothing if too many IDs are closed.
 
         Args:
-            name: a bound name.
-            given_by: the node and the incarnation that gave it.
-            over: of incarnations that are over, as lists: what they gave is void without being closed.
+            name: a bound commit ID.
+            given_by: the node and incarnation that issued it.
+            over: ended incarnations, as lists. Their IDs are rejected without being closed.
         """
-        closed = {other: life for other, life in self._closed.items() if [*life] not in over}
+        closed = {other: issuer for other, issuer in self._closed.items() if [*issuer] not in over}
         if len(closed) < self._kept:
             closed[name] = given_by
         self._closed = closed
 
     def is_closed(self, name: bytes) -> bool:
-        """Whether nothing of this name is applied any more."""
+        """Whether entries with this ID are rejected."""
         return name in self._closed
 
-    def closed_incarnations(self) -> set[Life]:
-        """Who gave the names that are closed."""
+    def closed_incarnations(self) -> set[Issuer]:
+        """Return the incarnations that issued the closed IDs."""
         return set(self._closed.values())
 
     def refusal(self, token: bytes, incarnation: int) -> OperationalError | None:
-        """What makes an entry of this incarnation void that bears this token, if anything does."""
+        """Return the error that aborts an entry with this token and incarnation, or None."""
         return closed_id_error() if token in self._closed else refusal(token, incarnation)
 
     def status(self, name: bytes) -> str:
@@ -223,8 +221,10 @@ class CommitRegistry:
         return COMMITTED if name in self._names else UNKNOWN
 
     def status_of_bound(self, bound: BoundCommitId) -> str:
-        """ "committed", "absent" (no commit of this name has been applied here, or came with a snapshot) or "unknown". To be asked behind the
-        question whether the name is closed or its incarnation over, and not before: what is absent then stays so."""
+        """Return "committed", "absent" (neither applied nor in a snapshot) or "unknown".
+
+        Check first whether the ID is closed or its incarnation has ended. Only then is "absent" final.
+        """
         session, request_id = bound.name[:SESSION_BYTES], int.from_bytes(bound.name[SESSION_BYTES:], "big")
         if bound.name in self._names:
             return COMMITTED
@@ -236,13 +236,13 @@ class CommitRegistry:
         return ABSENT if self._forgotten <= bound.position else UNKNOWN
 
     def chunks(self) -> Iterator[bytes]:
-        """For a snapshot: how many chunks of sessions and of closed names follow, then these; later changes do not disturb it."""
+        """Return snapshot chunks: the counts, sessions and closed IDs. Later changes do not affect them."""
         latest, closed = _parts_of(self._latest), _parts_of(self._closed)
         head = codec.pack([len(latest), len(closed), self._forgotten])
         return itertools.chain([head], map(codec.pack, latest + closed))
 
     def after(self, chunks: Iterator[bytes]) -> "CommitRegistry":
-        """What there is behind the snapshot that begins with these chunks. Raises ProtocolError."""
+        """Return the registry after restoring these snapshot chunks. Raises ProtocolError."""
         made = CommitRegistry(self._kept)
         made._names = dict(self._names)
         try:

@@ -1,13 +1,12 @@
-"""A node outside of its cluster: local work on replicated tables, and what becomes of it when the node attaches again.
+"""Local work on replicated tables while a node is detached from its cluster.
 
-While a node is detached, a commit is local, and the row that each key had when the node left is kept. So at any moment it
-is known what an attach would lose (REFERENCE section 8.3): nothing is lost where that is nothing; otherwise the attach is
-refused with a list, or the changes are written to a file, undone, and given up.
+A detached node commits locally and keeps the original row of each changed key, so it knows what attaching would lose.
+If there are such changes, attaching either fails and lists them, or saves them to a file and undoes them.
 
-LOCAL and DISTRIBUTED rows are the node's own and survive. A log that is applied from its beginning makes the tables of
-replicated DDL once more; rows of such tables are put by until then (:class:`KeptTables`).
+LOCAL and DISTRIBUTED rows survive. Replaying the log from its start recreates their tables, and :class:`KeptTables`
+holds the rows until then.
 
-DDL is refused while detached: the numbers of tables must be the same on all nodes.
+DDL is refused while detached, because table numbers must be equal on all nodes.
 """
 
 import logging
@@ -42,7 +41,7 @@ def refuse_ddl() -> DdlNotSupportedError:
 
 
 class Detachment:
-    """One time outside. Any thread may call."""
+    """One period of detached operation. Thread-safe."""
 
     def __init__(self, engine: Engine) -> None:
         self._engine = engine
@@ -111,7 +110,7 @@ class Detachment:
         ]
 
     def _undo(self, changes: Iterable[LocalChange]) -> None:
-        """What is replicated is again as the log left it (R2)."""
+        """What is replicated is again as the log left it (R2, deterministic certification)."""
         by_store: dict[TableStore, dict[Key, Row | None]] = {}
         for change in changes:
             by_store.setdefault(change.store, {})[change.key] = change.before
@@ -123,14 +122,14 @@ class Detachment:
 
 
 class KeptTables:
-    """LOCAL and DISTRIBUTED rows while a log is applied from its beginning, which makes their tables and alters them once more.
+    """Holds LOCAL and DISTRIBUTED rows while a replay of the log recreates and alters their tables.
 
-    They come back when the log is where it was when they were put by, before anything is applied that the tables have not been through;
-    at the latest when the node is synchronised. Who changes a table meanwhile does so under another origin, for its former numbers are
-    known to others (R10).
+    The rows are restored when the log reaches the position at which they were set aside, before any newer entry is
+    applied, and at the latest when the node is synchronised. Changes made meanwhile use a new origin, because other
+    nodes know the previous counters (R10, version-vector merge).
 
     Attributes:
-        save_folder: for a file with the rows that cannot come back; None: they are lost.
+        save_folder: receives rows that cannot be restored. If None, they are lost.
     """
 
     def __init__(self, engine: Engine) -> None:
@@ -144,13 +143,13 @@ class KeptTables:
         return bool(self._kept)
 
     def own_tables(self) -> list[TableStore]:
-        """Those that are there now."""
+        """Return the current node-local tables."""
         return [store for store in self._engine.tables.values() if store.kind is not TableKind.REPLICATED]
 
     def set_aside(self) -> None:
-        """The state that a log begins from is about to be restored: take the rows out of their tables."""
+        """Take the rows out of their tables before the log's initial state is restored."""
         engine = self._engine
-        engine.exchange.drop_kept()  # they build on the rows that go: taken alone, they would leave a gap (R10)
+        engine.exchange.drop_kept()  # they build on the rows that go: taken alone, they would leave a gap (R10, version-vector merge)
         with engine.commit_lock:
             self._position, self._definitions = engine.head[1], engine.dictionary
             for store in self.own_tables():
@@ -166,7 +165,7 @@ class KeptTables:
         engine.prune()
 
     def keep(self, stores: Iterable[TableStore], definitions: Dictionary) -> None:
-        """Of these, which were there under the definitions, keep what is gone."""
+        """Retain those of the given tables that no longer exist."""
         if not self._kept:
             self._definitions = definitions
         tables = self._engine.tables
@@ -176,11 +175,12 @@ class KeptTables:
                 self._kept[store.name] = store
 
     def bring_back(self, upcoming: int | None = None, *, is_beginning: bool = False) -> None:
-        """Give their rows to tables of the same name and shape that have been made since.
+        """Restore rows to recreated tables with the same name and shape.
 
         Args:
             upcoming: the entry that is applied next.
-            is_beginning: all of the log is still to come. A table with another number is then another one, which the log drops.
+            is_beginning: all of the log is still to come. A table with another number is then another one, which the
+                log drops.
         """
         if upcoming is not None and upcoming <= self._position:
             return
@@ -201,10 +201,10 @@ class KeptTables:
         return True
 
     def forget(self) -> None:
-        """The node is synchronised: rows follow what has become of their tables, as in ``engine/ddl/node_local_rows.py``; the rest was dropped by the cluster.
+        """After synchronising, convert the rows to their tables' current definitions and forget dropped tables.
 
         Raises:
-            OperationalError: rows that cannot follow cannot be saved either; nothing has changed.
+            OperationalError: rows can be neither converted nor saved; nothing has changed.
         """
         engine = self._engine
         moves, lost = [], []

@@ -1,8 +1,11 @@
-"""What a node gives up when it joins is saved first: scripts of SQL in a folder, that somebody can run where these rows are wanted.
+"""Exports rows as SQL scripts before a joining node discards them.
 
-Four things may go: what was changed while the node was detached (:class:`~exdbsql.replication.detachment.Detachment` knows it row by row), what was changed
-before it was started again, all replicated rows, where it joins another cluster than the one it left, and the rows of a LOCAL or DISTRIBUTED table
-that was altered while it was away, where it cannot be told how (:class:`~exdbsql.replication.detachment.KeptTables`).
+A node may discard:
+
+- changes made while it was detached, which :class:`~exdbsql.replication.detachment.Detachment` tracks by row;
+- detached changes made before a restart;
+- all replicated rows, if it joins a different cluster;
+- the rows of a LOCAL or DISTRIBUTED table that was altered in an unknown way during its absence.
 """
 
 import time
@@ -21,19 +24,19 @@ from exdbsql.schema.model.table import TableKind
 
 
 class DiscardedRows:
-    """What one attach gives up.
+    """The rows that one attach discards.
 
     Args:
         engine: the database.
-        folder: where to save it.
-        discard: whether anything may be given up; else that is a reason to refuse.
+        folder: where the rows are saved.
+        discard: whether rows may be discarded. If False, an attach that would lose rows fails.
 
     Attributes:
-        folder: None where nothing may be given up.
-        files: what was saved.
+        folder: None if nothing may be discarded.
+        files: the scripts written.
 
     Raises:
-        NotSupportedError: there is no folder for what may be given up.
+        NotSupportedError: `discard` is set and there is no folder.
     """
 
     def __init__(self, engine: Engine, folder: Path | None, *, discard: bool) -> None:
@@ -44,12 +47,12 @@ class DiscardedRows:
         self._engine = engine
 
     def add(self, path: Path | None) -> None:
-        """Something was saved to this file; None: there was nothing to save."""
+        """Record a saved file. None is ignored."""
         if path is not None:
             self.files.append(path)
 
     def save_former_changes(self) -> None:
-        """As :meth:`Detachment.end`, for what was changed before the node started outside of its cluster once more."""
+        """Like :meth:`Detachment.end`, for detached changes made before a restart."""
         if self.folder is None:
             raise ClusterError(
                 "attaching would lose changes to replicated tables that this node made before it was restarted",
@@ -60,14 +63,14 @@ class DiscardedRows:
         self.add(save_replicated(self._engine, self.folder))
 
     def before_replacing(self, another_cluster: bool) -> None:
-        """The cluster's rows are about to replace those here. Raises ClusterError where that may not be."""
+        """Prepare for the cluster's rows to replace this node's. Raises ClusterError if that is not allowed."""
         if another_cluster:
             refuse_another_cluster(self.folder is None)
             assert self.folder is not None
             self.add(save_replicated(self._engine, self.folder))
 
     def name_in(self, error: Error) -> None:
-        """The attach has failed after all: its error says where the files are."""
+        """Add the saved files to the error of a failed attach."""
         lines = [f"the discarded data is saved in {path}" for path in self.files]
         error.detail = "\n".join([*([error.detail] if error.detail else []), *lines]) or None
 

@@ -1,14 +1,15 @@
-"""EARLY_DATA_SEND: the rows of a large transaction travel while it still runs, before its commit is decided.
+"""EARLY_DATA_SEND: replicates the rows of a large transaction before it commits.
 
-After a statement that has left many new rows in the transaction's buffer, these go into the replicated log as *parts*.
-A part changes no table: every node puts it by, under the transaction's token. The commit then carries what the parts do
-not say already (rows that came or changed since, keys that were taken back) and the number of parts, and each node puts the
-whole together and certifies it as any other write set. So a verdict still depends on the log alone (R2); parts that are
-missing there make the commit void, alike on every node, and the origin does not propose it before it has seen its parts
-come out of the log. The origin does not read its own parts again: they are what it has sent.
+After a statement buffers many new rows, they are appended to the log as *parts*. A part changes no table; every node
+stores it under the transaction's token. The commit carries the number of parts and the remaining changes, including
+withdrawn keys. Each node assembles the write set and certifies it as usual, so the outcome depends only on the log (R2,
+deterministic certification).
 
-Parts of a transaction that was rolled back are dropped by an entry; those whose origin crashed go with the first part of its next life, after
-`KEPT_POSITIONS` entries of the log, or when all parts together pass `KEPT_BYTES`, the oldest first.
+A missing part aborts the commit on every node. The origin proposes the commit only after its parts are applied, and
+does not decode its own parts again.
+
+A log entry drops the parts of a transaction that rolled back. Parts of a crashed origin are dropped with the first part
+of its next incarnation, after `KEPT_POSITIONS` entries, or oldest first when all parts exceed `KEPT_BYTES`.
 """
 
 import itertools
@@ -52,12 +53,12 @@ _PREFIX_BYTES: Final = 8
 
 
 def new_token_prefix(node_id: int) -> bytes:
-    """What the tokens of a node's transactions begin with, from now until it sends ahead anew: the node, and a random number."""
+    """Return a new prefix for transaction tokens: the node id and a random number."""
     return node_id.to_bytes(_NODE_BYTES, "big") + secrets.token_bytes(_PREFIX_BYTES - _NODE_BYTES)
 
 
 class Sending(Protocol):
-    """A command on its way into the log."""
+    """A pending proposal."""
 
     def wait(self, timeout_s: float | None = None) -> bool:
         """Wait for its outcome."""
@@ -152,11 +153,11 @@ class _Sent:
 
 
 class EarlyData:
-    """The origin's side: what of which transaction has gone ahead. Any thread may call, one at a time for a transaction.
+    """Tracks the rows that this node's transactions sent early. One thread at a time may call for each transaction.
 
     Args:
-        sender: puts the parts into the log.
-        prefix: what `new_token_prefix` gave.
+        sender: proposes the parts.
+        prefix: the result of `new_token_prefix`.
     """
 
     def __init__(self, sender: Sender, prefix: bytes) -> None:
@@ -167,7 +168,7 @@ class EarlyData:
         self._ending: weakref.WeakValueDictionary[bytes, _Sent] = weakref.WeakValueDictionary()
 
     def after_statement(self, transaction: Transaction) -> None:
-        """Send what is new, if it is much. Errors of the network are found at the commit, which then carries everything."""
+        """Send the new rows if there are enough. After a network error, the commit carries all rows."""
         if transaction.catalog is not None:
             return
         sent = self._sent.get(transaction)
@@ -203,7 +204,7 @@ class EarlyData:
             sent.rows_per_part = max(1, min(MOST_ROWS, len(some) * PART_BYTES // len(data)))
 
     def take(self, transaction: Transaction) -> _Sent | None:
-        """The transaction is about to commit, or over."""
+        """Remove and return the record of a transaction that is ending."""
         sent = self._sent.pop(transaction, None)
         if sent is not None:
             self._ending[sent.token] = sent
@@ -214,12 +215,12 @@ class EarlyData:
         return sent
 
     def own(self, token: bytes, taken_back: list[Any], rest: bytes) -> WriteSet | None:
-        """The write set of a commit that this node has just proposed, told by what it carries; None for any other."""
+        """Return the full write set if this node has just proposed the commit, otherwise None."""
         sent = self._ending.get(token)
         return None if sent is None or sent.rest != (taken_back, rest) else sent.whole
 
     def drop(self, sent: _Sent | None) -> None:
-        """Nobody will ask for these parts."""
+        """Discard parts that are no longer needed."""
         if sent is not None:
             self._sender.send_ahead(codec.pack([DROP, sent.token]))
 
@@ -231,7 +232,7 @@ class _Kept:
 
 
 class Parts:
-    """Every node's side: parts that were applied, by token. A part of the replicated state (R2)."""
+    """The applied parts by token. They belong to the replicated state (R2, deterministic certification)."""
 
     def __init__(self) -> None:
         self._kept: OrderedDict[bytes, _Kept] = OrderedDict()
@@ -241,7 +242,7 @@ class Parts:
         return len(self._kept)
 
     def add(self, position: int, token: bytes, data: bytes) -> Part:
-        """Put a part by."""
+        """Store a part."""
         kept = self._kept.get(token)
         if kept is None:
             self._drop_earlier_incarnations(token)
@@ -258,7 +259,7 @@ class Parts:
         return Part()
 
     def _drop_earlier_incarnations(self, token: bytes) -> None:
-        """A node begins a transaction: what it had under way in an earlier life is void by now."""
+        """A node begins a transaction: what it had under way in an earlier incarnation is void by now."""
         node, prefix = token[:_NODE_BYTES], token[:_PREFIX_BYTES]
         for former in [one for one in self._kept if one.startswith(node) and not one.startswith(prefix)]:
             self.drop(former)
@@ -271,7 +272,7 @@ class Parts:
         return Part()
 
     def take(self, token: bytes, count: int) -> list[bytes] | Error:
-        """The parts of a commit, which nobody will ask for again; the error that makes it void where some are missing."""
+        """Remove and return a commit's parts. If any are missing, return the error that aborts it."""
         kept = self._kept.get(token)
         self.drop(token)
         if kept is None or len(kept.data) != count:
@@ -284,7 +285,7 @@ class Parts:
         return kept.data
 
     def chunks(self) -> Iterator[bytes]:
-        """For a snapshot: how many chunks there are, then as many; later changes do not disturb it."""
+        """Return snapshot chunks, preceded by their count. Later changes do not affect them."""
         rows = [[token, kept.position, data] for token, kept in self._kept.items() for data in kept.data]
         return itertools.chain([codec.pack([PART, len(rows)])], map(codec.pack, rows))
 

@@ -1,7 +1,6 @@
-"""The engine's DISTRIBUTED tables in the form that the cluster asks for.
+"""Adapts the engine's DISTRIBUTED tables to the cluster's exchange interface.
 
-Engine and cluster do not know each other, so each has a class of its own for what travels; this is where one becomes the
-other. Everything else is passed on.
+The engine and the cluster do not import each other, so this module converts between their change classes.
 """
 
 from collections.abc import Callable, Sequence
@@ -27,7 +26,7 @@ class ClusterExchangeStore:
         self._sync = sync
 
     def keep(self, operation: str) -> bool:
-        """A prepared operation has to outlive this process, if the node is durable."""
+        """Persist a prepared operation on a durable node."""
         if self._sync is None:
             return True
         is_written = self._exchange.keep(operation)
@@ -36,14 +35,17 @@ class ClusterExchangeStore:
         return is_written
 
     def finish(self, operation: str, commit: bool) -> None:
-        """The verdict: take the rows, or drop them. Whoever asked for them hears of it when a crash cannot take them back."""
+        """Commit or abort the incoming rows. The requester is answered only once they are durable."""
         self._exchange.finish(operation, commit)
         if commit and self._sync is not None:
             self._sync()
 
     def changes_unknown_to(self, table: str, vector: Vector) -> TableShipment:
-        """All rows and tombstones of `table` that `vector` does not cover. A durable node has them on its disk before others do: a commit that it
-        had to take up once more from the log would get other dots (R10)."""
+        """Return the rows and tombstones of `table` that `vector` does not cover.
+
+        A durable node syncs them first, because a commit replayed from the log would get different dots (R10,
+        version-vector merge).
+        """
         shipment = self._exchange.changes_unknown_to(table, vector)
         if self._sync is not None:
             self._sync()
@@ -52,7 +54,7 @@ class ClusterExchangeStore:
     def prepare(
         self, operation: str, shipped: Sequence[tuple[int, Sequence[TableShipment]]], keep: str | None
     ) -> list[dict[str, int]]:
-        """Validate incoming rows and set their keys aside until the verdict."""
+        """Validate incoming rows and reserve their keys until the outcome is known."""
         return self._exchange.prepare_all(operation, shipped, keep)
 
     def has_tombstones(self, table: str) -> bool:

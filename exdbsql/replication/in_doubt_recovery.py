@@ -1,14 +1,12 @@
-"""What a node has brought along from its former lives and stays in clusters, until it is a member again.
+"""Holds in-doubt transactions and node-local rows until the node rejoins.
 
-Two things wait for that:
+- A durable node writes a transaction's node-local changes to disk before proposing its replicated changes. After a
+  crash in between, the cluster decides the outcome. Both become visible atomically, whether the commit arrives as a log
+  entry or in a snapshot (:mod:`exdbsql.replication.node_local_writes`).
+- Rows wait in :class:`~exdbsql.replication.detachment.KeptTables` while a log replay recreates their tables.
 
-- *Commits of a durable node that was killed between their two parts.* The disk has the part in LOCAL and DISTRIBUTED tables, written before anything
-  was proposed; whether the commit took place is for the cluster to say. The part becomes visible in one step with the replicated one, whether that comes as
-  an entry of the log (:meth:`ReplicatedStateMachine.apply`) or with the state of another node (:mod:`exdbsql.replication.node_local_writes`).
-- *Rows whose tables are made once more*, because a log is applied from its beginning (:class:`~exdbsql.replication.detachment.KeptTables`).
-
-A node is ready when the log that it has applied says that its new incarnation has begun. Then the former one is over (R4): what has not come of it by
-then is void. So all of this ends in the same step, before anybody is told that the node is ready.
+A node is ready once it applies the start of its new incarnation. Transactions of the previous incarnation that have not
+arrived by then are aborted (R4, exactly-once application). Recovery ends in that step, before readiness is reported.
 """
 
 from collections.abc import Iterator
@@ -21,13 +19,13 @@ from exdbsql.replication.node_storage import NodeStorage
 
 
 class InDoubtRecovery:
-    """See the module.
+    """The in-doubt transactions and retained rows of one node.
 
     Args:
         engine: the database.
         kept: rows that wait for their tables.
-        prepared: commits under way, by token; those of former lives are put among them.
-        storage: the disk of a durable node, or None.
+        prepared: pending commits by token. Those of earlier incarnations are added to it.
+        storage: the storage of a durable node, or None.
     """
 
     def __init__(
@@ -40,7 +38,7 @@ class InDoubtRecovery:
         self._commits: set[bytes] = set()
 
     def end(self) -> None:
-        """The node is a synchronised member. Cheap where nothing waits."""
+        """Finish recovery once the node is synchronised. Cheap if nothing is pending."""
         if self._kept:
             self._kept.bring_back()
             self._kept.forget()
@@ -56,23 +54,23 @@ class InDoubtRecovery:
 
     @property
     def keeps_rows(self) -> bool:
-        """Whether own rows wait for their tables to be made."""
+        """Whether node-local rows are waiting for their tables."""
         return bool(self._kept)
 
     def expect(self, token: bytes, prepared: PreparedCommit) -> None:
-        """A commit of a former life of this node may still come with the log."""
+        """Register an in-doubt commit of an earlier incarnation."""
         self._prepared[token] = prepared
         self._commits.add(token)
 
     def drop(self, token: bytes) -> None:
-        """It is void."""
+        """Discard an aborted commit."""
         self._commits.discard(token)
         prepared = self._prepared.pop(token, None)
         if prepared is not None:
             self._engine.abort_prepared(prepared)
 
     def with_local_writes(self) -> Iterator[tuple[bytes, PreparedCommit]]:
-        """Commits whose verdict is still to come, and of which only this node has a part, by token."""
+        """Return the pending commits with node-local writes, by token."""
         for token, prepared in copy_of(self._prepared).items():
             if prepared.is_open and prepared.kept_changes:
                 yield token, prepared

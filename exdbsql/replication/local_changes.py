@@ -1,7 +1,7 @@
-"""Changes to replicated tables that a detached node made by itself: counted, listed, undone, and written down as SQL.
+"""Describes a detached node's changes to replicated tables, as a list or as SQL.
 
-A change is a key with the row before and the row after; what came and went in between leaves no trace. Written down, the
-changes are statements that make them again anywhere: rows without a primary key are found by all their values.
+A change is a key with its original and current row; intermediate versions are not recorded. The SQL can run on any
+node. It identifies a row without a primary key by all of its values.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -22,7 +22,7 @@ LISTED = 20
 
 @dataclass(frozen=True, slots=True)
 class LocalChange:
-    """One row: as it was when the node left, and as it is now; None where there is none."""
+    """A row at the time of detaching and now. None means that the row is absent."""
 
     store: TableStore
     key: Key
@@ -31,7 +31,7 @@ class LocalChange:
 
     @property
     def line(self) -> str:
-        """For people: what happened to which row."""
+        """Describe the change in one line."""
         verb = "inserted" if self.before is None else "deleted" if self.after is None else "changed"
         return f"{self.store.name}: {verb} row {key_text(self.store, self.key)}"
 

@@ -1,6 +1,6 @@
-"""The sequences of a cluster: every node moves them on when it applies the log, so asking for values is an entry of the log.
+"""Cluster-wide sequences. Each allocation is a log entry, which advances the sequence on every node.
 
-See :mod:`exdbsql.engine.txn.sequences`, whose :class:`~exdbsql.engine.txn.sequences.SequenceLog` this is.
+Implements :class:`~exdbsql.engine.txn.sequences.SequenceLog`.
 """
 
 from collections.abc import Callable
@@ -12,7 +12,7 @@ from exdbsql.schema.types import codec
 
 
 class LoggedSequences:
-    """`ask` puts a command into the log in the middle of a statement; errors come back as values, but for those that say why nothing was asked."""
+    """Allocates values with `ask`, which returns errors as values and raises only if nothing was proposed."""
 
     def __init__(self, ask: Callable[[bytes], object]) -> None:
         self._ask = ask

@@ -1,4 +1,4 @@
-"""What a database in a cluster needs of its cluster node: the seam at which tests put a model in place of the cluster."""
+"""The interface that a database needs from its cluster node. Tests implement it with a model."""
 
 from collections.abc import Callable
 from typing import Protocol
@@ -10,11 +10,11 @@ class Node(Protocol):
     """A part of :class:`~exdbsql.cluster.host.node.ClusterNode`."""
 
     def submit(self, command: bytes, *, unheard: Callable[[object], object] | None = None) -> object:
-        """Put a command into the log; what applying it here gave. Where the caller is interrupted, `unheard` is told of it."""
+        """Propose a command and return its result. If the caller is interrupted, `unheard` is notified."""
         ...
 
     def ask(self, command: bytes) -> object:
-        """The same in the middle of a statement, which may be cancelled at any moment; errors come back as values."""
+        """Like `submit`, within a statement that may be cancelled. Errors are returned as values."""
         ...
 
     def require_quorum(self) -> None:
@@ -26,16 +26,16 @@ class Node(Protocol):
         ...
 
     def transaction_status(self, transaction_id: str) -> str:
-        """What became of a transaction."""
+        """Return the outcome of a transaction."""
         ...
 
     @property
     def place(self) -> tuple[int, int]:
-        """Its incarnation, and up to where it has applied the log."""
+        """Return the node's incarnation and applied log position."""
         ...
 
     def descriptors(self) -> list[int]:
-        """What it has open."""
+        """Return the node's open descriptors."""
         ...
 
     def close(self) -> None:

@@ -1,15 +1,15 @@
-"""Commits that have a part on one node's disk alone: whether they took place, for the next life of that node.
+"""Records the outcome of commits with node-local writes, for recovery after a crash.
 
-A durable node writes what a transaction has changed of LOCAL and DISTRIBUTED tables to its disk, and only then proposes the rest. If it is killed in
-between, its next life has to hear whether the commit took place. Most often it gets the entry itself with the log. Where it was away so
-long that it gets the state of another node in place of that, the state says it: a part of it are the tokens of such commits, by node.
+A durable node writes changes of LOCAL and DISTRIBUTED tables to disk before it proposes the rest of a transaction.
+After a crash, it usually learns the outcome from the log. It may receive a snapshot instead, so the replicated state
+contains the tokens of such commits for each node.
 
-They are kept for as long as they may be asked for, however much is committed meanwhile, and still they are few. A commit takes a *place* of those that its
-node has under way, and its token stays there until the node uses the place again. By then the disk of the node has the whole of the former commit, for it is
-synced before anything is proposed (:meth:`NodeStorage.keep_prepared`). The same is true of everything that a former life has left, once a node commits in the
-next one.
+Tokens are kept as long as they may be needed, and their number is bounded. Each pending commit takes a slot (`place`),
+where its token stays until the node reuses the slot. The earlier commit is on disk by then, because
+:meth:`NodeStorage.keep_prepared` syncs before each proposal. The same holds for all commits of an earlier incarnation
+once the next one commits.
 
-An entry of the log says all this in front of the command: the byte "O", the place in 4 bytes, the token, and then the command as it is without.
+The log entry consists of the byte "O", the slot in 4 bytes, the token, and the ordinary command.
 """
 
 from collections.abc import Container
@@ -29,12 +29,12 @@ _COMMAND_AT: Final = _TOKEN_AT + _TOKEN_BYTES
 
 
 def with_local_writes(place: int, token: bytes, command: bytes) -> bytes:
-    """The entry for a commit that has a part on its node's disk alone."""
+    """Build the log entry for a commit with node-local writes."""
     return OWN_PART + place.to_bytes(_PLACE_BYTES, "big") + token + command
 
 
 def command_in(entry: bytes) -> bytes:
-    """The command behind what `with_local_writes` has put there.
+    """Return the command without the prefix that `with_local_writes` added.
 
     Raises:
         ProtocolError: there is none.
@@ -46,27 +46,29 @@ def command_in(entry: bytes) -> bytes:
 
 
 class LocalWriteTokens:
-    """The tokens of these commits, the same on every node: changed by the log alone."""
+    """The tokens of commits with node-local writes. Only the log changes them, so they are equal on every node."""
 
     def __init__(self) -> None:
         self._of_nodes: dict[int, tuple[int, dict[int, bytes]]] = {}
         """By node: its latest incarnation that has committed so, and the tokens by place."""
 
     def add(self, node_id: int, incarnation: int, entry: bytes) -> None:
-        """This entry was committed."""
+        """Record a committed entry."""
         latest = self._of_nodes.get(node_id)
         if latest is None or latest[0] != incarnation:
             latest = self._of_nodes[node_id] = incarnation, {}
         latest[1][int.from_bytes(entry[1:_TOKEN_AT], "big")] = entry[_TOKEN_AT:_COMMAND_AT]
 
     def of_node(self, node_id: int) -> Container[bytes]:
-        """The tokens of one node's commits that took place, as far as it may have to ask."""
+        """Return the committed tokens that a node may need for recovery."""
         _, tokens = self._of_nodes.get(node_id, (0, {}))
         return frozenset(tokens.values())
 
     def chunk(self) -> bytes:
         """For a snapshot."""
-        nodes = [[node_id, life, list(tokens.items())] for node_id, (life, tokens) in self._of_nodes.items()]
+        nodes = [
+            [node_id, incarnation, list(tokens.items())] for node_id, (incarnation, tokens) in self._of_nodes.items()
+        ]
         return codec.pack([_CHUNK, nodes])
 
     @classmethod

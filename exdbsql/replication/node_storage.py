@@ -1,31 +1,31 @@
-"""Where a durable node of a cluster keeps its part of the replicated log, and the rows that are its own.
+"""Durable storage of a cluster node: its replicated log and its node-local rows.
 
-The cluster says what of the log has to be on the disk and when (:mod:`exdbsql.cluster.replica.disk`); the engine writes the changes of LOCAL and
-DISTRIBUTED tables (:mod:`exdbsql.engine.log.redo`). Both go into one write-ahead log, for the order between them matters: a local change is of tables as
-the entries before it have made them. Beside the records of the engine there are::
+The cluster saves log entries (:mod:`exdbsql.cluster.replica.disk`), and the engine writes changes of LOCAL and
+DISTRIBUTED tables (:mod:`exdbsql.engine.log.redo`). They share one write-ahead log, because a local change depends on
+the DDL in earlier entries. In addition to the engine's records, it contains::
 
     ["save", term, vote, its incarnation, first index, entries, committed, cluster]
-    ["prepared", position, token, changes, texts] the own part of a commit that is on its way through the log, and its DDL
-    ["dropped", position, token]                  that commit is void
-    ["joined", position]                          changes to replicated tables before this have been dealt with
+    ["prepared", position, token, changes, texts] node-local writes and DDL of a pending commit
+    ["dropped", position, token]                  that commit was aborted
+    ["joined", position]                          earlier detached changes are resolved
 
-A checkpoint begins with ``["node", schema, base, is alone, has changed alone, id]``: the schema as the program gave it, the definitions
-that the log begins from, and whose it is. Then come the replicated state (``["state", index, term, configuration]``, ``["piece", bytes]``) and the log behind it, if there
-is any, and last an image of the own tables.
+A checkpoint begins with ``["node", schema, base, is detached, has detached changes, id]``. `schema` is the program's
+schema, and `base` holds the definitions at the start of the log. The replicated state (``["state", index, term,
+configuration]``, ``["piece", bytes]``) and later log entries follow, if any. An image of the node-local tables comes
+last.
 
-A start reads all that, and does it again in order: state, entries, and between them the own changes. So the node shows its rows at once, with
-or without the others.
+Recovery replays the state, entries and local changes in order, so rows are readable without the other nodes.
 
-Three times the log does not say what the engine holds:
+In three cases the replicated log does not describe the engine's contents:
 
-- *Alone*: the node has left its cluster, and its replicated tables are its own for the time being. The image is then of all tables.
-- *Replaced*: the state of another node has taken the place of what was here. Until that is written down as a whole, the disk holds what was
-  before, and the engine writes nothing: what changes now would not fit that. A member has it down before it says another word. A node that joins
-  does a moment after it is synchronised; if it dies before, it comes back as one that has lost its memory (R6), with its own rows as they
-  were. Who commits own rows meanwhile waits for it (`settle`); where it does not come, because the cluster has no quorum, all is written as if
-  the node were alone.
-- Changes to replicated tables that were made alone, and that no attach has dealt with when the node starts in its cluster: they are
-  written to a file, as SQL, and the log has the say.
+- *Detached*: the node has left its cluster. The image then covers all tables.
+- *Replaced*: a snapshot has replaced the state. Until it is written in full, the disk keeps the old state and the
+  engine writes nothing. A member writes it before sending another message. A joining node writes it just after
+  synchronising; if it crashes first, it restarts with only its old node-local rows (R6, diskless recovery). Node-local
+  commits wait for the write in `settle`. If the lack of a quorum prevents it, everything is written as if the node were
+  detached.
+- A node starts as a member with unresolved detached changes. They are saved as a SQL file, and the log takes
+  precedence.
 """
 
 import logging
@@ -70,23 +70,23 @@ PATIENCE_S: Final = 30.0
 
 
 class Joined(Protocol):
-    """What this needs of the node's replication."""
+    """The interface that storage needs from in-doubt recovery."""
 
     @property
     def keeps_rows(self) -> bool:
-        """Whether own rows wait for their tables to be made."""
+        """Whether node-local rows are waiting for their tables."""
         ...
 
     def expect(self, token: bytes, prepared: PreparedCommit) -> None:
-        """A commit of a former life may still come with the log."""
+        """Register an in-doubt commit of an earlier incarnation."""
         ...
 
     def drop(self, token: bytes) -> None:
-        """It is void."""
+        """Discard an aborted commit."""
         ...
 
     def with_local_writes(self) -> Iterable[tuple[bytes, PreparedCommit]]:
-        """Commits under way of which only this node has a part, by token."""
+        """Return the pending commits with node-local writes, by token."""
         ...
 
 
@@ -95,13 +95,13 @@ class _Superseded(Exception):
 
 
 class NodeStorage:
-    """The disk of one node: a :class:`~exdbsql.cluster.replica.disk.LogDisk` for the cluster, and what the engine writes to.
+    """A node's :class:`~exdbsql.cluster.replica.disk.LogDisk`, which also takes the engine's records.
 
     Attributes:
-        engine: the database, with the definitions that the log begins from; the cluster's replica and `start` fill it.
-        is_starting: what the disk holds is being done again.
-        is_alone: the replicated tables are of no log, but this node's own.
-        has_detached_changes: their rows were changed since, and no attach has dealt with that.
+        engine: the database, with the definitions at the start of the log. The replica and `start` fill it.
+        is_starting: recovery is in progress.
+        is_alone: the node is detached, so its replicated tables follow no log.
+        has_detached_changes: those tables have changes that no attach has resolved.
     """
 
     def __init__(
@@ -165,11 +165,11 @@ class NodeStorage:
 
     @property
     def has_log(self) -> bool:
-        """Whether it holds a part of the cluster's log: then the node has rows to show."""
+        """Whether the disk holds a replicated log, so that rows are readable after recovery."""
         return self._saved is not None
 
     def read(self) -> Saved | None:
-        """For the cluster: what is saved of its log."""
+        """Return the saved replicated log."""
         return self._saved
 
     def _read_files(self) -> None:
@@ -242,18 +242,18 @@ class NodeStorage:
     # ---- a start: what the disk holds is done again ----
 
     def bind(self, replication: Joined) -> None:
-        """Who is told of commits that were under way."""
+        """Set the receiver of in-doubt commits."""
         self._replication = replication
         self._under_way = replication.with_local_writes
 
     def restored(self) -> None:
-        """The replicated state of the checkpoint is there: add the rows that are this node's own."""
+        """Add the node-local rows after the checkpoint's replicated state is restored."""
         chunks, self._image = self._image, None
         if chunks is not None:
             load(self.engine, chunks)
 
     def play_before(self, index: int) -> None:
-        """The entry at `index` is applied next: do what lay before it."""
+        """Replay the local records that precede the entry at `index`."""
         self.restored()
         own = self._own
         while own and own[0][1] < index:
@@ -298,7 +298,7 @@ class NodeStorage:
         Replay(self.engine).play(["rows", record[1], own, *more])
 
     def start(self, *, detached: bool) -> None:
-        """The replica has done what it had saved: do the rest, and write from now on.
+        """Finish recovery after the replica's replay, and enable writing.
 
         Args:
             detached: the node starts outside of its cluster.
@@ -326,8 +326,8 @@ class NodeStorage:
             self._save_former_changes()
 
     def _write_new_dots(self) -> None:
-        """What the log has just told to be committed got its dots in this life, if the disk lacked what the former one had made of it. Others may
-        hear of them from now on, so the next life must not give further ones (R10)."""
+        """What the log has just told to be committed got its dots in this incarnation, if the disk lacked what the former one had made of it. Others may
+        hear of them from now on, so the next incarnation must not give further ones (R10, version-vector merge)."""
         engine = self.engine
         with engine.commit_lock:
             stores = [(store, store.distributed) for store in engine.tables.values() if store.distributed is not None]
@@ -358,7 +358,7 @@ class NodeStorage:
             log.warning("changes made to replicated tables while this node was detached are saved in %s", path)
 
     def joined(self) -> None:
-        """The node attaches again, and what it had changed alone has been dealt with."""
+        """Record that an attach has resolved the detached changes."""
         engine = self.engine
         with engine.commit_lock:
             self.has_detached_changes = False
@@ -414,7 +414,7 @@ class NodeStorage:
             self.engine.redo = self._redo
 
     def keep_prepared(self, token: bytes, prepared: PreparedCommit) -> None:
-        """A commit is about to be proposed whose other part only this node has: have both or none, whatever comes.
+        """Persist a commit's node-local writes before it is proposed, so that it stays atomic across a crash.
 
         Raises:
             OperationalError: 53100, 58030; nothing has been proposed.
@@ -422,7 +422,7 @@ class NodeStorage:
         engine, is_written = self.engine, False
         while not is_written:
             if self._is_replaced and engine.redo is None:
-                self._wait_whole()  # else the next life would begin with what was before, and know nothing of this
+                self._wait_whole()  # else the next incarnation would begin with what was before, and know nothing of this
             with engine.commit_lock:
                 if engine.redo is not None:
                     self._log.append(_prepared_record(engine.head[1], token, prepared))
@@ -430,7 +430,7 @@ class NodeStorage:
         self._log.sync()
 
     def drop_prepared(self, token: bytes) -> None:
-        """It is void."""
+        """Record that a prepared commit was aborted."""
         engine = self.engine
         with engine.commit_lock:
             if engine.redo is not None:
@@ -464,13 +464,13 @@ class NodeStorage:
 
     @property
     def wants_checkpoint(self) -> bool:
-        """Whether the disk should have the state as it is now."""
+        """Whether a checkpoint is due."""
         if self._is_replaced:
             return not self._replication.keeps_rows
         return not self.is_alone and self._checkpoints.is_due
 
     def begin_checkpoint(self, checkpoint: Checkpoint) -> None:
-        """Begin it; or write it at once, where the disk holds something else until then."""
+        """Begin a checkpoint. If the state was replaced, write it immediately."""
         if self._is_replaced:
             self._write_whole(checkpoint)
         else:
@@ -482,14 +482,14 @@ class NodeStorage:
             self._checkpoints.advance()
 
     def erase(self) -> None:
-        """The node is off the list: from now on its replicated tables are its own."""
+        """Switch to detached storage after the node is removed from the member list."""
         if not self.is_alone:
             self.has_detached_changes, self.is_alone = False, True
             self._checkpoints.write_whole(self._without_log)
             self._is_replaced = self._keeps_log = False
 
     def replaced(self) -> None:
-        """The rows here give way to those of the cluster: write nothing until all of that is there."""
+        """Suspend writing until the cluster's state has fully replaced this node's."""
         with self.engine.commit_lock:
             self.is_alone, self.has_detached_changes, self._is_replaced = False, False, True
             self.engine.redo = None
@@ -537,7 +537,7 @@ class NodeStorage:
         return file, self._head(), own
 
     def _prepared(self) -> list[bytes]:
-        """Commits whose other part is on its way through the log, or was when this node left its cluster; and exchanges whose verdict is."""
+        """Commits whose other part is on its way through the log, or was when this node left its cluster; and exchanges whose outcome is."""
         position = self.engine.head[1]
         commits = [_prepared_record(position, token, prepared) for token, prepared in self._under_way()]
         return commits + self.engine.exchange.kept_records()
@@ -550,7 +550,7 @@ class NodeStorage:
     # ---- the end ----
 
     def close(self) -> None:
-        """Write what is not written yet, and let the folder go. Closing twice is no error."""
+        """Flush and release the folder. Closing twice is allowed."""
         self._is_over = True
         self._checkpoints.abandon()
         with self.engine.commit_lock:

@@ -1,8 +1,7 @@
-"""The order in which changes of rows can be made again, one statement each, without breaking a constraint in between.
+"""Orders row changes so that replaying them one statement at a time violates no constraint.
 
-A change comes behind those that it needs: the one that makes a row to which it refers, those that let go of a row that it takes away, and
-the one that frees a unique value that it takes. Where changes need each other in a ring, one of them comes too early: no order
-would do, other than with constraints that are deferred.
+A change follows those that create a row it references, remove references to a row it deletes, or free a unique value it
+takes. A dependency cycle has no valid order without deferred constraints, so one of its changes comes too early.
 """
 
 from collections import defaultdict
@@ -19,7 +18,7 @@ Held = tuple[str, tuple[str, ...], tuple[object, ...]]
 
 
 def replay_order(changes: Sequence[Change]) -> list[int]:
-    """The places of the changes, in an order in which they can be made; as given, where nothing is in the way."""
+    """Return the indexes of the changes in replay order. Independent changes keep their order."""
     needs = _Needs(changes)
     order: list[int] = []
     met: set[int] = set()

@@ -1,16 +1,15 @@
-"""One node's commits, from the thread that commits to the log and back; and whether the node is in its cluster at all.
+"""Commits a node's transactions through the replicated log, and attaches or detaches the node.
 
-The life of a commit:
+1. A transaction that changed no replicated table commits locally, without messages or a quorum.
+2. Otherwise the engine prepares it (:meth:`Replication.commit`). This detects conflicts with applied commits and
+   reserves its LOCAL and DISTRIBUTED rows.
+3. The write set is proposed with a token that is unique to this process.
+4. Every node applies the entry in log order (:mod:`exdbsql.replication.state_machine`) with the same outcome (R2,
+   deterministic certification). The origin finds the prepared transaction by its token and publishes its node-local
+   rows in the same step.
+5. The committing thread receives the outcome.
 
-1. A transaction that changed no replicated table commits locally; no message is sent, no quorum asked.
-2. Otherwise the engine prepares it (:meth:`Replication.commit`): a conflict with what is applied already is found here, for free,
-   and its LOCAL and DISTRIBUTED rows are reserved.
-3. The write set goes to the log, with a token that only this process knows.
-4. Every node applies the entry in log order (:mod:`exdbsql.replication.state_machine`) and reaches the same verdict (R2). On the node where it
-   began, the token leads back to what was prepared, and its other rows become visible in the same step.
-5. The verdict is the outcome that the committing thread waited for.
-
-A node that is outside of its cluster commits locally, whatever was changed (:mod:`exdbsql.replication.detachment`).
+A detached node commits everything locally (:mod:`exdbsql.replication.detachment`).
 """
 
 import contextlib
@@ -50,19 +49,19 @@ _NEVER_REACHED: Final = 2**62
 
 
 class Replication:
-    """See the module. `attach_node` completes it, because node and state machine need each other.
+    """Replicates one node's commits. Call `attach_node` before use; the node and the state machine need each other.
 
     Args:
-        engine: the database below.
+        engine: the database.
         node_id: this node's id.
-        max_rows, max_bytes: of one chunk of a snapshot; 0 bytes: a bound of ours.
-        start_timeout_s: how long the first use of a replicated table waits for the node to become a member.
+        max_rows, max_bytes: limits of one snapshot chunk. 0 bytes selects the default.
+        start_timeout_s: how long the first use of a replicated table waits for membership.
 
     Attributes:
         log: the state machine for the cluster node.
-        storage: the disk of a durable node, or None.
-        is_ready: the node has rows to show: it has been a synchronised member of a quorum, or its disk had them. Before that a read
-            would find empty tables that are not empty.
+        storage: the storage of a durable node, or None.
+        is_ready: the node has synchronised with a quorum or recovered its rows from disk. Until then, tables would
+            wrongly appear empty.
     """
 
     def __init__(
@@ -91,7 +90,7 @@ class Replication:
         self._process = commit_ids.new_process()
         self._detachment: Detachment | None = None
         self._has_former_changes = False
-        """Replicated rows were changed in a former life outside of the cluster, and it is not known any more which."""
+        """Replicated rows were changed in a former incarnation outside of the cluster, and it is not known any more which."""
         self._save_folder: pathlib.Path | None = None
         self._kept = KeptTables(engine)
         self._recovery = InDoubtRecovery(engine, self._kept, self._prepared, storage)
@@ -158,7 +157,7 @@ class Replication:
         return not self._is_member and self._detachment is None
 
     def wait_ready(self) -> None:
-        """Wait, once in the node's life, until it is a synchronised member of a quorum.
+        """Wait until the node first becomes a synchronised member of a quorum.
 
         Raises:
             NoQuorumError: it is not within the time; says what it waits for.
@@ -168,15 +167,15 @@ class Replication:
             self.wait_member()
 
     def wait_member(self) -> None:
-        """As `wait_ready`, also where the disk had rows to show: for whoever wants to write. Errors are the same."""
+        """Like `wait_ready`, but also waits if rows were recovered from disk. Used before writes."""
         if not self._is_member and self._detachment is None:
             self.node.wait_ready(self._start_timeout_s)
             self.is_ready = self._is_member = True
 
     def synchronised(self) -> None:
-        """The cluster's node is a synchronised member, and nobody has been told yet. Called again and again while it is one.
+        """Mark the node as ready, before waiters are notified. Called repeatedly while it is synchronised.
 
-        From now on it has rows to show, whether somebody has asked for them by then or not: it may be the one that is left over.
+        Its rows stay readable from then on, even if it loses the quorum before the first read.
         """
         self._recovery.end()
         self.is_ready = self._is_member = True
@@ -360,7 +359,7 @@ class Replication:
             self._settle(token, committed=not isinstance(outcome, Error))
 
     def _settle(self, token: bytes, *, committed: bool) -> None:
-        """The verdict is known. `apply` has met it already, unless it never came, or came in another node's snapshot."""
+        """The outcome is known. `apply` has met it already, unless it never came, or came in another node's snapshot."""
         prepared = self._prepared.pop(token, None) if token in self._prepared else None
         if prepared is not None:
             if committed:
@@ -400,7 +399,7 @@ class Replication:
 
         Raises:
             ProgrammingError, IntegrityError: what applying it found.
-            DdlNotSupportedError: DDL whose verdict would depend on rows that only one node has.
+            DdlNotSupportedError: DDL whose outcome would depend on rows that only one node has.
             Error: the cluster's, as for a commit.
         """
         if self._detachment is not None:
@@ -416,8 +415,10 @@ class Replication:
         return self.node.ask(command)
 
     def transaction_status(self, transaction_id: str) -> str:
-        """ "committed", "void" or "unknown"; once it is known, the keys that were set aside are free again. A commit by a bound name that has not
-        come yet never will: the question is put into the log (:mod:`exdbsql.replication.commit_ids`)."""
+        """Return "committed", "void" or "unknown", and release reserved keys once the outcome is known.
+
+        An absent bound ID is closed through the log, so it can never commit (:mod:`exdbsql.replication.commit_ids`).
+        """
         name = commit_ids.read_name(transaction_id)
         if isinstance(name, commit_ids.BoundCommitId):
             return self._status_of_bound(name)
@@ -446,13 +447,12 @@ class Replication:
         status = self.log.named.status_of_bound(name)
         return "void" if is_settled and status == commit_ids.ABSENT else status
 
-    def _is_over(self, life: commit_ids.Life) -> bool:
+    def _is_over(self, issuer: commit_ids.Issuer) -> bool:
         """Whether nothing that this incarnation of a node proposes is applied any more."""
-        return bool(self.node.transaction_status(proposal_id(Origin(*life, _NEVER_REACHED))) == "void")
+        return bool(self.node.transaction_status(proposal_id(Origin(*issuer, _NEVER_REACHED))) == "void")
 
     def bound_name(self, transaction: Transaction, session_number: int) -> tuple[bytes, str] | None:
-        """What the name of this transaction's commit begins with, and what its client is told of it. None where it may be committed
-        without the log, as far as can be said by now."""
+        """Return the transaction's commit ID prefix and its text for the client, or None if it may commit locally."""
         place = self.place if _goes_through_log(transaction) else None
         return None if place is None else self.name_at(place, session_number)
 
@@ -465,18 +465,17 @@ class Replication:
         return place
 
     def name_at(self, place: tuple[int, int], session_number: int) -> tuple[bytes, str]:
-        """The same for whatever goes through the log from this place on."""
+        """Like `bound_name`, for any commit that enters the log after this position."""
         session = commit_ids.bound_session(session_number, place[0])
         return session, commit_ids.bound_text(self.node_id, *place, session)
 
     def after_fork(self) -> None:
-        """In a forked process: have nothing open, so that the others see the end of the parent."""
+        """Close inherited descriptors, so that peers notice when the parent exits."""
         if self._node is not None:
             let_go(self._node.descriptors())
 
     def close(self) -> None:
-        """Leave; nothing that was prepared will be applied any more in this life. (In the next one it may be: others may have it in their logs, so
-        the disk goes on to know of it.)"""
+        """Leave the cluster. Prepared commits stay on disk, because the next incarnation may receive them."""
         self.node.close()
         for token in list(self._prepared):
             prepared = self._prepared.pop(token, None)

@@ -1,15 +1,19 @@
-"""What a commit is as an entry of the log, and how an entry becomes a commit: the state machine that the cluster's log drives.
+"""The replicated state machine: encodes commits as log entries and applies entries to the engine.
 
-The cluster orders commands and knows nothing of rows; the engine certifies write sets and knows nothing of nodes. :class:`ReplicatedStateMachine` is the
-:class:`~exdbsql.cluster.state_machine.StateMachine` that joins them. Every node applies the entries in the order of the log, and reaches the same verdict on each
-(R2). On the node where a commit began, the token of its entry leads back to what was prepared there (:mod:`exdbsql.replication.replicator`), and its other rows become visible
-in the same step.
+The cluster orders opaque commands, and the engine certifies write sets. Every node applies entries in log order with
+the same outcome (R2, deterministic certification). The origin finds the prepared transaction by the entry's token and
+publishes its node-local rows in the same step.
 
-A command is the byte "T", a token and a write set, or msgpack: ``["ddl", text]`` for a statement that is a transaction of its own, or
-``["ddl+txn", token, base, texts, sequences, write set]`` for a transaction that has executed DDL
-(:mod:`exdbsql.engine.ddl.ddl_commits`); for sequences (:mod:`exdbsql.engine.txn.sequences`) ``["take", id, number]``, ``["set", id, value]``; and
-``["close", name, node, incarnation, incarnations that are over]`` for a commit that was asked after and has not come (:mod:`exdbsql.replication.commit_ids`).
-Where a commit has a part that only the disk of its node has, :mod:`exdbsql.replication.node_local_writes` puts a word about that in front.
+A command is the byte "T" followed by a token and a write set, or one of these msgpack lists:
+
+- ``["ddl", text]``: a DDL statement that is its own transaction.
+- ``["ddl+txn", token, base, texts, sequences, write set]``: a transaction with DDL
+  (:mod:`exdbsql.engine.ddl.ddl_commits`).
+- ``["take", id, number]``, ``["set", id, value]``: sequence operations (:mod:`exdbsql.engine.txn.sequences`).
+- ``["close", name, node, incarnation, ended incarnations]``: closes a commit ID
+  (:mod:`exdbsql.replication.commit_ids`).
+
+:mod:`exdbsql.replication.node_local_writes` adds a prefix if the commit has durable node-local writes.
 """
 
 import itertools
@@ -50,19 +54,19 @@ _MAX_SNAPSHOT_BYTES: Final = 1024 * 1024
 
 
 class ReplicatedStateMachine:
-    """One node's state, as the log has made it.
+    """The :class:`~exdbsql.cluster.state_machine.StateMachine` of one node.
 
     Args:
         engine: the database.
         node_id: this node's id.
-        prepared: commits of this node under way, by token.
-        kept: own rows that wait for their tables.
-        storage: the disk of a durable node, or None.
+        prepared: this node's pending commits by token.
+        kept: node-local rows that wait for their tables.
+        storage: the storage of a durable node, or None.
 
     Attributes:
-        starting: the disk while its content is done again, then None.
-        early: what this node has sent ahead of its commits, or None.
-        named: the names of the latest commits.
+        starting: the storage during recovery, then None.
+        early: the rows that this node sent before committing, or None.
+        named: the IDs of recent commits.
     """
 
     def __init__(
@@ -86,11 +90,11 @@ class ReplicatedStateMachine:
         self._max_rows, self._max_bytes = 0, 0
 
     def bound_chunks(self, max_rows: int, max_bytes: int) -> None:
-        """How large a chunk of a snapshot may be; 0 bytes: a bound of ours."""
+        """Set the size limits of a snapshot chunk. 0 bytes selects the default."""
         self._max_rows, self._max_bytes = max_rows, max_bytes or _MAX_SNAPSHOT_BYTES
 
     def apply(self, index: int, origin: Origin, command: bytes) -> object:
-        """One committed entry: None, or the error that makes it void, the same on every node."""
+        """Apply a committed entry. Return None or the error that aborts it, identically on every node."""
         if self.starting is not None:
             self.starting.play_before(index)
         if self._kept:
@@ -242,7 +246,7 @@ class ReplicatedStateMachine:
 
 
 def transaction_command(token: bytes, prepared: PreparedCommit) -> bytes:
-    """What is proposed to the log for a prepared commit, which `token` leads back to where it began."""
+    """Encode a prepared commit. `token` identifies it on its origin."""
     definitions = prepared.definitions
     if definitions is None:
         return _TRANSACTION + token + prepared.to_bytes()
@@ -251,13 +255,13 @@ def transaction_command(token: bytes, prepared: PreparedCommit) -> bytes:
     return codec.pack([_DDL_AND_ROWS, token, definitions.base, texts, moved, prepared.to_bytes()])
 
 
-def closing_command(name: commit_ids.BoundCommitId, over: Iterable[commit_ids.Life]) -> bytes:
-    """What is proposed to the log so that nothing of this name is applied any more; `over`: see :meth:`CommitRegistry.close`."""
-    return codec.pack([CLOSE, name.name, name.node_id, name.incarnation, [[*life] for life in over]])
+def closing_command(name: commit_ids.BoundCommitId, over: Iterable[commit_ids.Issuer]) -> bytes:
+    """Encode the command that closes a commit ID. See :meth:`CommitRegistry.close` for `over`."""
+    return codec.pack([CLOSE, name.name, name.node_id, name.incarnation, [[*issuer] for issuer in over]])
 
 
 def ddl_command(text: str, *, extended: bool = False) -> bytes:
-    """What is proposed to the log for a DDL statement that is a transaction of its own."""
+    """Encode a DDL statement that is its own transaction."""
     return codec.pack([_EXTENDED_DDL if extended else _DDL, marked(text)])
 
 

@@ -1,15 +1,13 @@
-"""One client of the SQL service: its socket, and its requests one after another.
+"""Serves one client connection: reads its socket and schedules its requests.
 
-Rules:
-
-1. Requests of one client run in order, one at a time. A client that sends faster than they run is no longer read from,
-   and one that does not read its replies gets no further ones; it holds up nobody else.
-2. ``cancel`` and ``ping`` are taken out of turn, as they arrive.
-3. Whoever breaks the protocol is told so, and the connection is closed. So is one that does not introduce itself in time.
-4. When a connection is lost, its running statement is stopped and its transaction rolled back. A client whose machine vanished
-   is asked after by TCP, and is lost within a minute.
-5. When the service ends, what runs is stopped, and what still comes within `GOODBYE_S` is answered with the reason. A connection that was closed at
-   once would lose what the client is just sending; of a commit it could not say then that it was not carried out.
+1. Requests run in order, one at a time. Reading pauses if the client sends too fast, and replies pause if it does not
+   read. Other clients are unaffected.
+2. ``cancel`` and ``ping`` are handled on arrival.
+3. A protocol violation is reported and closes the connection. A handshake timeout also closes it.
+4. Losing the connection cancels its statement and rolls back its transaction. TCP keepalive detects an unreachable
+   client within a minute.
+5. Shutdown cancels the running request and rejects further requests for `GOODBYE_S`. Closing immediately would leave
+   the outcome of a commit in transit unknown to the client.
 """
 
 import asyncio
@@ -43,7 +41,7 @@ _ALIVE: Final = messages.encode(messages.ALIVE)
 
 
 class ClientConnection(asyncio.Protocol):
-    """One client, in the loop's thread."""
+    """One client connection. Runs in the event loop's thread."""
 
     def __init__(self, service: "SqlService") -> None:
         self._service = service
@@ -146,12 +144,12 @@ class ClientConnection(asyncio.Protocol):
         asyncio.get_running_loop().call_later(GOODBYE_S, self._transport.close)
 
     def cut_off(self) -> None:
-        """It was waited for long enough: a commit has no outcome, for example. The client finds the connection lost."""
+        """Drop the connection after the shutdown timeout, for example while a commit has no outcome."""
         if self._transport is not None:
             self._transport.abort()
 
     def let_go(self) -> None:
-        """The loop and the pool have ended."""
+        """Clean up after the event loop and the pool have stopped."""
         if self._server_session is not None:
             self._server_session.close()
 

@@ -1,7 +1,7 @@
-"""The right to be the one process that has a shared database: a lock on a file, which the system gives back when the process ends, however it ends.
+"""The file lock that selects the owner of a shared database. The system releases it when the process ends.
 
-The file is removed with the lock. So one who has locked a file looks whether it is still the one that the path names: it may have been the last one's, who
-removed it between the two calls.
+An owner removes the file when it releases the lock. After locking, a process therefore checks that the path still names
+the locked file.
 """
 
 import contextlib
@@ -28,7 +28,7 @@ class NameLock:
 
     @classmethod
     def take(cls, path: Path) -> Self | None:
-        """The lock, or None where somebody has it, be it this process. Raises OSError."""
+        """Acquire the lock, or return None if any process, including this one, holds it. Raises OSError."""
         while True:
             lock = cls(path)
             try:
@@ -51,7 +51,7 @@ class NameLock:
             return False
 
     def give_back(self) -> None:
-        """Let others take it. Twice is no error."""
+        """Release the lock. Releasing twice is allowed."""
         if self._descriptor >= 0 and self.is_there:
             with contextlib.suppress(OSError):  # one that is not locked is in nobody's way
                 self._path.unlink()
@@ -68,7 +68,7 @@ class NameLock:
 
 
 def holder_of(path: Path) -> str:
-    """Who has the lock, for people."""
+    """Describe the lock's holder for an error message."""
     try:
         return f"process {int(path.read_text())}"
     except (OSError, ValueError):

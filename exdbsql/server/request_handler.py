@@ -1,7 +1,7 @@
-"""The server's end of one connection, without a socket: requests in, replies out.
+"""Executes the requests of one connection and builds the replies. This module does no I/O.
 
-It owns a session of the database and the results that the client has not read to the end. Its calls come from the
-threads of the service's pool, or from fibers in its loop, one at a time.
+The handler owns a database session and its partly read results. Pool threads and event loop fibers call it, one at a
+time.
 """
 
 import itertools
@@ -29,16 +29,16 @@ MAX_PAGE_ROWS: Final = 100_000
 
 
 class RequestHandler:
-    """Carries out the requests of one client.
+    """Executes the requests of one client.
 
     Args:
-        session: the session in the database.
-        frame_limit: bytes that one frame may have.
-        names: what the names of its commits begin with; None: there is no cluster to ask for them.
-        replication: the cluster's, where there is one.
+        session: the database session.
+        frame_limit: the maximum frame size in bytes.
+        names: the prefix of its commit IDs, or None without a cluster.
+        replication: the node's replication, or None without a cluster.
 
     Attributes:
-        ending: why the service stops what runs; None while it does not.
+        ending: the reason for the shutdown, or None while the service runs.
     """
 
     def __init__(
@@ -92,7 +92,7 @@ class RequestHandler:
 
     @property
     def _is_in_cluster(self) -> bool:
-        """Whether the node is in the cluster, and in the life, whose names the client has been told."""
+        """Whether the node is in the cluster, and in the incarnation, whose names the client has been told."""
         place = None if self._replication is None else self._replication.place
         return place is not None and self._alone is not None and place[0] == self._alone[1]
 

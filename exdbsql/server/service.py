@@ -1,15 +1,12 @@
-"""The SQL service of a node: many clients, one event loop, a bounded pool of threads for statements.
+"""The SQL service: one event loop for all clients, and a bounded thread pool for statements.
 
-Rules:
+1. Short requests (:meth:`RequestHandler.is_short`) run in the loop, because a thread switch would cost more than the
+   work. They run as fibers (:mod:`exdbsql.cluster.threads.fibers`), so a waiting commit does not block the loop. Other
+   requests run in the pool, which never uses a socket.
+2. An idle client costs a socket and a few objects (:mod:`exdbsql.server.client_connection`).
+3. Cluster calls such as barrier and stop may wait for other nodes. They use separate threads, up to one per client.
 
-1. The loop runs what surely ends soon (:meth:`RequestHandler.is_short`), as fibers (:mod:`exdbsql.cluster.threads.fibers`), so that a commit that waits for
-   the cluster holds up nobody; a change of threads would cost more than the work. Everything else is the pool's, which never touches a socket.
-2. A thousand idle clients cost their sockets and a few objects each (:mod:`exdbsql.server.client_connection`).
-3. The calls of the cluster (barrier, stop, …) may wait for other nodes, so they have threads of their own, as many as there are clients: they
-   use up neither those of the statements nor each other's.
-
-There is no authentication and no encryption yet: whoever can connect may do everything, so the configuration binds to
-loopback unless it is told otherwise.
+There is no authentication or encryption, so the configuration binds to loopback by default.
 """
 
 import asyncio
@@ -145,7 +142,7 @@ class SqlService:
             link.cut_off()
 
     def farewell(self) -> Error:
-        """What clients are told when the service ends."""
+        """Return the error that clients receive at shutdown."""
         return OperationalError(
             "the node is shutting down",
             sqlstate=states.ADMIN_SHUTDOWN,
@@ -154,7 +151,7 @@ class SqlService:
         )
 
     def greeting(self) -> dict[str, Any]:
-        """What a client is told when it has introduced itself."""
+        """Return the fields of the welcome message."""
         return {
             "server": SERVER_VERSION,
             "database": self.database.name,
@@ -178,11 +175,11 @@ class SqlService:
         return None
 
     def run_later(self, work: Callable[[], None], *, may_wait: bool) -> None:
-        """Have the pool do something."""
+        """Run a function in the pool."""
         with contextlib.suppress(RuntimeError):  # the pool is shut down: the service has ended
             (self.calls if may_wait else self.statements).submit(work)
 
     def in_loop(self, callback: Callable[..., None], *arguments: Any) -> None:
-        """From the pool: have the loop do something."""
+        """Schedule a function on the event loop from a pool thread."""
         with contextlib.suppress(RuntimeError):  # the loop is closed: the service has ended
             self._loop.call_soon_threadsafe(callback, *arguments)

@@ -1,17 +1,17 @@
-"""A database that several processes of one machine use by its name: ``open_database(..., is_shm=True)``.
+"""Shares a database by name between the processes of one machine: ``open_database(..., is_shm=True)``.
 
-Rows are Python objects, and those cannot lie in memory that processes share. So one process has the database, and the others are its clients:
+Rows are Python objects and cannot be in shared memory, so one process owns the database and the others are clients.
 
-1. Whoever opens the name first has it, in its own memory, and serves it at a Unix socket (:mod:`.shared_socket`), with the SQL service that a node has.
-   This needs threads, which the library starts by itself here: one for the service's loop, and some for statements that take long, all daemons.
-2. Whoever opens it later is *attached*. Its connections are those of :func:`exdbsql.connect` to a node over the network, without the network.
-3. The lock (:mod:`.name_lock`) decides between two that open at the same moment: the other one waits until the first serves. What a dead process left is
-   taken over.
-4. The database ends with the process that has it, or with its `close`. The attached get an OperationalError, and their `SharedDatabase` stays without a
-   database, even when somebody opens the name again: that one is empty, and to go on with it in silence would be wrong. Opening again is for the program.
-5. Whoever attaches must mean the same database: the same schema (the one that it was opened with, or the one that is in force now), the same node
-   where it is one of a cluster, as durable as it is. The other parameters are the first one's.
-6. A forked child of the process that has the database is attached to it.
+1. The first process to open the name serves it on a Unix socket (:mod:`exdbsql.common.shared_socket`). The library
+   starts daemon threads for the event loop and for long statements.
+2. Later processes *attach*. Their connections behave like network connections.
+3. A lock (:mod:`.name_lock`) decides between concurrent opens, and the loser waits for the service. Files left by a
+   dead process are reused.
+4. The database ends when its owner exits or closes it. Attached processes get an OperationalError. They never attach
+   automatically to a new database of that name, which may be empty.
+5. An attaching process must give the same schema (initial or current), node id and durability. The owner's other
+   parameters apply.
+6. A forked child of the owner is attached.
 """
 
 import contextlib
@@ -47,7 +47,7 @@ _NOT_THERE: Final = frozenset({states.CANNOT_CONNECT, states.CONNECTION_FAILURE,
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """What a program that opens a database means by it.
+    """The properties that a program expects of a shared database.
 
     Attributes:
         dictionary: its schema.
@@ -61,7 +61,7 @@ class Wanted:
 
 
 class SharedService(SqlService):
-    """The service of the process that has a shared database; `end` closes that, too.
+    """The SQL service of a shared database's owner. `end` also closes the database.
 
     Args:
         name: the database's.
@@ -83,11 +83,11 @@ class SharedService(SqlService):
         }
 
     def greeting(self) -> dict[str, Any]:
-        """Also how the database was opened, and which of those that had the name it is."""
+        """Add the database's properties and instance ID to the welcome message."""
         return {**super().greeting(), "shared": self._terms}
 
     def farewell(self) -> Error:
-        """What attached processes are told."""
+        """Return the error that attached processes receive at shutdown."""
         return OperationalError(
             f"the process that owned the database {self._name.dbname} has closed it",
             sqlstate=states.ADMIN_SHUTDOWN,
@@ -95,7 +95,7 @@ class SharedService(SqlService):
         )
 
     def end(self) -> None:
-        """Serve no longer, close the database, and let others have the name: in this order."""
+        """Stop serving, close the database, and then release the name."""
         try:
             self.stop()
             if self._lock.is_there:
@@ -125,7 +125,7 @@ class SharedDatabase:
 
     @property
     def is_here(self) -> bool:
-        """Whether this process has the database, so that it ends with it; else it is attached to the one that has."""
+        """Whether this process owns the database, which then ends with it."""
         return self._service is not None
 
     @property
@@ -176,7 +176,7 @@ class SharedDatabase:
             raise InterfaceError(f"the database {self.name} is closed", sqlstate="08003", hint=hint_after_fork())
 
     def close(self) -> None:
-        """End the connections of this process. Where it has the database, that ends, for all; else it goes on. Closing twice is no error."""
+        """Close this process's connections, and the database if this process owns it. Closing twice is allowed."""
         self._closed = True
         service, self._service = self._service, None
         if service is not None:
@@ -185,7 +185,7 @@ class SharedDatabase:
             session.close()
 
     def after_fork(self) -> None:
-        """In a forked process: be attached to the parent, or to whom that is attached."""
+        """In a forked child, attach to the database's owner."""
         self._service = None
         self._sessions = WeakSet()
 
@@ -197,7 +197,7 @@ class SharedDatabase:
 
 
 def open_shared(dbname: str, wanted: Wanted, open_here: Callable[[], Database]) -> SharedDatabase:
-    """Attach to the process that has a database, or be the one.
+    """Attach to a shared database, or open it as its owner.
 
     Args:
         dbname: its name.
@@ -206,7 +206,8 @@ def open_shared(dbname: str, wanted: Wanted, open_here: Callable[[], Database]) 
 
     Raises:
         InvalidParameterError: the database of that name is another one; says what differs.
-        OperationalError: the process that has the name does not serve it in time (08001); the folder cannot be used (42501, 58030).
+        OperationalError: the process that has the name does not serve it in time (08001); the folder cannot be used
+            (42501, 58030).
         Error: those of `open_here`.
     """
     name = SharedName(dbname)

@@ -1,4 +1,4 @@
-"""Commands of the cluster. Each is a statement, so that they work the same over the network and in this process."""
+"""Cluster commands. Each runs a SQL statement, so it works on both local and remote databases."""
 
 import re
 from collections.abc import Callable

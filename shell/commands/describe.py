@@ -1,7 +1,6 @@
-"""Commands that show what is in the dictionary: ``\\d``, ``\\dt``, ``\\di``, ``\\dv``, ``\\ds``, ``\\sql``.
+r"""Commands that describe the schema: ``\d``, ``\dt``, ``\di``, ``\dv``, ``\ds``, ``\sql``.
 
-All of it is asked for in SQL, with SHOW and of the catalog, so that it is the same for a database in this process and one behind
-the network.
+They use SHOW and catalog queries, so they work on both local and remote databases.
 """
 
 import difflib

@@ -1,4 +1,4 @@
-"""Sends an input where it belongs: a command of the shell to its function, everything else to the database."""
+"""Dispatches input: shell commands to their functions, and SQL to the database."""
 
 from collections.abc import Sequence
 

@@ -92,7 +92,7 @@ def again_expanded(context: Context, argument: str) -> Outcome:
 
 
 def drop(context: Context, argument: str) -> None:
-    """``\\r``: what stands before it is not run."""
+    r"""``\r``: discard the current statement."""
 
 
 def watch(context: Context, argument: str) -> Outcome:

@@ -1,8 +1,7 @@
-"""A command of the shell as data, and how an input line becomes one.
+r"""Defines shell commands and parses command lines.
 
-A command is one row of one table (:mod:`exdbsql.shell.commands.table`): its names, what it takes, what it does. Help,
-completion and the "did you mean" of a mistyped name are made from the same rows, so none of them can fall behind.
-``\\d`` is the canonical spelling; ``.d`` and the longer aliases mean the same.
+Help, completion and spelling suggestions are all generated from :mod:`exdbsql.shell.commands.table`. ``\d`` is the
+canonical spelling; ``.d`` and the longer aliases are equivalent.
 """
 
 import difflib
@@ -20,7 +19,7 @@ Completes = Literal[
 
 @dataclass(frozen=True)
 class Command:
-    """One row.
+    """The definition of a shell command.
 
     Attributes:
         name: the canonical name, without backslash.
@@ -30,7 +29,8 @@ class Command:
         run: does it; gets the argument text, stripped. Raises CommandError. None is as good as DONE.
         aliases: other names.
         completes: what kind of word its argument is, for completion.
-        behind: what it does with a statement that it stands behind, on the same line or a later one: it "runs" it, "drops" it, or
+        behind: what it does with a statement that it stands behind, on the same line or a later one: it "runs" it,
+            "drops" it, or
             may not stand there.
     """
 

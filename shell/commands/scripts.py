@@ -1,9 +1,9 @@
-"""Running text that nobody types: ``-c``, ``-f``, standard input, ``\\i``.
+r"""Runs scripts from ``-c``, ``-f``, standard input and ``\i``.
 
-Lines are read one by one, so that a pipe is served while it is still open. A line that begins with a backslash, where
-no statement is under way, is a command; other lines gather until the tokenizer finds the statement complete, or a command
-stands behind it. Only a line with a semicolon or backslash can complete one, so only there it is asked: a script of one long
-INSERT costs one look, not one per line. What is left at the end of the text runs even without its semicolon.
+Lines are read one at a time, so input from an open pipe runs immediately. Outside a statement, a line that begins with
+a backslash is a command. Other lines accumulate until the statement is complete or a command follows it. Only lines
+with a semicolon or backslash trigger this check, which keeps long statements cheap. The last statement needs no
+semicolon.
 """
 
 import os

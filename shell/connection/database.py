@@ -1,8 +1,7 @@
-"""What the shell needs of a database: the few attributes of a connection that it uses, as protocols.
+"""Protocols for the parts of a connection that the shell uses.
 
-The shell talks SQL to every database alike, whether it lives in this process or behind a socket, so nothing here knows
-of networks. Stating the needs as protocols keeps the shell testable against a scripted connection, and keeps the list
-of what it relies on in one place. Left out on purpose: cursors and fetching; a shell shows whole results.
+Local, remote and scripted test connections all implement them. There are no cursors, because the shell shows whole
+results.
 """
 
 from collections.abc import Sequence
@@ -21,9 +20,10 @@ class ResultColumn(Protocol):
 
 
 class Result(Protocol):
-    """What one statement gave.
+    """The result of one statement.
 
-    ``columns`` is None for statements that return no rows; ``tag`` is the command tag (``INSERT 0 3``); ``notices`` begin with
+    ``columns`` is None for statements that return no rows; ``tag`` is the command tag (``INSERT 0 3``); ``notices``
+    begin with
     ``NOTICE:`` or ``WARNING:``.
     """
 

@@ -1,7 +1,7 @@
-"""What a statement would do, as far as its words tell: for ``--readonly`` and for the question before a dangerous one.
+"""Classifies statements for ``--readonly`` and for the confirmation of destructive statements.
 
-Both are manners, not security: the words at the beginning of a statement are looked at, nothing is parsed. For reading
-only, the rule is a list of what may pass, so that a statement nobody thought of is refused.
+These checks prevent mistakes and are not a security boundary: they inspect keywords without parsing. ``--readonly``
+uses an allowlist, so it refuses unknown statements.
 """
 
 from collections.abc import Sequence

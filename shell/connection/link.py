@@ -1,13 +1,10 @@
-"""The shell's hold on a database: connecting, running, cancelling, and what becomes of a transaction when the line breaks.
+"""Manages the shell's connection: execution, cancellation and reconnection.
 
-Rules:
-
-1. Every call into the connection happens on one worker thread; the caller waits, and may be interrupted.
-2. Ctrl-C while a statement runs cancels the statement; where that does not end soon, as with a commit, the user is told. The third one gives the
-   connection up, if there is a network in between; a database inside this process is never given up, its data would go with it.
-3. When a connection is lost, the error says what became of the open transaction, as far as that can be known here.
-4. The next statement after a loss connects again. Nothing is repeated on its own: only the user knows whether a
-   statement may run twice.
+1. All calls run on one worker thread. The caller waits and can be interrupted.
+2. Ctrl-C cancels the statement, and the user is told if it keeps running. A third Ctrl-C abandons a network connection.
+   An in-process database is never abandoned, because its data would be lost.
+3. The error for a lost connection reports the transaction's outcome, if known.
+4. The next statement reconnects. Nothing is retried automatically, because a statement may not be safe to run twice.
 """
 
 import contextlib
@@ -49,7 +46,7 @@ class CannotConnectError(Exception):
 
 
 class ConnectionLostError(Exception):
-    """The connection broke while it was used; `fate` says what became of the work in hand."""
+    """The connection was lost during use. `fate` describes the transaction's outcome."""
 
     def __init__(self, target: str, error: Exception, fate: str) -> None:
         reason = reason_of(error).partition("; ")[0].removeprefix("the connection to the node is lost: ")
@@ -67,11 +64,11 @@ def reason_of(error: Exception) -> str:
 
 
 class ConnectionAbandoned(KeyboardInterrupt):
-    """The user did not want to wait any longer, and the statement may go on; the message says what that means."""
+    """The user abandoned the connection, and the statement may still be running."""
 
 
 class Link:
-    """A connection that knows how to come back.
+    """A connection that reconnects after a loss.
 
     Attributes:
         tell: says something to the user while a statement runs.
@@ -226,7 +223,7 @@ def _quietly(cancel: Callable[[], None]) -> None:
 
 
 def fate_of_transaction(state: str, sql: str, error: BaseException) -> str:
-    """What is known of the user's work when the connection broke under `sql`, in one sentence."""
+    """Describe the outcome of `sql` and its transaction after a lost connection."""
     first = next((word.upper for word in words(sql)), "")
     if state not in ("open", "failed") and only_reads(sql):
         return "No transaction was open: nothing is lost."

@@ -1,4 +1,4 @@
-"""What the user may write as TARGET, and the link that comes of it.
+"""Parses the shell's TARGET argument and creates its link.
 
 ============================  ===================================================
 nothing                       an in-memory database in this process

@@ -1,9 +1,8 @@
-"""Words of SQL text, cut without judging them: for completion, highlighting of danger, and variables.
+"""A tolerant SQL tokenizer for completion, confirmation prompts and variables.
 
-The parser proper refuses unfinished text; while somebody types, text is always unfinished. So the shell has this one
-regular expression of its own, after PostgreSQL's manual, section 4.1 (Lexical Structure): it never fails, and an
-unterminated string or comment reaches to the end of the text. Whether a statement is complete is *not* decided here;
-that is :func:`exdbsql.schema.base.statements.is_complete`.
+Unlike the parser, it accepts unfinished text: an unterminated string or comment extends to the end. It follows section
+4.1 (Lexical Structure) of PostgreSQL's manual. :func:`exdbsql.schema.base.statements.is_complete` decides whether a
+statement is complete.
 """
 
 import re

@@ -1,8 +1,7 @@
-"""One thread that does all the work of a connection, so that the terminal's thread stays free for Ctrl-C.
+"""Runs a connection's calls on one thread, so that the main thread can handle Ctrl-C.
 
-A statement may run for minutes; the thread that reads the keyboard must not be inside it. All calls into a connection
-are made here, in order, so the connection sees one thread only, and the refresh of the completion's names queues behind
-statements instead of racing them. The thread is a daemon: a statement that never ends must not keep the process alive.
+Calls run in order, so a catalog refresh never races with a statement. The thread is a daemon, so an endless statement
+cannot keep the process alive.
 """
 
 import queue

@@ -1,10 +1,11 @@
-"""Completion by context: what may come next, judged by the words before the cursor.
+"""Context-sensitive completion.
 
-After FROM, JOIN, INTO, UPDATE or TABLE come tables; after ``alias.`` the columns of that table, also where FROM follows; in SCATTER and GATHER,
-tables and node ids; everywhere else the columns of the tables that the statement names, functions, and keywords. A
-command's row in the table says what its argument is. Matching is fuzzy: the letters typed must occur in their order;
-a name that begins with them comes first. Names come from memory (:mod:`exdbsql.shell.execution.catalog`), never from a query
-made while somebody types.
+It offers tables after FROM, JOIN, INTO, UPDATE and TABLE; columns after ``alias.``, even if FROM comes later; and
+tables and node ids in SCATTER and GATHER. Elsewhere it offers the columns of the statement's tables, functions and
+keywords. Each command declares its argument kind.
+
+The typed letters must occur in order, and prefix matches rank first. Names come from a cache
+(:mod:`exdbsql.shell.execution.catalog`), so typing never runs a query.
 """
 
 from collections.abc import Iterable, Iterator, Sequence

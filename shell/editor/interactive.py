@@ -1,6 +1,7 @@
-"""The shell that a person uses: prompt, keys, history, and the loop around it.
+"""The interactive loop, with its prompt, key bindings and history.
 
-Keys: Enter runs the input if it is complete and begins a new line if not; Alt-Enter runs it anyway. Ctrl-C drops what is
+Keys: Enter runs the input if it is complete and begins a new line if not; Alt-Enter runs it anyway. Ctrl-C drops what
+is
 typed, or cancels what runs. Ctrl-D leaves, and asks first while a transaction is open.
 """
 

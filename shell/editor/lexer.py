@@ -1,4 +1,4 @@
-"""Colours for what is typed: SQL by pygments' PostgreSQL lexer with our own keywords, commands by themselves."""
+"""Syntax highlighting for shell commands and SQL, based on the PostgreSQL lexer of Pygments."""
 
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -14,7 +14,7 @@ from exdbsql.shell.editor.vocabulary import OWN_KEYWORDS
 
 
 class ExdbLexer(PostgresLexer):
-    """PostgreSQL's words and ours."""
+    """The PostgreSQL lexer, extended with exdbsql's keywords."""
 
     def get_tokens_unprocessed(self, text: str, *args: Any) -> Iterator[tuple[int, _TokenType, str]]:
         """Tokens of `text`, our keywords among them."""

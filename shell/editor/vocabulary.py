@@ -1,4 +1,4 @@
-"""The words of SQL that completion offers and that colours know: those of the help, and what the engine can call."""
+"""Keywords and function names for completion and highlighting, taken from the help and the engine."""
 
 import re
 

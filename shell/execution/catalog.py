@@ -1,8 +1,7 @@
-"""The names that completion needs: tables and views with their columns, indexes, node ids.
+"""Caches the names of tables, views, columns, indexes and nodes for completion.
 
-Fetched with SQL like everything else, so it works on any target. A refresh runs behind the statements on the link's
-worker, never while somebody waits for the prompt, and never inside a transaction, whose snapshot it would hold or which
-its failure would break. Between refreshes the last picture stays; being a little old costs a missing suggestion.
+The names are fetched with SQL on the link's worker, without delaying the prompt. A refresh never runs inside a
+transaction, where it could hold a snapshot or abort the transaction. A stale cache only affects suggestions.
 """
 
 import time
@@ -18,7 +17,7 @@ _STALE_AFTER_SECONDS = 15.0
 
 @dataclass(frozen=True)
 class Catalog:
-    """One picture of the names; views are among the tables."""
+    """A snapshot of the names. Views are listed as tables."""
 
     tables: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     indexes: tuple[str, ...] = ()
@@ -85,7 +84,7 @@ class CatalogKeeper:
         self._under_way = False
 
     def refresh_if_stale(self, link: Link) -> None:
-        """Start a refresh if the picture is old."""
+        """Start a refresh if the cache is stale."""
         if time.monotonic() - self._fetched_at > _STALE_AFTER_SECONDS:
             self.refresh(link)
 

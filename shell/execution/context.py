@@ -1,4 +1,4 @@
-"""What one run of the shell carries around: the link, the settings, the output, and what happened last.
+"""The state of a shell: its link, settings, output, and last statement and error.
 
 Everything that runs (statements, commands, scripts) gets this one object; there are no module globals.
 """

@@ -1,7 +1,7 @@
-"""COPY with the shell's own streams: ``COPY ... FROM STDIN`` and ``TO STDOUT``, and ``\\copy`` with the user's files.
+r"""Runs ``COPY ... FROM STDIN``, ``COPY ... TO STDOUT`` and ``\copy``.
 
-What a script has behind a COPY ... FROM STDIN, up to a line ``\\.``, is data. A person types it; with ``-c`` it is standard input. The
-stream is read and written here, in the thread that Ctrl-C reaches, and every part of it is a call into the connection.
+In a script or at the prompt, the data follows the statement and ends at a line ``\.``. With ``-c`` it is standard
+input. The main thread does the I/O so that Ctrl-C can interrupt it, and each chunk is one call to the connection.
 """
 
 import contextlib

@@ -1,8 +1,7 @@
-"""The life of one input: a backslash command goes to its function, SQL is cut into statements that run one by one.
+"""Splits SQL input into statements and runs them until one fails.
 
-A statement's life: it is held against ``--readonly``, a person is asked if it is dangerous, variables become
-parameters, the link runs it, and its result or error is written. Several statements of one input stop at the first that
-fails.
+For each statement, the shell checks ``--readonly``, confirms destructive actions, binds variables as parameters,
+executes it, and writes the result or error.
 """
 
 import dataclasses

@@ -1,4 +1,4 @@
-"""Where the shell keeps its few files, after the XDG base directory specification.
+"""The locations of the shell's files, following the XDG base directory specification.
 
 ``platformdirs`` gives the same answers as the specification on Linux, and the native ones elsewhere.
 """
@@ -23,7 +23,7 @@ def config_file() -> Path:
 
 
 def write_config_template() -> None:
-    """Make the commented configuration file where there is none; a read-only home is no reason to complain."""
+    """Write the commented configuration file if it is missing. A read-only home is ignored."""
     path = config_file()
     try:
         path.parent.mkdir(parents=True, exist_ok=True)

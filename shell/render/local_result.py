@@ -1,4 +1,4 @@
-"""Results that the shell makes itself, shaped like those of the database so that one writer serves both."""
+"""Results built by the shell. They have the shape of database results and use the same renderer."""
 
 from dataclasses import dataclass
 

@@ -1,4 +1,4 @@
-"""Errors and notices as a user reads them, after psql's form with two things added: the SQLSTATE, and whether to retry.
+"""Formats errors and notices like psql, adding the SQLSTATE and retry advice.
 
 ::
 
@@ -69,7 +69,7 @@ def error_text(error: Exception, statement: str, *, verbosity: str = "default", 
 
 
 def retry_advice(error: Error) -> str:
-    """Whether running the same again may help; empty where the statement itself is wrong, so nobody would ask."""
+    """Return advice on retrying, or an empty string if the statement itself is wrong."""
     if isinstance(error, CommitOutcomeUnknownError):
         return f"not before the outcome is known: SHOW TRANSACTION STATUS '{error.transaction_id}'"
     if isinstance(error, ConflictError) and error.retryable:

@@ -1,7 +1,6 @@
-"""Where results go: the terminal, a pager, a file, a pipe.
+"""Writes results to a terminal, pager, file or pipe.
 
-People get colours, box lines and a pager for what does not fit the screen; everybody else gets plain text. The decision
-is made here once, by asking whether the stream is a terminal.
+A terminal gets colours, box lines and a pager for long results. Other streams get plain text.
 """
 
 import contextlib

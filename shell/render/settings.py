@@ -1,9 +1,7 @@
-"""What a user can set: one table that ``\\pset``, completion, the help and the configuration file are made from.
+r"""The shell's settings. One table drives ``\pset``, completion, help and the configuration file.
 
-A setting is a name, a meaning, and the texts it takes. The configuration file
-(``~/.config/exdbsql/shell.toml``, XDG) holds the same names; it is written, commented and with nothing set, at the
-first interactive start, so that it documents itself. A wrong line there is reported and passed over: a shell that
-refuses to start because of its colours helps nobody.
+The first interactive start writes ``~/.config/exdbsql/shell.toml`` (XDG) with every setting commented out. An invalid
+line is reported and skipped, so it does not prevent the shell from starting.
 """
 
 import tomllib

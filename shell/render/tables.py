@@ -1,6 +1,7 @@
-"""Tables for people: columns side by side, or one line per column ("vertical").
+"""Renders aligned tables and the expanded (vertical) display.
 
-tabulate aligns the columns; the layout is psql's: a header, a rule, right-aligned numbers, ``(3 rows)`` below; a cell of
+tabulate aligns the columns; the layout is psql's: a header, a rule, right-aligned numbers, ``(3 rows)`` below; a cell
+of
 several lines carries a ``+`` where it goes on. Control characters are written escaped, so that a value cannot drive the
 terminal. Widths are columns of the terminal, not characters: wide East Asian letters count two.
 """

@@ -1,7 +1,7 @@
-"""SQL values as text: as PostgreSQL prints them for people, and as JSON for programs.
+"""Converts SQL values to PostgreSQL's text form and to JSON.
 
-The Python class of a value decides its form; the name of its column's type only decides on which side it stands. JSON
-keeps numbers exact: a NUMERIC is written digit for digit, not through a float.
+A value's Python class determines its form; the column type only determines alignment. JSON keeps every digit of a
+NUMERIC.
 """
 
 import datetime
