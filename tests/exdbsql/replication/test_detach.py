@@ -31,7 +31,7 @@ def facts(con: exdb.Connection) -> dict[str, str]:
 
 
 def test_two_nodes_of_rank_1_a_crash_stops_the_other_and_a_detach_does_not(tmp_path: Path) -> None:
-    """REFERENCE section 2: 1 is not more than 2/2, and 1 is more than 1/2."""
+    """Rank 1 is not a quorum of a total of 2, but is a quorum of a total of 1."""
     with nodes(tmp_path / "detach") as made:
         a, b = made.connect(0), made.connect(1)
         b.detach()

@@ -24,7 +24,7 @@ def rows(con: exdb.Connection, sql: str) -> list[tuple[Any, ...]]:
 
 
 def test_the_worked_example_with_the_rows_that_travel(tmp_path: Path) -> None:
-    """REFERENCE section 3, in Python and in SQL."""
+    """A worked example of SCATTER and GATHER, in Python and in SQL."""
     with nodes(tmp_path, (1, 1, 1), SCHEMA) as made:
         a, b, c = (made.connect(i) for i in range(3))
         a.execute("INSERT INTO x VALUES ('x1', 1)")
