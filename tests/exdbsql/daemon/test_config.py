@@ -35,7 +35,7 @@ def test_what_init_writes_is_a_configuration(tmp_path: Path) -> None:
 
 def test_init_overwrites_nothing(tmp_path: Path) -> None:
     (tmp_path / "node1.toml").write_text("mine")
-    with pytest.raises(InterfaceError, match=r"node1\.toml is already there"):
+    with pytest.raises(InterfaceError, match=r"node1\.toml already exists"):
         write_cluster(tmp_path, InitPlan())
     assert [path.name for path in tmp_path.iterdir()] == ["node1.toml"]
     assert (tmp_path / "node1.toml").read_text() == "mine"

@@ -260,7 +260,7 @@ def test_a_name_whose_process_does_not_serve_it(monkeypatch: pytest.MonkeyPatch)
     monkeypatch.setattr(shared_database, "OPENING_TIMEOUT_S", 0.05)
     lock = NameLock.take(shared_file(SharedName("orders"), "lock"))
     assert lock is not None
-    with pytest.raises(exdb.OperationalError, match=f"process {os.getpid()} has the database orders") as caught:
+    with pytest.raises(exdb.OperationalError, match=f"process {os.getpid()} owns the database orders") as caught:
         opened()
     assert caught.value.retryable
     lock.give_back()
@@ -338,7 +338,7 @@ def test_a_child_that_lives_on_keeps_no_name_of_its_parent() -> None:
 
 def test_another_schema_is_refused_and_told() -> None:
     with opened() as db:
-        with pytest.raises(exdb.InvalidParameterError, match="dictionary: the database orders") as caught:
+        with pytest.raises(exdb.InvalidParameterError, match="dictionary: the shared database orders") as caught:
             opened(schema="CREATE TABLE t (id bigint PRIMARY KEY, name text); CREATE TABLE u (id integer)")
         assert caught.value.detail is not None
         assert (
@@ -359,7 +359,7 @@ def test_another_schema_is_refused_and_told() -> None:
 
 def test_a_program_that_wants_a_durable_database_gets_none_in_memory() -> None:
     wanted = shared_database.Wanted(exdb.load_dictionary(SCHEMA), None, is_disk=True)
-    with opened(), pytest.raises(exdb.InvalidParameterError, match="is_disk: the database orders .* is in memory"):
+    with opened(), pytest.raises(exdb.InvalidParameterError, match="is_disk: the shared database orders is in memory"):
         shared_database.open_shared("orders", wanted, lambda: pytest.fail("it is there"))
 
 

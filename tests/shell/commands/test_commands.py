@@ -164,7 +164,7 @@ def test_settings(bench):
     bench.run("\\pset format csv")
     assert bench.written() == ""  # among data for programs it would be data
     assert bench.run("\\pset format xml") is Outcome.FAILED
-    assert "it takes table, vertical" in bench.complaints()
+    assert "expected table, vertical" in bench.complaints()
     assert bench.run("\\pset colour on") is Outcome.FAILED
     bench.complaints()
     bench.run("\\pset null ''")

@@ -143,7 +143,7 @@ def test_a_lost_connection_is_told_and_made_again(shell: Terminal) -> None:
     shell.expect("The open transaction was rolled back.\n")
     shell.expect("fakedb@node0?>")
     shell.type("SELECT 1;\r")
-    shell.expect("Connected again to fake:1.\n")
+    shell.expect("Reconnected to fake:1.\n")
     shell.expect("(1 row)")
     shell.expect(PROMPT)
 

@@ -38,7 +38,7 @@ def test_no_file_and_no_toml(tmp_path):
 
 
 def test_change_says_what_would_be_right():
-    with pytest.raises(ValueError, match='expanded cannot be "maybe": it takes on, off or auto'):
+    with pytest.raises(ValueError, match='expanded cannot be "maybe": expected on, off or auto'):
         change(Settings(), "expanded", "maybe")
     with pytest.raises(ValueError, match="history_size"):
         change(Settings(), "history_size", "-1")
