@@ -172,11 +172,13 @@ def test_ctrl_c_is_not_forgotten_where_the_node_is_lost_meanwhile() -> None:
 def test_ctrl_c_beside_an_answer_that_has_just_come() -> None:
     """It was lost then, and waited for in vain. Python looks for Ctrl-C where functions begin, and behind those that are written in C."""
     left, seen = 0, False
+    packages = ("exdbsql.client", "exdbsql.common", "exdbsql.dbapi", "exdbsql.protocol")
 
     def interrupt(frame: FrameType, event: str, _: object) -> None:
         nonlocal left, seen
         seen = seen or frame.f_code.co_name == "_read_reply"
-        if seen and event in ("call", "c_return") and frame.f_globals.get("__package__") == "exdbsql":
+        package = frame.f_globals.get("__package__")
+        if seen and event in ("call", "c_return") and package in packages:
             left -= 1
             if left == 0:
                 sys.setprofile(None)
