@@ -236,6 +236,3 @@ def is_empty(temporary: PrivateCatalog) -> bool:
 def names_to_drop(temporary: PrivateCatalog) -> tuple[str, ...]:
     """The tables that a commit drops."""
     return tuple(name for name, s in temporary.tables.items() if s.definition.on_commit is OnCommit.DROP)
-
-
-from exdbsql.engine.txn.catalogs import SessionCatalog  # noqa

@@ -129,6 +129,3 @@ class Checkpoints:
             file, records = rest
             file.abandon()
             records.close()
-
-
-Checkpoints.go_on = Checkpoints.advance

@@ -151,11 +151,3 @@ def take_in(dots: Dots | None, vector: Vector, floor: Vector, gone: Sequence[Key
 def read(record: bytes) -> Any:
     """A record as `Replay` takes it."""
     return unpack_tuples(record)
-
-
-def __getattr__(name: str) -> Any:
-    if name != "Replay":
-        raise AttributeError(name)
-    from exdbsql.engine.durability.replay import Replay
-
-    return Replay

@@ -572,6 +572,3 @@ def _was_synced(path: Path, place: int) -> bool:
             found = behind + length - 1
         found = rest.find(_MARK, found + 1)
     return False
-
-
-WriteAheadLog.let_go = WriteAheadLog.close_files

@@ -270,6 +270,3 @@ def _lookup(
                 return Lookup(index, None)
             return Lookup(index, itemgetter(*(positions.index(at) for at in index.positions)))
     return None
-
-
-Links = ForeignKeyGraph

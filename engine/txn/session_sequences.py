@@ -222,6 +222,3 @@ def plain_name(text: str) -> str:
     if len(name) > 1 and name[0] == name[-1] == '"':
         return name[1:-1].replace('""', '"')
     return fold(name)
-
-
-GivenValues = SessionValues

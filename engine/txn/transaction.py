@@ -548,6 +548,3 @@ class Transaction(Reads):
 
     def _ended(self) -> InterfaceError:
         return InterfaceError("this transaction has ended", sqlstate=NO_ACTIVE_SQL_TRANSACTION)
-
-
-Mark = Savepoint

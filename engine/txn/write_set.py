@@ -120,6 +120,3 @@ def write_set_of(
     """The write set of changes to replicated tables."""
     tables = [TableWrites(store.definition.id, store.shape, writes) for store, writes in changes]
     return WriteSet(snapshot_position, tuple(tables), read_set)
-
-
-WriteSet.guards = property(lambda self: self.read_set)
