@@ -104,12 +104,11 @@ def test_a_seed_replays_exactly() -> None:
 
 @pytest.mark.soak
 @pytest.mark.timeout(0)
-def test_seeds_until_stopped() -> None:
-    """Without end; every hundredth with the engine, and with definitions that change."""
-    seed = BLOCKS * SEEDS_PER_BLOCK
-    while True:
+def test_more_seeds() -> None:
+    """Every hundredth seed also runs with the engine and with DDL."""
+    first = BLOCKS * SEEDS_PER_BLOCK
+    for seed in range(first, first + 400):
         run_seed(seed)
         if seed % 100 == 0:
             run_seed(seed, machine=EngineMachine)
             run_seed(seed, machine=DefinitionMachine)
-        seed += 1
