@@ -197,7 +197,9 @@ def test_connect_without_a_target_is_a_database_of_its_own() -> None:
     ],
 )
 def test_what_is_no_folder_for_whoever_wrote_it(target: str, hint: str) -> None:
-    with pytest.raises(exdb.InterfaceError, match="does not exist") as caught:
+    with pytest.raises(
+        exdb.InterfaceError, match="is not a directory" if target == ":memory:" else "does not exist"
+    ) as caught:
         exdb.connect(target)
     assert hint in str(caught.value.hint)
 
