@@ -2,6 +2,7 @@
 
 import threading
 from collections.abc import Iterator
+from dataclasses import replace
 from operator import attrgetter
 from typing import Any
 from unittest.mock import Mock
@@ -11,6 +12,7 @@ import pytest
 from exdbsql import load_dictionary
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.mvcc import definition_compiler
 from exdbsql.engine.mvcc.atomic import last_of
 from exdbsql.engine.query.definitions import row_functions
 from exdbsql.engine.txn.commits import PreparedCommit
@@ -108,7 +110,9 @@ def test_a_default_that_is_altered_while_it_is_compiled_does_not_stay(
     )
     con.execute("INSERT INTO t VALUES (1), (2), (3), (4)")
     con.execute("INSERT INTO child VALUES (3, 3), (4, 4)")
-    monkeypatch.setattr(row_functions, "row_functions", overtaken)
+    monkeypatch.setattr(
+        definition_compiler, "_compiler", replace(definition_compiler.compiler(), row_functions=overtaken)
+    )
     con.execute("DELETE FROM t WHERE id = 3")
     con.execute("DELETE FROM t WHERE id = 4")
     assert con.execute("SELECT parent FROM child WHERE id = 4").fetchall() == [(2,)]
