@@ -1,4 +1,4 @@
-"""Dots, vectors, tombstones and R10; the worked example of the reference, with the rows that travel counted."""
+"""Dots, version vectors and tombstones (R10), and the rows that an exchange sends."""
 
 import random
 from collections.abc import Callable, Sequence
