@@ -580,7 +580,7 @@ def test_a_connection_is_for_the_loop_in_which_it_was_made(database: Database) -
     made.clear()
     gc.collect()
     assert not fibers._borrowed
-    assert database.n_sessions == 0
+    eventually(lambda: database.n_sessions == 0, "the worker thread drops the last reference to the connection")
 
     async def both() -> None:
         await make()
