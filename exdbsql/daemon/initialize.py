@@ -13,7 +13,7 @@ from exdbsql.schema.errors import InterfaceError
 SAMPLE_SCHEMA = """\
 -- The initial schema. Every node must start with the same schema. Later DDL on any node is replicated.
 
--- Replicated (the default): every commit reaches every node before it returns.
+-- Replicated (the default): a commit reaches a quorum of nodes before it returns.
 CREATE TABLE sites (
     id      integer PRIMARY KEY,
     name    text NOT NULL UNIQUE,
