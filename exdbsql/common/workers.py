@@ -6,9 +6,8 @@ fifth of the CPU time of a network request.
 
 import logging
 import threading
-from collections import deque
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from queue import Empty, SimpleQueue
 from time import monotonic
 
@@ -16,9 +15,29 @@ log = logging.getLogger("exdbsql.workers")
 
 Work = Callable[[], object]
 
+_current = threading.local()
+
+
+@contextmanager
+def blocking() -> Iterator[None]:
+    """Exempt the calling pool thread from its pool's limit while it waits for another session.
+
+    Otherwise waiters could occupy all threads, and the task that they wait for would never start. Outside a pool this
+    has no effect.
+    """
+    pool: Workers | None = getattr(_current, "pool", None)
+    if pool is None:
+        yield
+        return
+    try:
+        pool.resize(1)
+        yield
+    finally:
+        pool.resize(-1)
+
 
 class Workers:
-    """A pool that adds a thread when tasks outnumber threads. Only one thread may submit tasks.
+    """A pool that adds a thread when tasks outnumber threads.
 
     Args:
         most: the maximum number of threads. Below it, a blocked task does not delay other tasks.
@@ -29,9 +48,8 @@ class Workers:
         self._most = most
         self._name = name
         self._queue: SimpleQueue[Work | None] = SimpleQueue()
-        self._under_way = 0  # works that were handed out, as far as the one who does that has heard of their ends
-        # and the ends that it has not heard of; both sides of a deque are safe between threads
-        self._ends: deque[None] = deque()
+        self._unfinished = 0
+        self._lock = threading.Lock()
         self._threads: list[threading.Thread] = []
         self._has_ended = False
 
@@ -43,30 +61,42 @@ class Workers:
         """
         if self._has_ended:
             raise RuntimeError(f"{self._name}: the thread pool is shut down")
-        self._queue.put(work)
-        self._under_way += 1
-        while self._ends:
-            self._ends.popleft()
-            self._under_way -= 1
-        if len(self._threads) < min(self._under_way, self._most):
+        with self._lock:
+            self._unfinished += 1
+            self._queue.put(work)
+            self._grow()
+
+    def resize(self, change: int) -> None:
+        """Add to the maximum number of threads. A surplus thread ends after its next task."""
+        with self._lock:
+            self._most += change
+            self._grow()
+
+    def _grow(self) -> None:
+        if len(self._threads) < min(self._unfinished, self._most) and not self._has_ended:
             thread = threading.Thread(target=self._work, name=f"{self._name}_{len(self._threads)}", daemon=True)
             thread.start()
             self._threads.append(thread)
 
     def _work(self) -> None:
+        _current.pool = self
         while (work := self._queue.get()) is not None:
             try:
                 work()
             except BaseException:  # a cancellation that comes late, too
                 log.exception("%s: a bug", self._name)
-            finally:
-                self._ends.append(None)
             del work  # what it holds must not live until the next one comes
+            with self._lock:
+                self._unfinished -= 1
+                if len(self._threads) > self._most and not self._has_ended:
+                    self._threads.remove(threading.current_thread())
+                    return
 
     def end(self, *, wait: bool, timeout_s: float | None = None) -> None:
         """Take nothing more; the threads end behind what was handed out. `wait` for that, but no longer than `timeout_s`; or return at once and
         forget what none has begun."""
-        self._has_ended = True
+        with self._lock:
+            self._has_ended = True
         if not wait:
             with suppress(Empty):
                 while True:

@@ -22,7 +22,11 @@ from exdbsql.schema.errors import Error, InternalError, OperationalError, Protoc
 from exdbsql.schema.model.dictionary import dictionary_to_wire
 from exdbsql.schema.types import codec
 from exdbsql.schema.types.value_size import rows_fit
+from exdbsql.server.scheduler import Executor
 from exdbsql.session.session import Session
+
+Request = tuple[int, str, list[Any]]
+"""Request ID, operation and arguments."""
 
 MAX_OPEN_RESULTS: Final = 100
 MAX_PAGE_ROWS: Final = 100_000
@@ -61,17 +65,31 @@ class RequestHandler:
         self._copy_in: CopyIn | None = None
         self._copy_out: CopyOut | None = None
 
-    def is_short(self, operation: str, arguments: list[Any]) -> bool:
-        """Whether a request surely ends soon, and waits for nothing but the cluster's answer to a commit."""
+    def executor_for(self, request: Request) -> Executor:
+        """Choose the event loop for a short request, and a separate thread for a call that may wait for other nodes."""
+        _, operation, arguments = request
         match operation:
             case "execute" | "execute+":
-                return isinstance(arguments[0], str) and self.session.is_short(*arguments[:2])
+                return "loop" if self.session.is_short(arguments[0], arguments[1]) else "pool"
             case "commit":
-                return self.session.commits_soon
-        return operation in ("rollback", "autocommit", "close", "fail")
+                return "loop" if self.session.commits_soon else "pool"
+            case "rollback" | "autocommit" | "close" | "fail":
+                return "loop"
+            case "call":
+                return "thread"
+        return "pool"
 
-    def reply(self, request_id: int, operation: str, arguments: list[Any]) -> bytes:
-        """Carry out one request; never raises, an error is a reply too."""
+    def is_statement(self, request: Request) -> bool:
+        """Whether cancelling the request fails the open transaction."""
+        return request[1] != "next"
+
+    def outlives_client(self, request: Request) -> bool:
+        """Whether the request is a commit, whose outcome a lost client may ask another node for."""
+        return request[1].endswith(("commit", NAMED))
+
+    def reply(self, request: Request) -> bytes:
+        """Execute one request. An error becomes a reply."""
+        request_id, operation, arguments = request
         names = self._bound or self._names
         try:
             if operation[-1] == NAMED:
@@ -105,9 +123,9 @@ class RequestHandler:
             parameters = rows[0] if rows else None
         return self.session.is_logged(sql, parameters)
 
-    def refuse(self, request_id: int, error: Error) -> bytes:
+    def refuse(self, request: Request, error: Error) -> bytes:
         """The reply to a request that is not carried out."""
-        return self._frame(request_id, FAILED, messages.error_to_wire(error))
+        return self._frame(request[0], FAILED, messages.error_to_wire(error))
 
     def _frame(self, request_id: int, status: int, payload: Any) -> bytes:
         message = [request_id, status, payload, self._state(), self.session.take_notices()]

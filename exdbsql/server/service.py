@@ -1,6 +1,6 @@
 """The SQL service: one event loop for all clients, and a bounded thread pool for statements.
 
-1. Short requests (:meth:`RequestHandler.is_short`) run in the loop, because a thread switch would cost more than the
+1. Short requests (:meth:`Handler.executor_for`) run in the loop, because a thread switch would cost more than the
    work. They run as fibers (:mod:`exdbsql.cluster.threads.fibers`), so a waiting commit does not block the loop. Other
    requests run in the pool, which never uses a socket.
 2. An idle client costs a socket and a few objects (:mod:`exdbsql.server.client_connection`).
@@ -29,6 +29,7 @@ from exdbsql.protocol import messages
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.server.client_connection import ClientConnection
+from exdbsql.server.scheduler import ScheduledConnection
 
 CLOSING_TIMEOUT_S: Final = 5.0
 LAST_STATEMENTS_S: Final = 1.0
@@ -64,7 +65,7 @@ class SqlService:
         self.server_files = server_files
         self.statements = Workers(workers, "exdbsql-statement")
         self.calls = Workers(max_connections, "exdbsql-call")
-        self.links: set[ClientConnection] = set()
+        self.links: set[ScheduledConnection[Any]] = set()
         self.is_stopping = False
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._run, name="exdbsql-service", daemon=True)

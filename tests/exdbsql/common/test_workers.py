@@ -9,7 +9,7 @@ from queue import Empty, SimpleQueue
 import pytest
 
 from exdbsql.common.cancellation import StatementCancelled
-from exdbsql.common.workers import Work, Workers
+from exdbsql.common.workers import Work, Workers, blocking
 from waiting import eventually
 
 PATIENT_S = 60.0
@@ -159,3 +159,18 @@ def test_what_was_not_begun_can_be_forgotten() -> None:
     go_on.set()
     workers.end(wait=True)
     assert not late.is_set()
+
+
+def test_blocked_tasks_do_not_starve_the_task_that_releases_them():
+    workers = Workers(1, "blocked")
+    released, outcomes = threading.Event(), []
+
+    def wait():
+        with blocking():
+            outcomes.append(released.wait(PATIENT_S))
+
+    for task in (wait, wait, wait, released.set):
+        workers.submit(task)
+    eventually(lambda: outcomes == [True] * 3)
+    eventually(lambda: sum(thread.name.startswith("blocked_") for thread in threading.enumerate()) == 1)
+    workers.end(wait=True)

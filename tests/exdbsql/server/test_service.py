@@ -17,7 +17,7 @@ from exdbsql.protocol import messages as protocol
 from exdbsql.protocol.messages import LENGTH
 from exdbsql.schema import errors
 from exdbsql.schema.errors import InterfaceError, OperationalError, ProtocolError
-from exdbsql.server import client_connection
+from exdbsql.server import scheduler
 from exdbsql.server.service import SqlService
 
 
@@ -142,7 +142,7 @@ def test_a_client_that_vanishes_has_its_statement_stopped_and_its_transaction_ro
 
 def test_a_client_that_cancels_many_of_its_requests_is_read_from_again(service: SqlService) -> None:
     with raw(service) as (client, receive):
-        count = client_connection.QUEUE_LIMIT + 1
+        count = scheduler.QUEUE_LIMIT + 1
         requests = [[i, "execute", "SELECT 1", None, 10] for i in range(1, count + 1)]
         cancels = [[count + i, "cancel", i] for i in range(2, count + 1)]
         client.sendall(
@@ -304,7 +304,7 @@ def test_what_is_sent_while_the_service_ends_is_surely_not_carried_out(
     database: Database, monkeypatch: pytest.MonkeyPatch, work: str
 ) -> None:
     """It would be, perhaps, as far as the client can tell, if the connection just closed."""
-    monkeypatch.setattr(client_connection, "GOODBYE_S", 20.0)
+    monkeypatch.setattr(scheduler, "GOODBYE_S", 20.0)
     service = SqlService(database, Address("127.0.0.1", 0))
     service.start()
     con = remote(service)

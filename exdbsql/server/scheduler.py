@@ -1,0 +1,270 @@
+"""Schedules and cancels the requests of one connection, independently of the wire protocol.
+
+1. Requests run in order, one at a time. Reading pauses if the client sends too fast, and requests pause if it does not
+   read. Other clients are unaffected.
+2. Losing the connection cancels its statement and rolls back its transaction.
+3. Shutdown cancels the running request and rejects further requests for `GOODBYE_S`. Closing immediately would leave
+   the outcome of a commit in transit unknown to the client.
+
+A protocol subclasses :class:`ScheduledConnection`. After its handshake it sets `_handler`, and it passes each decoded
+request to `submit`. Requests are opaque to the scheduler, and replies are bytes.
+"""
+
+import asyncio
+from abc import ABC, abstractmethod
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+from typing import TYPE_CHECKING, Final, Generic, Literal, Protocol, TypeVar
+
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import Error, OperationalError
+from exdbsql.session.session import Session
+
+if TYPE_CHECKING:
+    from exdbsql.server.service import SqlService
+
+Request = TypeVar("Request")
+Request_contra = TypeVar("Request_contra", contravariant=True)
+
+Executor = Literal["loop", "pool", "thread"]
+"""Where a request runs: in a fiber of the event loop, in the bounded pool, or in a thread outside that bound."""
+
+QUEUE_LIMIT: Final = 64
+GOODBYE_S: Final = 0.1
+CANCEL_AGAIN_S: Final = 0.05
+SHARE: Final = 16
+"""The number of pipelined requests that one client may start before the loop serves the others."""
+
+
+class Handler(Protocol[Request_contra]):
+    """Executes the requests of one protocol in a session, without I/O.
+
+    Attributes:
+        ending: the error that replaces 57014 during shutdown. The scheduler sets it.
+    """
+
+    session: Session
+    ending: Error | None
+
+    def executor_for(self, request: Request_contra) -> Executor:
+        """Choose where the request runs. This is called in the event loop and must not block."""
+
+    def reply(self, request: Request_contra) -> bytes:
+        """Execute the request and return its reply."""
+
+    def refuse(self, request: Request_contra, error: Error) -> bytes:
+        """Return the reply to a request that is not executed."""
+
+    def is_statement(self, request: Request_contra) -> bool:
+        """Whether cancelling the request fails the open transaction."""
+
+    def outlives_client(self, request: Request_contra) -> bool:
+        """Whether a dispatched request runs even if the client is lost, which may then ask for its outcome."""
+
+    def close(self) -> None:
+        """Roll back and close the session."""
+
+
+class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
+    """A client connection of any protocol. Methods run in the event loop's thread unless they state otherwise."""
+
+    def __init__(self, service: "SqlService") -> None:
+        self._service = service
+        self._transport: asyncio.Transport | None = None
+        self._handler: Handler[Request] | None = None
+        self._queue: deque[Request] = deque()
+        self._running: Request | None = None
+        self._is_running = self._is_starting = self._is_cancelled = self._is_closing = False
+        self._may_write = self._may_read = True
+        self._share = SHARE
+        self._farewell: Error | None = None
+        self._cancel_again: asyncio.TimerHandle | None = None
+
+    @abstractmethod
+    def _refuse(self, error: Error) -> None:
+        """Report a fatal error and close the connection."""
+
+    def _write(self, data: bytes) -> None:
+        assert self._transport is not None
+        if not self._transport.is_closing():
+            self._transport.write(data)
+
+    # --- scheduling --------------------------------------------------------------------------------------------------
+
+    def submit(self, request: Request) -> None:
+        """Run a request after the earlier ones, and send its reply."""
+        self._queue.append(request)
+        if len(self._queue) >= QUEUE_LIMIT and self._transport is not None:
+            self._may_read = False
+            self._transport.pause_reading()
+        self._run_next()
+
+    def pause_writing(self) -> None:
+        """Start no requests while the client does not read."""
+        self._may_write = False
+
+    def resume_writing(self) -> None:
+        """Continue after `pause_writing`."""
+        self._may_write = True
+        self._run_next()
+
+    def _run_next(self) -> None:
+        """Start queued requests until one does not finish immediately."""
+        if self._is_starting:
+            return
+        if self._farewell is not None and not self._is_running:
+            self._refuse_queue(self._farewell)
+        self._is_starting = True
+        try:
+            while self._queue and self._share and not self._is_running and self._may_write and not self._is_closing:
+                self._share -= 1
+                if not self._share:
+                    asyncio.get_running_loop().call_soon(self._renew_share)
+                self._start(self._queue.popleft())
+        finally:
+            self._is_starting = False
+        if not self._may_read and len(self._queue) <= QUEUE_LIMIT // 2 and self._transport is not None:
+            self._may_read = True
+            self._transport.resume_reading()
+
+    def _renew_share(self) -> None:
+        self._share = SHARE
+        self._run_next()
+
+    def _start(self, request: Request) -> None:
+        assert self._handler is not None
+        service = self._service
+        executor = self._handler.executor_for(request)
+        self._running, self._is_running, self._is_cancelled = request, True, False
+        if executor == "loop" and service.fibers is not None:
+            service.fibers.begin(partial(self._execute, request), self._finished)
+        else:
+            service.run_later(partial(self._execute_in_thread, request), may_wait=executor == "thread")
+
+    def _execute_in_thread(self, request: Request) -> None:
+        try:
+            reply = self._execute(request)
+        except Exception as error:  # noqa: BLE001 - the event loop logs it
+            self._service.in_loop(self._finished, None, error)
+        else:
+            self._service.in_loop(self._finished, reply, None)
+
+    def _execute(self, request: Request) -> bytes:
+        """Return the reply. Runs in a fiber or a pool thread."""
+        handler = self._handler
+        assert handler is not None
+        try:
+            if self._is_cancelled or (self._is_closing and not handler.outlives_client(request)):
+                if handler.is_statement(request):
+                    handler.session.block.fail()
+                raise _cancelled()
+            return handler.reply(request)
+        except Error as error:  # also a reply that is too long
+            return handler.refuse(request, error)
+
+    def _finished(self, reply: bytes | None, error: BaseException | None) -> None:
+        """Send the reply. An error is an internal one, and drops the connection."""
+        self._running, self._is_running = None, False
+        if self._cancel_again is not None:
+            self._stop_cancelling()
+        transport = self._transport
+        assert transport is not None
+        if transport.is_closing():
+            self._end_session()
+        elif reply is None:
+            transport.abort()
+        else:
+            transport.write(reply)
+            if self._farewell is not None:
+                self._say_goodbye(self._farewell)
+            elif self._queue or not self._may_read:
+                self._run_next()
+        if error is not None:
+            raise error
+
+    # --- cancellation ------------------------------------------------------------------------------------------------
+
+    def cancel(self, matches: Callable[[Request], bool]) -> None:
+        """Fail the first matching request with 57014, whether it is running or queued."""
+        assert self._handler is not None
+        if self._running is not None and matches(self._running):
+            self._is_cancelled = True
+            self._cancel_running()
+            return
+        for position, request in enumerate(self._queue):
+            if matches(request):
+                del self._queue[position]
+                self._write(self._handler.refuse(request, _cancelled()))
+                return
+
+    def _cancel_running(self) -> None:
+        """Cancel repeatedly until the request ends, because a statement is not cancellable in all of its phases."""
+        assert self._handler is not None
+        self._stop_cancelling()
+        if self._is_running and self in self._service.links:
+            self._cancel_again = asyncio.get_running_loop().call_later(CANCEL_AGAIN_S, self._cancel_running)
+        self._handler.session.cancel()
+
+    def _stop_cancelling(self) -> None:
+        if self._cancel_again is not None:
+            self._cancel_again.cancel()
+            self._cancel_again = None
+
+    # --- closing -----------------------------------------------------------------------------------------------------
+
+    def connection_lost(self, error: Exception | None) -> None:
+        """Cancel the running request, and close the session after it."""
+        self._is_closing = True
+        self._queue.clear()
+        if self._handler is None:
+            self._service.links.discard(self)
+            return
+        self._cancel_running()
+        if not self._is_running:
+            self._end_session()
+
+    def _end_session(self) -> None:
+        self._is_running = True
+        self._service.run_later(self._close_session, may_wait=False)
+
+    def _close_session(self) -> None:
+        """Runs in a pool thread."""
+        try:
+            self.let_go()
+        finally:
+            self._service.in_loop(self._service.links.discard, self)
+
+    def end(self, error: Error) -> None:
+        """Begin the shutdown (rule 3)."""
+        if self._handler is None:
+            self._refuse(error)
+            return
+        self._farewell = self._handler.ending = error
+        self._cancel_running()
+        if not self._is_running:
+            self._say_goodbye(error)
+
+    def _say_goodbye(self, error: Error) -> None:
+        assert self._transport is not None
+        self._refuse_queue(error)
+        asyncio.get_running_loop().call_later(GOODBYE_S, self._transport.close)
+
+    def _refuse_queue(self, error: Error) -> None:
+        assert self._handler is not None
+        while self._queue:
+            self._write(self._handler.refuse(self._queue.popleft(), error))
+
+    def cut_off(self) -> None:
+        """Drop the connection after the shutdown timeout, for example while a commit has no outcome."""
+        if self._transport is not None:
+            self._transport.abort()
+
+    def let_go(self) -> None:
+        """Close the session. This needs neither the event loop nor the pool."""
+        if self._handler is not None:
+            self._handler.close()
+
+
+def _cancelled() -> Error:
+    return OperationalError("the statement was cancelled before it began", sqlstate=states.QUERY_CANCELED)
