@@ -102,6 +102,7 @@ soak: $(INSTALLED)
 
 bench: $(INSTALLED)
 	@$(PIP_INSTALL) --editable '.[bench]' || echo "continuing without the drivers of other databases"
+	$(BIN)/python benchmarks/application.py --write
 	$(BIN)/python benchmarks/embedded.py --others
 
 bench-cluster: $(COMPILED)/.built

@@ -4,7 +4,7 @@
     python benchmarks/embedded.py --rows 100000 --no-write --only select
 
 Each line is measured in alternating rounds, so that what else the machine does hits both alike; the figure is processor time
-of the thread in each side's best round (nothing here waits), and the ratio says how many times faster exdbsql is (below 1: slower). Python's collector is as a
+of the thread in each side's median round (nothing here waits), and the ratio says how many times faster exdbsql is (below 1: slower). Python's collector is as a
 program finds it: on, with its usual thresholds.
 """
 
@@ -17,6 +17,7 @@ import time
 from contextlib import nullcontext
 from datetime import date
 from pathlib import Path
+from statistics import median
 from typing import Any
 
 import others
@@ -30,19 +31,19 @@ RESULTS = Path(__file__).parent / "RESULTS.md"
 
 
 def measure(line: work.Work, ours: Any, theirs: Any) -> tuple[float, float]:
-    """Best seconds per repeat of each side."""
-    best = [float("inf"), float("inf")]
+    """Median seconds per repeat of each side."""
+    times: tuple[list[float], list[float]] = ([], [])
     for _ in range(line.rounds):
         for side, connection in enumerate((ours, theirs)):
             run = line.run(connection, line.repeats)
             gc.collect()
             began = time.thread_time()
             run()
-            best[side] = min(best[side], (time.thread_time() - began) / line.repeats)
+            times[side].append((time.thread_time() - began) / line.repeats)
     if line.is_bulk:
         work.drop_bulk(ours)
         work.drop_bulk(theirs)
-    return best[0], best[1]
+    return median(times[0]), median(times[1])
 
 
 def shown(seconds: float) -> str:
@@ -80,7 +81,7 @@ def head(rows: int, beside: list[others.Other]) -> list[str]:
         f"Written by `make bench` on {date.today().isoformat()}: Python {platform.python_version()}, SQLite "
         f"{sqlite3.sqlite_version}, {platform.system()} {platform.machine()}, {processor()}. A ratio above 1 means that "
         "exdbsql is faster; both sides are measured in one run, in alternating rounds, and the processor time of each side's "
-        "best round counts."
+        "median round counts."
     )
     if beside:
         written += (

@@ -11,6 +11,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from statistics import median
 from typing import Any, Protocol
 
 import work
@@ -163,13 +164,13 @@ def _fill(other: Other, rows: int) -> None:
 
 
 def elapsed(line: work.Work, other: Other) -> float | None:
-    """Best seconds per repeat; None for work that a driver is not made for."""
+    """Median seconds per repeat; None for work that a driver is not made for."""
     if line.is_bulk:
         return None
-    best = float("inf")
+    times = []
     for _ in range(min(line.rounds, ROUNDS)):
         run = line.run(other, line.repeats)
         began = time.perf_counter()
         run()
-        best = min(best, (time.perf_counter() - began) / line.repeats)
-    return best
+        times.append((time.perf_counter() - began) / line.repeats)
+    return median(times)

@@ -7,6 +7,7 @@ import multiprocessing
 import time
 from collections.abc import Callable
 from pathlib import Path
+from statistics import median
 from typing import Any
 
 import work
@@ -61,14 +62,14 @@ def memory_table() -> list[str]:
 
 
 def timed(connection: Any, run: work.Timed, repeats: int) -> float:
-    """Best seconds per repeat of three rounds."""
-    best = float("inf")
+    """Median seconds per repeat of three rounds."""
+    times = []
     for _ in range(3):
         once = run(connection, repeats)
         began = time.thread_time()
         once()
-        best = min(best, (time.thread_time() - began) / repeats)
-    return best
+        times.append((time.thread_time() - began) / repeats)
+    return median(times)
 
 
 def growth_at(rows: int) -> list[tuple[str, float]]:
