@@ -29,24 +29,24 @@ class Overlay:
             behind the others, and nothing else has changed.
     """
 
-    __slots__ = ("_own", "_sorted", "rewritten", "store", "writes")
+    __slots__ = ("_sorted", "indexed", "rewritten", "store", "writes")
 
     def __init__(self, store: TableStore) -> None:
         self.store = store
         self.writes: dict[Key, Row | None] = {}
         self.rewritten = 0
-        self._own: dict[Index, Buckets] = {}
+        self.indexed: dict[Index, Buckets] = {}
         self._sorted: dict[Index, list[Any]] = {}
 
     def put(self, key: Key, row: Row | None) -> None:
         """Write one key."""
-        if self._own:
+        if self.indexed:
             self._move(key, self.writes.get(key), row)
         self.writes[key] = row
 
     def put_many(self, rows: dict[Key, Row]) -> None:
         """Write keys that are not in the buffer; the dictionary is the buffer's from now on."""
-        if self._own:
+        if self.indexed:
             for key, row in rows.items():
                 self._move(key, None, row)
         if self.writes:
@@ -65,12 +65,12 @@ class Overlay:
 
     def forget_own_indexes(self) -> None:
         """Drop the own indexes; the next read that wants one makes it again."""
-        self._own.clear()
+        self.indexed.clear()
         self._sorted.clear()
 
     def _move(self, key: Key, before: Row | None, after: Row | None) -> None:
         self._sorted.clear()
-        for index, buckets in self._own.items():
+        for index, buckets in self.indexed.items():
             if before is not None:
                 remove_from_bucket(buckets, index.value_of(before), key)
             if after is not None:
@@ -78,13 +78,13 @@ class Overlay:
 
     def own_index(self, index: Index) -> Buckets:
         """Own rows by their value in `index`."""
-        buckets = self._own.get(index)
+        buckets = self.indexed.get(index)
         if buckets is None:
             buckets = {}
             for key, row in self.writes.items():
                 if row is not None:
                     add_to_bucket(buckets, index.value_of(row), key)
-            self._own[index] = buckets
+            self.indexed[index] = buckets
         return buckets
 
     def own_keys(self, index: Index, value: Any) -> list[Key]:
