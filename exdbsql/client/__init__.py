@@ -1,5 +1,5 @@
 """The network client.
 
-This package may import `schema`, `engine` and `cluster`. Within `exdbsql`, it may import `common`, `replication`,
-`commands`, `session`, `protocol`.
+This package may import `schema`, `engine` and `cluster`. Within `exdbsql`, it may import `auth`, `common`,
+`replication`, `commands`, `session`, `protocol`.
 """

@@ -1,22 +1,20 @@
 """Connects to the first available host of an ``exdb://`` target.
 
 Each host is tried once, in order, and has `connect_timeout` to complete the handshake. The error lists every failure.
+A refused login does not end the search, because that node may not have the newest roles yet.
 """
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from importlib.metadata import version
-from typing import Any, Final
+from typing import Any
 
+from exdbsql.client.login import log_in
 from exdbsql.client.options import ClientOptions
 from exdbsql.common.address import Address, SharedName, Target
 from exdbsql.common.shared_socket import OPEN_AGAIN
-from exdbsql.protocol import messages
 from exdbsql.protocol.wire_socket import WireSocket, no_answer, open_socket
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError, ProtocolError
-
-CLIENT: Final = f"exdbsql-python {version('exdbsql')}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +42,7 @@ class Hosts:
         """Connect to the first host that answers.
 
         Raises:
-            OperationalError: nobody does (08001), or the only one refuses.
+            OperationalError: nobody does (08001), the login fails (28000, 28P01), or the only host refuses.
         """
         return self._first_of(self.target.addresses)
 
@@ -63,6 +61,9 @@ class Hosts:
                 refusals.append(error)
         if len(refusals) == 1:
             raise refusals[0]
+        for refusal in refusals:
+            if refusal.sqlstate in (states.INVALID_AUTHORIZATION, states.INVALID_PASSWORD):
+                raise refusal
         raise OperationalError(
             "; ".join(error.message for error in refusals),
             sqlstate=states.CANNOT_CONNECT,
@@ -74,9 +75,7 @@ class Hosts:
         connected = open_socket(address, self.options.connect_timeout)
         wire = WireSocket(connected, OPEN_AGAIN) if isinstance(address, SharedName) else WireSocket(connected)
         try:
-            wire.send(messages.hello(CLIENT, self.target.database, self.target.user))
-            welcome = messages.check_welcome(wire.receive())
-            wire.forget()
+            welcome = log_in(wire, address, self.target, self.options)
         except ProtocolError as error:
             wire.close()
             raise OperationalError(f"{address}: {error.message}", sqlstate=states.CANNOT_CONNECT) from error

@@ -1,16 +1,20 @@
-"""Parses the options after "?" in an ``exdb://`` target. All values are seconds.
+"""Parses the options after "?" in an ``exdb://`` target. Times are seconds.
 
 - `connect_timeout` (5): the time for each host's handshake, and for a node to respond after a waiting task is
   cancelled.
 - `heartbeat` (5): the period of silence after which the client sends a ping. With 0 it waits indefinitely.
 - `heartbeat_timeout` (30): the period of silence after which the connection is lost (08006, 08007).
+- `sslmode` and `sslrootcert`: as in libpq. The default mode is verify-full with `sslrootcert`, and prefer without it.
 
 A node answers pings while statements run, except during a C call that holds the GIL. `heartbeat_timeout` should exceed
 the longest such call.
 """
 
-from dataclasses import dataclass, replace
+import os
+from dataclasses import dataclass
+from typing import Any
 
+from exdbsql.auth.tls import SSL_MODES, SYSTEM_ROOTS
 from exdbsql.common.address import Target
 from exdbsql.schema.errors import InterfaceError
 
@@ -19,11 +23,18 @@ LONGEST_S = 86400.0
 
 @dataclass(frozen=True, slots=True)
 class ClientOptions:
-    """The client's timeouts, in seconds."""
+    """The client's timeouts, in seconds, and its TLS settings."""
 
     connect_timeout: float = 5.0
     heartbeat: float = 5.0
     heartbeat_timeout: float = 30.0
+    sslmode: str = "prefer"
+    sslrootcert: str | None = None
+
+    @property
+    def requires_tls(self) -> bool:
+        """Whether a node without TLS is rejected."""
+        return self.sslmode in ("require", "verify-ca", "verify-full")
 
 
 def read_options(target: Target) -> ClientOptions:
@@ -32,20 +43,41 @@ def read_options(target: Target) -> ClientOptions:
     Raises:
         InterfaceError: an option that there is not, or a value that it does not take.
     """
-    options = ClientOptions()
+    values: dict[str, Any] = {}
     for name, text in target.options:
         if name not in ClientOptions.__slots__:
             known = ", ".join(ClientOptions.__slots__)
-            raise InterfaceError(
-                f"unknown option {name!r} in {target}", hint=f"valid options are {known}, all in seconds"
-            )
-        options = replace(options, **{name: _seconds(name, text)})
+            raise InterfaceError(f"unknown option {name!r} in {target}", hint=f"valid options are {known}")
+        values[name] = text if name.startswith("ssl") else _seconds(name, text)
+    if "sslrootcert" in values:
+        values.setdefault("sslmode", "verify-full")
+        values["sslrootcert"] = _root_certificate(values["sslrootcert"])
+    options = ClientOptions(**values)
+    _check_sslmode(options)
     if 2 * options.heartbeat > options.heartbeat_timeout:
         raise InterfaceError(
             f"heartbeat is {options.heartbeat:g} s, but heartbeat_timeout is only {options.heartbeat_timeout:g} s",
             hint="heartbeat_timeout must be at least twice as long as heartbeat",
         )
     return options
+
+
+def _root_certificate(text: str) -> str:
+    """The path is made absolute, because a failover may read the file after a change of directory."""
+    if not text or "\0" in text:
+        raise InterfaceError(f"sslrootcert: expected a file name, got {text!r}")
+    return text if text == SYSTEM_ROOTS else os.path.abspath(os.path.expanduser(text))
+
+
+def _check_sslmode(options: ClientOptions) -> None:
+    mode, roots = options.sslmode, options.sslrootcert
+    if mode not in SSL_MODES:
+        raise InterfaceError(f"invalid sslmode {mode!r}", hint=f"valid modes are {', '.join(SSL_MODES)}")
+    if (mode == "verify-ca" and roots is None) or (mode != "verify-full" and roots == SYSTEM_ROOTS):
+        raise InterfaceError(
+            f"sslmode={mode} cannot use the system's root certificates",
+            hint="set sslrootcert to the CA's certificate file, or use sslmode=verify-full",
+        )
 
 
 def _seconds(name: str, text: str) -> float:

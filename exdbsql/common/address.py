@@ -6,7 +6,7 @@ here.
 """
 
 from dataclasses import dataclass
-from urllib.parse import parse_qsl, quote, unquote, urlsplit
+from urllib.parse import SplitResult, parse_qsl, quote, unquote, urlsplit
 
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import InterfaceError
@@ -53,8 +53,10 @@ def parse_address(text: str, *, default_port: int | None = None, lowest_port: in
     Raises:
         InterfaceError: not an address; says what is wrong with it.
     """
+    if "@" in text:
+        raise _bad(f"...@{text.rpartition('@')[2]}", f"a user name needs a URL, such as {SCHEME}://user@host/")
     host, port_text = _split(text)
-    if not host or any(c.isspace() or c in "/@,?#" for c in host):
+    if not host or any(c.isspace() or c in "/,?#" for c in host):
         raise _bad(text, "the host is missing" if not host else f"{host!r} is not a valid host name")
     if port_text is None:
         if default_port is None:
@@ -122,13 +124,30 @@ def parse_target(text: str) -> Target:
     Raises:
         InterfaceError: another scheme, or a bad address in it.
     """
-    parts = urlsplit(text)
-    if parts.scheme != SCHEME:
+    try:
+        parts = urlsplit(text)
+    except ValueError:  # its message may quote the password
+        parts = None
+    if parts is not None and parts.scheme != SCHEME:
         raise InterfaceError(
             f"unknown scheme {parts.scheme!r} in {_without_password(text)!r}",
             sqlstate=states.INVALID_PARAMETER_VALUE,
             hint="a target over the network looks like exdb://127.0.0.1:5500/",
         )
+    if parts is not None:
+        try:
+            return _target_of(parts)
+        except InterfaceError:
+            if text.count("@") == parts.netloc.count("@"):  # otherwise, part of the password was taken for a host
+                raise
+    raise InterfaceError(
+        f"invalid URL {_without_password(text)!r}",
+        sqlstate=states.INVALID_PARAMETER_VALUE,
+        hint="percent-encode the characters / ? # [ ] @ % in a user name or password",
+    )
+
+
+def _target_of(parts: SplitResult) -> Target:
     login, _, hosts = parts.netloc.rpartition("@")
     user, _, password = login.partition(":")
     database = unquote(parts.path.lstrip("/")) or None
@@ -149,4 +168,4 @@ def parse_target(text: str) -> Target:
 def _without_password(text: str) -> str:
     scheme, _, rest = text.partition("://")
     login, at, hosts = rest.rpartition("@")
-    return f"{scheme}://{login.partition(':')[0]}{at}{hosts}"
+    return f"{scheme}://{login.partition(':')[0]}{at}{hosts.partition('?')[0]}"

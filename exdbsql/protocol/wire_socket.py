@@ -5,6 +5,8 @@ Calls block, as PEP 249 requires. One thread may send a cancel while another wai
 The socket of a paused or unreachable node stays open. A waiting client therefore sends pings and closes the connection
 after a period of silence. Any received byte resets the timer, so long statements and replies are not interrupted. Only
 time spent waiting counts: a client that was itself paused restarts the timer.
+
+TLS does not use ``ssl.SSLSocket``, because OpenSSL does not allow one thread to write while another waits in a read.
 """
 
 import contextlib
@@ -14,6 +16,7 @@ from collections import deque
 from time import monotonic
 from typing import Any, Final
 
+from exdbsql.auth.tls import TlsStream
 from exdbsql.common.address import Address, SharedName
 from exdbsql.common.shared_socket import connect_as
 from exdbsql.protocol import messages
@@ -81,7 +84,9 @@ class WireSocket:
     def __init__(self, connected: socket.socket, advice: str = "connect again, and run the transaction again") -> None:
         self._socket = connected
         self._advice = advice
-        self._reader = FrameReader(messages.DEFAULT_FRAME_LIMIT)
+        self._reader = FrameReader()
+        self._tls: TlsStream | None = None
+        self._tls_lock = new_lock()
         self._received: deque[list[Any]] = deque()
         self._sending = new_lock()
         self._leaving: tuple[int, memoryview, list[int]] | None = None
@@ -90,6 +95,63 @@ class WireSocket:
         self._heard_at = self._urged_at = 0.0
         self._given_up = ""
         self.limit = messages.HANDSHAKE_LIMIT
+
+    @property
+    def is_encrypted(self) -> bool:
+        """Whether the connection uses TLS."""
+        return self._tls is not None
+
+    def start_tls(self, tls: TlsStream) -> None:
+        """Run the TLS handshake. Unread plaintext is dropped, because anybody could have sent it.
+
+        Raises:
+            OSError: the handshake fails.
+        """
+        self._reader = FrameReader()
+        self._received.clear()
+        while True:
+            try:
+                tls.decrypt()
+            finally:
+                if tls.outgoing.pending:
+                    self._socket.sendall(tls.outgoing.read())
+            if tls.is_established:
+                self._tls = tls
+                return
+            if not tls.incoming.write(self._socket.recv(CHUNK)):
+                raise ConnectionError("the node closed the connection")
+
+    def _encrypt(self, frames: bytes) -> memoryview:
+        """Return the bytes to send. The caller holds `_sending`, because records must be sent in order."""
+        if self._tls is None:
+            return memoryview(frames)
+        with self._tls_lock:
+            try:
+                return memoryview(self._tls.encrypt(frames))
+            except OSError as error:
+                raise self._lost(error) from error
+            except BaseException:
+                self._abandon_tls()
+                raise
+
+    def _decrypt(self, tls: TlsStream) -> int:
+        """Receive once, buffer the plaintext, and return the number of bytes received."""
+        # Receiving and storing are one step of the interpreter, so Ctrl-C cannot lose data.
+        count = tls.incoming.pending or sum(map(tls.incoming.write, map(self._socket.recv, (CHUNK,))))
+        with self._tls_lock:
+            try:
+                has_plaintext = self._reader.fill(lambda size: tls.decrypt(), count)
+            except OSError:
+                raise
+            except BaseException:
+                self._abandon_tls()
+                raise
+        return 0 if tls.is_closed and not has_plaintext else count
+
+    def _abandon_tls(self) -> None:
+        """Close the connection: an interrupted cipher operation may have lost a record."""
+        self._given_up = "a TLS operation was interrupted"
+        self.close()
 
     def set_limit(self, limit: int) -> None:
         """Set the maximum message size after the handshake."""
@@ -109,7 +171,10 @@ class WireSocket:
             OperationalError: it has (08006).
         """
         try:
-            if _is_ready(self._socket) and not self._socket.recv(1, socket.MSG_PEEK):
+            if self._given_up or (
+                _is_ready(self._socket)
+                and not (self._socket.recv(1, socket.MSG_PEEK) if self._tls is None else self._decrypt(self._tls))
+            ):
                 raise self._lost(None)
         except OSError as error:
             raise self._lost(error) from error
@@ -120,9 +185,10 @@ class WireSocket:
         Raises:
             OperationalError: the connection is lost (08006), or the message is longer than the server takes (54000).
         """
-        data = memoryview(messages.encode(message, self.limit))
+        frame = messages.encode(message, self.limit)
         with self._sending:
-            sent: list[int] = []
+            data = self._encrypt(frame)
+            sent = [] if self._tls is None else [0]  # an encrypted request counts as begun: no record may be skipped
             if isinstance(message[0], int):  # a request: others go while it is under way
                 self._leaving = message[0], data, sent
             self._send(data, sent)
@@ -173,7 +239,7 @@ class WireSocket:
         if self._sending.acquire(timeout=_BRIEFLY_S):
             try:
                 if _is_ready(self._socket, to_write=True):
-                    self._send(memoryview(messages.encode(message, self.limit) + _PING), [])
+                    self._send(self._encrypt(messages.encode(message, self.limit) + _PING), [])
             except (OSError, ValueError, OperationalError):  # it is lost, or closed
                 pass
             finally:
@@ -197,6 +263,11 @@ class WireSocket:
                 received.popleft()
             self._recv()
 
+    def take(self) -> list[Any]:
+        """Wait for the next message of the connection phase, and remove it. Errors are those of `receive`."""
+        self.receive()
+        return self._received.popleft()
+
     def forget(self) -> None:
         """Release the message that `receive` kept."""
         self._received.clear()
@@ -206,7 +277,7 @@ class WireSocket:
         waited_s = 0.0
         while True:
             try:
-                count = self._reader.fill(self._socket.recv, CHUNK)
+                count = self._reader.fill(self._socket.recv, CHUNK) if self._tls is None else self._decrypt(self._tls)
             except TimeoutError as error:
                 waited_s += self._interval_s
                 if waited_s >= self._limit_s:

@@ -1,0 +1,85 @@
+"""The client's side of the connection phase: TLS, hello and password (:mod:`exdbsql.protocol.login_messages`)."""
+
+import os
+import ssl
+from importlib.metadata import version
+from typing import Any, Final
+
+from exdbsql.auth.scram import ClientExchange
+from exdbsql.auth.tls import TlsStream, client_context, reason_of
+from exdbsql.client.options import ClientOptions
+from exdbsql.common.address import Address, SharedName, Target
+from exdbsql.protocol import login_messages, messages
+from exdbsql.protocol.wire_socket import WireSocket
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import OperationalError
+
+CLIENT: Final = f"exdbsql-python {version('exdbsql')}"
+PASSWORD_VARIABLE: Final = "EXDB_PASSWORD"
+
+
+class PasswordRequiredError(OperationalError):
+    """The node asks for a password, and the client has none."""
+
+
+def log_in(wire: WireSocket, address: Address | SharedName, target: Target, options: ClientOptions) -> dict[str, Any]:
+    """Log in on a new connection, and return the fields of the welcome.
+
+    Raises:
+        OperationalError: the node refuses, TLS fails (08001), or the connection is lost (08006).
+        ProtocolError: the node's reply is invalid.
+        InterfaceError: `sslrootcert` cannot be loaded.
+    """
+    password = target.password or (os.environ.get(PASSWORD_VARIABLE) if isinstance(address, Address) else None)
+
+    def hello(*, tls: bool) -> list[Any]:
+        if tls and options.requires_tls:
+            return login_messages.hello(CLIENT, None, None, tls=True, has_password=False)
+        return login_messages.hello(CLIENT, target.database, target.user, tls=tls, has_password=bool(password))
+
+    if isinstance(address, SharedName) or options.sslmode == "disable":
+        reply = _ask(wire, hello(tls=False))
+    elif (reply := _ask(wire, hello(tls=True))) == login_messages.START_TLS:
+        _start_tls(wire, address, options)
+        reply = _ask(wire, hello(tls=False))
+    elif options.requires_tls:
+        raise OperationalError(
+            f"the node at {address} does not offer TLS, but sslmode is {options.sslmode}",
+            sqlstate=states.CANNOT_CONNECT,
+            hint="Set ssl_cert_file and ssl_key_file under [sql] in the node's configuration.",
+        )
+    if reply == login_messages.AUTHENTICATE:
+        if not password:
+            raise PasswordRequiredError(
+                f"the node at {address} requires a password",
+                sqlstate=states.INVALID_PASSWORD,
+                hint=f"Connect to exdb://user:password@{address}/, or set {PASSWORD_VARIABLE}.",
+            )
+        scram = ClientExchange(password)
+        challenge = login_messages.check_sasl(_ask(wire, login_messages.sasl(scram.first())))
+        scram.verify(login_messages.check_sasl(_ask(wire, login_messages.sasl(scram.prove(challenge)))))
+        reply = wire.take()
+    return messages.check_welcome(reply)
+
+
+def _ask(wire: WireSocket, message: list[Any]) -> list[Any]:
+    wire.send(message)
+    reply = wire.take()
+    if reply[0] == "refused":
+        messages.check_welcome(reply)
+    return reply
+
+
+def _start_tls(wire: WireSocket, address: Address, options: ClientOptions) -> None:
+    try:
+        wire.start_tls(TlsStream(client_context(options.sslmode, options.sslrootcert), address.host))
+    except OSError as error:
+        is_untrusted = isinstance(error, ssl.SSLCertVerificationError)
+        raise OperationalError(
+            f"TLS with {address} failed: {reason_of(error)}",
+            sqlstate=states.CANNOT_CONNECT,
+            retryable=not is_untrusted,
+            hint="Set sslrootcert to the cluster's CA certificate, and use a host name from the node's certificate."
+            if is_untrusted
+            else None,
+        ) from error
