@@ -106,7 +106,8 @@ def write_script(folder: Path, what: str, statements: Iterable[str], tables: str
     try:
         folder.mkdir(parents=True, exist_ok=True)
         path = _unused(folder, f"discarded-{what.replace(' ', '-')}-{moment}")
-        with path.open("x", encoding="utf-8", errors="surrogatepass") as file:  # a text may have half of a pair
+        path.touch(0o600, exist_ok=False)
+        with path.open("w", encoding="utf-8", errors="surrogatepass") as file:  # a text may have half of a pair
             file.write(f"-- The {what} of {tables} that this node discarded when it joined, {moment} UTC.\n")
             file.writelines(f"{statement}\n" for statement in statements)
             file.flush()
