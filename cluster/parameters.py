@@ -21,6 +21,7 @@ MAX_RANK = 1_000_000
 MAX_BYTES = 2**31 - 1
 MAX_MS = 24 * 3600 * 1000
 MAX_SOCKET_PATH = 103
+MIN_SECRET_LENGTH = 16
 _RANK = "rank "
 
 NotifyCallback = Callable[[int, NodeInfo], None]
@@ -73,6 +74,14 @@ def check_str(parameter: str, value: object) -> str:
     if type(value) is not str:
         raise wrong(parameter, f"expected a str, got {type(value).__name__} {value!r}")
     return value
+
+
+def check_secret(secret: object) -> None:
+    """Raise InvalidParameterError unless the value is None or a valid cluster secret. The message omits the value."""
+    if secret is not None and type(secret) is not str:
+        raise wrong("secret", f"expected a str, got {type(secret).__name__}")
+    if secret is not None and len(secret) < MIN_SECRET_LENGTH:
+        raise wrong("secret", f"must have at least {MIN_SECRET_LENGTH} characters", "use secrets.token_hex()")
 
 
 def split_address(addr: str, parameter: str = "addr") -> tuple[str, int]:
@@ -182,6 +191,7 @@ class SslParameters:
     pkey_file_pem: str = ""
     ca_file: str = ""
     ca_path: str = ""
+    check_hostname: bool = False
 
     def __post_init__(self) -> None:
         for name in ("cipher_list", "cert_file_pem", "pkey_file_pem", "ca_file", "ca_path"):
@@ -190,6 +200,8 @@ class SslParameters:
         if self.verify_mode is not None:
             check_int("ssl_params.verify_mode", self.verify_mode, 0, 7)
         check_int("ssl_params.verify_depth", self.verify_depth, 0, 100)
+        if check_bool("ssl_params.check_hostname", self.check_hostname) and self.verify_mode in (0, 4):
+            raise wrong("ssl_params.check_hostname", f"needs verification, but verify_mode is {self.verify_mode}")
 
     @classmethod
     def from_mapping(cls, given: object) -> "SslParameters":
@@ -280,6 +292,9 @@ class ClusterParams:
     clusterSendBuf: int = 0
     clusterRecvBuf: int = 0
     mode_mask: int = 0
+    listen: str | None = None
+    secret: str | None = field(default=None, repr=False)
+    secret_required: bool = True
     tcp: TcpParameters = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
@@ -289,6 +304,10 @@ class ClusterParams:
         self._refuse_parameters_of_tcp()
         self._check_nodes()
         self._check_numbers()
+        check_secret(self.secret)
+        check_bool("secret_required", self.secret_required)
+        if self.listen is not None:
+            self._check_listen(check_str("listen", self.listen))
         if self.window is not None and not isinstance(self.window, ClusterWindow):
             raise wrong("window", f"expected a ClusterWindow, got {type(self.window).__name__} {self.window!r}")
         for name in ("notifyCallback", "quorumCallback"):
@@ -310,6 +329,14 @@ class ClusterParams:
         if self.nwtype == "MPI" and self.nwparams:
             names = ", ".join(map(str, self.nwparams))
             raise wrong("nwparams", f'{names}: for TCP only, and nwtype is "MPI"', "leave nwparams out")
+
+    def _check_listen(self, listen: str) -> None:
+        if self.nwtype == "MPI":
+            raise wrong("listen", 'is for TCP only, and nwtype is "MPI"')
+        if self.tcp.socketDomain != "local":
+            split_address(listen, "listen")
+        elif not check_socket_path(listen, "listen").startswith("/"):
+            raise wrong("listen", f'{listen!r} is not valid with socketDomain="local"', "the absolute path of a socket")
 
     def _check_nodes(self) -> None:
         check_int("nodeId", self.nodeId, 0, MAX_NODE_ID)

@@ -375,13 +375,16 @@ class _PrivateDatabase(Database):
         self.close()
 
 
-def discover(addr: str, timeout: int = 2000, ssl_params: dict[str, Any] | None = None) -> list[NodeInfo]:
+def discover(
+    addr: str, timeout: int = 2000, ssl_params: dict[str, Any] | None = None, secret: str | None = None
+) -> list[NodeInfo]:
     """Return the members of the cluster at `addr`. The caller need not be a member.
 
     Args:
         addr: the cluster address, ``"host:port"``, of one node.
         timeout: ms.
         ssl_params: TLS, as in ``nwparams``.
+        secret: the cluster secret. A node on loopback answers without it.
 
     Raises:
         InvalidParameterError: the address, timeout or TLS parameters are invalid.
@@ -389,4 +392,6 @@ def discover(addr: str, timeout: int = 2000, ssl_params: dict[str, Any] | None =
         ProtocolError: the peer is not a cluster node.
     """
     callbacks.refuse("discover()")
-    return discover_members(addr, timeout, None if ssl_params is None else SslParameters.from_mapping(ssl_params))
+    return discover_members(
+        addr, timeout, None if ssl_params is None else SslParameters.from_mapping(ssl_params), secret
+    )

@@ -40,6 +40,7 @@ from exdbsql.cluster.threads.io_lock import IoLock
 from exdbsql.cluster.threads.polled_connections import PolledConnections
 from exdbsql.cluster.threads.request_queue import Call, Request, RequestQueue, WakeupQueue
 from exdbsql.cluster.transport.discover import ask_who_is_there
+from exdbsql.cluster.transport.exposure import exposure_warnings
 from exdbsql.cluster.transport.frames import (
     APPLIED,
     ASK_APPLIED,
@@ -254,11 +255,17 @@ class Runtime:
             pool,
             (io_lock, polled),
             over_mpi,
+            listen=params.listen,
+            configured=[node.addr for node in params.nodes],
+            secret=params.secret,
+            secret_required=params.secret_required,
         )
         try:
             await self._transport.start()
         except ClusterError as error:
             raise self._duplicate_or(error) from error
+        for warning in exposure_warnings(params):
+            log.warning("node %d: %s", self.node_id, warning)
         ready_loop.transport = self._transport
         try:
             self._connect_to_peers()
@@ -296,7 +303,7 @@ class Runtime:
     def _duplicate_or(self, error: ClusterError) -> ClusterError:
         """Who has our address: a node with our id is told as such."""
         try:
-            there = ask_who_is_there(self.addr, 1000, self.params.tcp.ssl_params)
+            there = ask_who_is_there(self.addr, 1000, self.params.tcp.ssl_params, self.params.secret)
         except Error:
             return error
         if there.node_id != self.node_id:

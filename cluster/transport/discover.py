@@ -1,6 +1,6 @@
 """Asks the node at an address for its cluster's members. The call blocks and needs no local node.
 
-It sends one DISCOVER frame and expects one MEMBERS frame. Any other reply raises an error.
+It proves the cluster secret if one is given, sends one DISCOVER frame and expects one MEMBERS frame.
 """
 
 import socket
@@ -8,9 +8,12 @@ import time
 from dataclasses import dataclass
 
 from exdbsql.cluster.information import NodeInfo
-from exdbsql.cluster.parameters import SslParameters, check_int, check_socket_path, split_address
-from exdbsql.cluster.transport.frames import DISCOVER, MEMBERS
-from exdbsql.cluster.transport.sockets import context_of, is_path, refuse_chain
+from exdbsql.cluster.parameters import SslParameters, check_int, check_secret, check_socket_path, split_address
+from exdbsql.cluster.transport.frames import DISCOVER, MEMBERS, REFUSED
+from exdbsql.cluster.transport.handshake import read_refusal
+from exdbsql.cluster.transport.secret import ANY_NODE, DiallerProof
+from exdbsql.cluster.transport.sockets import is_path, server_name
+from exdbsql.cluster.transport.tls import context_of, refuse_chain
 from exdbsql.cluster.transport.wire import Frame, FrameReader, encode_frame
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterError, ProtocolError
@@ -25,7 +28,9 @@ class Discovery:
     members: tuple[NodeInfo, ...]
 
 
-def discover(addr: str, timeout_ms: int = 2000, ssl_params: SslParameters | None = None) -> list[NodeInfo]:
+def discover(
+    addr: str, timeout_ms: int = 2000, ssl_params: SslParameters | None = None, secret: str | None = None
+) -> list[NodeInfo]:
     """The members of the cluster that answers at `addr`, ``"host:port"`` or the path of a Unix socket.
 
     Raises:
@@ -33,15 +38,20 @@ def discover(addr: str, timeout_ms: int = 2000, ssl_params: SslParameters | None
         ClusterError: nobody answers there within `timeout_ms`.
         ProtocolError: somebody else answers there.
     """
-    return list(ask_who_is_there(addr, timeout_ms, ssl_params).members)
+    return list(ask_who_is_there(addr, timeout_ms, ssl_params, secret).members)
 
 
-def ask_who_is_there(addr: str, timeout_ms: int = 2000, ssl_params: SslParameters | None = None) -> Discovery:
+def ask_who_is_there(
+    addr: str, timeout_ms: int = 2000, ssl_params: SslParameters | None = None, secret: str | None = None
+) -> Discovery:
     """Like :func:`discover`, with the id of the node that answered, and its cluster's."""
     check_int("timeout", timeout_ms, 1, 3_600_000)
+    check_secret(secret)
     deadline = time.monotonic() + timeout_ms / 1000
     try:
         with _connected(addr, timeout_ms / 1000, ssl_params) as sock:
+            if secret is not None:
+                _prove(sock, secret, deadline, addr)
             sock.sendall(encode_frame([DISCOVER]))
             return _read_members(_first_frame(sock, deadline, addr))
     except OSError as error:
@@ -50,6 +60,14 @@ def ask_who_is_there(addr: str, timeout_ms: int = 2000, ssl_params: SslParameter
             sqlstate=sqlstate.CANNOT_CONNECT,
             hint="Give the cluster address (not the SQL address) of a node that is running.",
         ) from error
+
+
+def _prove(sock: socket.socket, secret: str, deadline: float, addr: str) -> None:
+    proof = DiallerProof(secret, ANY_NODE)
+    frame: Frame | None = proof.first_frame()
+    while frame is not None:
+        sock.sendall(encode_frame(frame))
+        frame = proof.answer(_first_frame(sock, deadline, addr))
 
 
 def _connected(addr: str, timeout_s: float, ssl_params: SslParameters | None) -> socket.socket:
@@ -61,7 +79,8 @@ def _connected(addr: str, timeout_s: float, ssl_params: SslParameters | None) ->
         sock = socket.create_connection(split_address(addr), timeout=timeout_s)
     if ssl_params is None:
         return sock
-    tls = context_of(ssl_params, server=False).wrap_socket(sock)
+    name = server_name(addr) if ssl_params.check_hostname else None
+    tls = context_of(ssl_params, server=False).wrap_socket(sock, server_hostname=name)
     refused = refuse_chain(tls, ssl_params)
     if refused:
         tls.close()
@@ -83,6 +102,12 @@ def _first_frame(sock: socket.socket, deadline: float, addr: str) -> Frame:
             frames = reader.feed(data)
         except ProtocolError as error:
             raise _no_cluster_port(addr, error.message) from None
+        if frames and frames[0][0] == REFUSED:
+            raise ClusterError(
+                f"authentication with {addr} failed: {read_refusal(frames[0]).message}",
+                sqlstate=sqlstate.INVALID_AUTHORIZATION,
+                hint="Pass the cluster's secret to discover(), or a node's configuration to exdbsql discover -c.",
+            )
         if frames:
             return frames[0]
 

@@ -9,7 +9,8 @@ the TCP acknowledgements. This does not apply to TLS, which asyncio cannot half-
 
 The content after the kind is:
 
-- HELLO: see handshake.py. It is the first frame of a connection.
+- AUTH: a SCRAM message; see secret.py.
+- HELLO: see handshake.py. It is the first frame of a connection, apart from AUTH.
 - WELCOME: the acceptor's own hello.
 - REFUSED: see handshake.py. The connection is then closed.
 - PING, PONG: a number. A ping follows ``keepAliveTime`` of silence, and may add for how many ms its sender will pause.
@@ -31,6 +32,7 @@ WELCOME: Final = 2
 REFUSED: Final = 3
 PING: Final = 4
 PONG: Final = 5
+AUTH: Final = 6
 CONSENSUS: Final = 10
 STOP: Final = 11
 ASK_APPLIED: Final = 12

@@ -3,6 +3,7 @@
 The dialling node sends HELLO. The acceptor replies WELCOME with its own hello, or REFUSED with a reason and closes. The
 reasons are checked in this order:
 
+- secret: the dialler has not proved the cluster secret (secret.py).
 - protocol (fatal): the protocol versions differ. Nothing after the version is read.
 - self: the node dialled its own address under another name.
 - cluster (fatal): the cluster ids differ, and neither cluster succeeded the other (cluster/core/lineage.py).
@@ -208,10 +209,10 @@ def read_hello(frame: list[Any]) -> Hello:
             _int(frame[15]) if len(frame) > 15 else 0,
             tuple((_node_id(node), _int(level)) for node, level in frame[16]) if len(frame) > 16 else (),
         )
-    except (ValueError, TypeError, IndexError) as error:
+    except (ValueError, TypeError, LookupError, RecursionError) as error:
         raise ProtocolError(f"a hello is malformed: {error}") from None
     if hello.channel != CONTROL and hello.channel not in BULK_CHANNELS:
-        raise ProtocolError(f"a hello names the unknown channel {hello.channel!r}")
+        raise ProtocolError(f"a hello names the unknown channel {hello.channel!r:.80}")
     return hello
 
 
@@ -226,7 +227,7 @@ def read_refusal(frame: list[Any]) -> Refusal:
         if magic != MAGIC:
             raise ValueError("wrong magic")
         return Refusal(_str(reason), _str(message), tuple(_str(line) for line in lines), bool(fatal), _int(refused_by))
-    except (ValueError, TypeError) as error:
+    except (ValueError, TypeError, RecursionError) as error:
         raise ProtocolError(f"a refusal is malformed: {error}") from None
 
 
@@ -326,11 +327,11 @@ def _node_id(value: object) -> int:
 
 def _int(value: object) -> int:
     if type(value) is not int or not -1 <= value < 2**64:
-        raise ValueError(f"{value!r} is not a valid number")
+        raise ValueError(f"{value!r:.80} is not a valid number")
     return value
 
 
 def _str(value: object) -> str:
     if type(value) is not str:
-        raise ValueError(f"{value!r} is not a valid string")
+        raise ValueError(f"{value!r:.80} is not a valid string")
     return value

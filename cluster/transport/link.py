@@ -21,6 +21,7 @@ from exdbsql.cluster.threads.io_lock import IoLock
 from exdbsql.cluster.threads.polled_connections import PolledConnections
 from exdbsql.cluster.threads.socket_calls import send
 from exdbsql.cluster.transport.frames import CONSENSUS, PING, PONG
+from exdbsql.cluster.transport.secret import Proof
 from exdbsql.cluster.transport.wire import Frame, FrameReader, encode_frame
 from exdbsql.schema.errors import ProtocolError
 
@@ -120,6 +121,9 @@ class Link(asyncio.Protocol):
 
     Attributes:
         dialled: this node opened it (else the other one did).
+        addr: the address that was dialled.
+        proof: the exchange that proves the cluster secret, if one has begun.
+        was_admitted: the handshake has succeeded.
         node_id: the node at the other end, or -1 until the handshake has told.
         incarnation: the incarnation at the other end.
         channel: "control" or "bulk", "" until the handshake has told.
@@ -133,6 +137,9 @@ class Link(asyncio.Protocol):
 
     def __init__(self, owner: LinkOwner, traffic: Traffic, turn: Turn, dialled: bool, level: int = 0) -> None:
         self.dialled = dialled
+        self.addr = ""
+        self.proof: Proof | None = None
+        self.was_admitted = False
         self.node_id = -1
         self.incarnation = 0
         self.channel = ""
@@ -266,11 +273,11 @@ class Link(asyncio.Protocol):
         if not self.is_open:
             return
         kind: int = frame[0]
-        if kind == PING:
+        if kind == PING and self.was_admitted:
             if len(frame) > 2 and type(frame[2]) is int:
                 self.silent_until = self.last_heard + min(frame[2], LONGEST_SILENCE_MS) / 1000
             self.send([PONG, *frame[1:2]])
-        elif kind == PONG:
+        elif kind == PONG and self.was_admitted:
             if len(frame) > 1 and type(frame[1]) is int:
                 self.last_pong = frame[1]
         elif kind != CONSENSUS and self._io_lock is not None and self._io_lock.is_inline:

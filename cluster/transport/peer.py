@@ -11,7 +11,10 @@ class Peer:
 
     Attributes:
         wanted: the owner wants to be connected to it; else it is only dialled back while it is there itself.
-        addr: where to dial it, or "" where that is not known.
+        addr: its address in the member list, or "".
+        configured_addr: its address in this node's parameters, or "".
+        advertised_addr: the address in its latest hello, or "".
+        unreachable: addresses at which the last attempt got no response.
         incarnation: of the process that the connections lead to; meaningless while there are none.
         cluster_id: of the cluster that it ran in when this node, which was in none, let it in; else 0.
         up: what the owner was told last.
@@ -23,20 +26,26 @@ class Peer:
 
     __slots__ = (
         "addr",
+        "advertised_addr",
         "cluster_id",
+        "configured_addr",
         "dialling",
         "incarnation",
         "incoming",
         "node_id",
         "outgoing",
+        "unreachable",
         "up",
         "waiting",
         "wanted",
     )
 
-    def __init__(self, node_id: int) -> None:
+    def __init__(self, node_id: int, configured_addr: str = "") -> None:
         self.node_id = node_id
         self.addr = ""
+        self.configured_addr = configured_addr
+        self.advertised_addr = ""
+        self.unreachable: set[str] = set()
         self.incarnation = 0
         self.cluster_id = 0
         self.up = False
@@ -45,6 +54,18 @@ class Peer:
         self.incoming: dict[str, Link] = {}
         self.waiting: dict[str, list[bytes]] = {}
         self.dialling: dict[str, asyncio.Task[None]] = {}
+
+    def addresses(self) -> list[str]:
+        """The addresses to dial, in order.
+
+        The configured one is first, because it may be a forwarder or newer than the member list. The others find a peer
+        that has moved. Unreachable ones are last, because each costs a timeout.
+        """
+        control = self.outgoing.get(CONTROL)
+        if control is not None:
+            return [control.addr]
+        known = dict.fromkeys(addr for addr in (self.configured_addr, self.advertised_addr, self.addr) if addr)
+        return sorted(known, key=lambda addr: addr in self.unreachable)
 
     def links(self) -> list[Link]:
         """All connections that passed the handshake and are not closed."""

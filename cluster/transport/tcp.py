@@ -11,6 +11,7 @@ It runs in the listener's event loop and starts no threads. It guarantees:
 5. A node id is refused while another process with that id answers a ping. A killed process has closed its connections,
    so its successor is admitted immediately.
 6. Data from an unknown client only closes that client's connection.
+7. If a secret is required, no hello is sent or read before the other side has proved it (secret.py).
 
 Up to `pool` bulk connections are opened on demand, and frames are queued until then. A frame's `lane` selects its bulk
 connection, so frames with the same lane stay in order.
@@ -19,14 +20,16 @@ connection, so frames with the same lane stay in order.
 import asyncio
 import errno
 import logging
+import socket
 import ssl
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any, Final, Protocol
 
 from exdbsql.cluster.parameters import TcpParameters
 from exdbsql.cluster.threads.io_lock import IoLock
 from exdbsql.cluster.threads.polled_connections import PolledConnections
-from exdbsql.cluster.transport.frames import CONTROL, DISCOVER, HELLO, REFUSED, WELCOME, bulk_channel
+from exdbsql.cluster.transport.frames import AUTH, CONTROL, DISCOVER, HELLO, REFUSED, WELCOME, bulk_channel
 from exdbsql.cluster.transport.handshake import (
     Hello,
     Refusal,
@@ -40,8 +43,9 @@ from exdbsql.cluster.transport.handshake import (
 from exdbsql.cluster.transport.link import BufferedLink, Link, Traffic, Turn
 from exdbsql.cluster.transport.network import Acceptor, Network
 from exdbsql.cluster.transport.peer import Peer
-from exdbsql.cluster.transport.sockets import Sockets, remove_socket
-from exdbsql.cluster.transport.wire import FRAME_LIMIT, Frame, encode_frame
+from exdbsql.cluster.transport.secret import ANY_NODE, UNAUTHENTICATED_LIMIT, AcceptorProof, DiallerProof, Proof
+from exdbsql.cluster.transport.sockets import Sockets, is_local, remove_socket
+from exdbsql.cluster.transport.wire import FRAME_LIMIT, HANDSHAKE_LIMIT, Frame, encode_frame
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterError, ProtocolError
 
@@ -135,13 +139,23 @@ class TcpTransport:
         pool: int = 1,
         direct_polling: tuple[IoLock, PolledConnections] | None = None,
         network: Network | None = None,
+        *,
+        listen: str | None = None,
+        configured: Sequence[str] = (),
+        secret: str | None = None,
+        secret_required: bool = True,
     ) -> None:
         """`direct_polling`: by whom control connections are read and written; by asyncio where not given.
 
-        `network`: sockets by default.
+        `network`: sockets by default. `configured`: the addresses of ``ClusterParams.nodes``. The other keyword
+        arguments are those of ``ClusterParams``.
         """
         self.node_id = node_id
         self.addr = addr
+        self._listen = listen or addr
+        self._configured = configured
+        self._secret = secret
+        self._requires_secret = secret is not None and secret_required
         self.parameters = parameters
         self.send_buffer = send_buffer or SEND_BUFFER
         self.pool = pool
@@ -174,9 +188,9 @@ class TcpTransport:
             ClusterError: the address cannot be used; says which and why.
         """
         try:
-            self._server = await self._network.listen(self._accepted_link, self.addr)
+            self._server = await self._network.listen(self._accepted_link, self._listen)
         except OSError as error:
-            raise _unusable_address(self.node_id, self.addr, error) from error
+            raise _unusable_address(self.node_id, self._listen, error) from error
         self._watch_due = self._loop.time() + self._watch_interval
         self._loop.call_at(self._watch_due, self._watch)
 
@@ -185,7 +199,7 @@ class TcpTransport:
         self._closing = True
         if self._server is not None:
             self._server.close()
-            remove_socket(self.addr)
+            remove_socket(self._listen)
         for task in self._tasks:
             task.cancel()
         links = [*self._strangers, *(link for peer in self._peers.values() for link in peer.links())]
@@ -201,12 +215,12 @@ class TcpTransport:
     # ---- peers ----
 
     def connect_to(self, node_id: int, addr: str) -> None:
-        """Be connected to this node from now on, at this address."""
-        if node_id == self.node_id or self._closing or not self._network.leads_to(addr):
+        """Be connected to this node from now on. `addr` is its address in the member list."""
+        if node_id == self.node_id or self._closing:
             return
         peer = self._peer(node_id)
         peer.wanted = True
-        peer.addr = addr
+        peer.addr = self._dialable(addr) or peer.addr
         self._part_from(peer)
         self._keep_dialling(peer, CONTROL)
 
@@ -303,14 +317,18 @@ class TcpTransport:
     def _peer(self, node_id: int) -> Peer:
         peer = self._peers.get(node_id)
         if peer is None:
-            peer = self._peers[node_id] = Peer(node_id)
+            configured = self._configured[node_id] if node_id < len(self._configured) else ""
+            peer = self._peers[node_id] = Peer(node_id, self._dialable(configured))
         return peer
+
+    def _dialable(self, addr: str) -> str:
+        return addr if self._network.leads_to(addr) else ""
 
     # ---- dialling ----
 
     def _keep_dialling(self, peer: Peer, channel: str) -> None:
         task = peer.dialling.get(channel)
-        if self._closing or not peer.addr or (task is not None and not task.done()):
+        if self._closing or (task is not None and not task.done()) or not peer.addresses():
             return
         if self._direct_polling is not None and self._direct_polling[0].is_inline:
             self._direct_polling[0].later(self._keep_dialling, peer, channel)
@@ -324,29 +342,54 @@ class TcpTransport:
         return task
 
     async def _dial_for_ever(self, peer: Peer, channel: str) -> None:
+        proves = self._requires_secret
         while not self._closing:
-            link = await self._dial(peer)
-            if link is not None:
-                link.send(replace(self._acceptor.own_hello(channel), dials=peer.node_id).to_frame())
-                link.node_id, link.channel = peer.node_id, channel
-                self._limit_handshake(link)
-                await asyncio.shield(link.closed)  # whoever cancels this task has not closed the connection
+            if not await self._hold_connection(peer, channel, proves):
+                # While the secret is optional, a peer may require it or not know it, so the attempts alternate.
+                proves = self._requires_secret or not proves
             if (channel != CONTROL and not peer.up) or not (peer.wanted or peer.links()):
                 return
             await asyncio.sleep(self.parameters.connectInterval / 1000)
 
-    async def _dial(self, peer: Peer) -> Link | None:
+    async def _hold_connection(self, peer: Peer, channel: str, proves: bool) -> bool:
+        """Try the peer's addresses. Return True when an admitted connection has ended, or False if there was none."""
+        for addr in peer.addresses():
+            link = await self._dial(peer, addr)
+            if link is None:
+                continue
+            link.node_id, link.channel, link.addr = peer.node_id, channel, addr
+            if proves and self._secret is not None:
+                proof = DiallerProof(self._secret, peer.node_id)
+                link.proof = proof
+                link.send(proof.first_frame())
+            else:
+                self._send_hello(link)
+            self._limit_handshake(link)
+            await asyncio.shield(link.closed)  # whoever cancels this task has not closed the connection
+            if link.was_admitted:
+                return True
+        return False
+
+    def _send_hello(self, link: Link) -> None:
+        link.send(replace(self._acceptor.own_hello(link.channel), dials=link.node_id).to_frame())
+
+    async def _dial(self, peer: Peer, addr: str) -> Link | None:
+        peer.unreachable.discard(addr)
         try:
-            link: Link = await self._network.dial(self._dialled_link, peer.addr)
-        except (OSError, TimeoutError) as error:
-            self._note_failure(peer, error)
+            link: Link = await self._network.dial(self._dialled_link, addr)
+        except (OSError, ValueError) as error:  # ValueError: a malformed host name
+            self._note_failure(peer, addr, error)
             return None
         return link
 
-    def _note_failure(self, peer: Peer, error: Exception) -> None:
-        """Nobody there is the rule while a cluster starts; a certificate that is refused is to be told."""
+    def _note_failure(self, peer: Peer, addr: str, error: Exception) -> None:
+        """Report failures that point to a wrong configuration. An absent peer is normal while a cluster starts."""
         if isinstance(error, ssl.SSLError):
-            self._tell_why(peer, f"no TLS with node {peer.node_id} at {peer.addr}: {error}")
+            self._tell_why(peer, f"no TLS with node {peer.node_id} at {addr}: {error}")
+        elif isinstance(error, (socket.gaierror, ValueError)):
+            self._tell_why(peer, f"cannot resolve the address {addr} of node {peer.node_id}: {error}")
+        elif not isinstance(error, ConnectionError):
+            peer.unreachable.add(addr)
 
     def _tell_why(self, peer: Peer, message: str) -> None:
         """Once in the log, and wherever this node says what it waits for."""
@@ -371,6 +414,8 @@ class TcpTransport:
         """A connection is there; its handshake must be over within ``connectTimeout``."""
         link.set_buffers(self.parameters.socketSendBuf, self.parameters.socketRecvBuf)
         self._strangers[link] = None
+        if self._requires_secret:
+            link.reader.limit = UNAUTHENTICATED_LIMIT
         refused = self._network.refusal(link.transport)
         if refused:
             self._say(f"closing connections with {link.peer_host}: {refused}")
@@ -403,6 +448,10 @@ class TcpTransport:
             raise ProtocolError("a node sent a frame before its handshake was accepted")
         elif link.dialled:
             self._answered(link, frame)
+        elif frame[0] == AUTH:
+            self._verify_secret(link, frame)
+        elif not self._is_authorized(link, frame[0]):
+            self._refuse_secret(link, "requires the cluster secret")
         elif frame[0] == DISCOVER:
             link.send_last(self._owner.members_frame())
         else:
@@ -428,15 +477,60 @@ class TcpTransport:
         elif peer is not None and self.parameters.ssl_params is not None:
             # Since TLS 1.3 the side that dialled has done its part by the time the other one looks at its certificate.
             why = "it closed the connection immediately; it may have rejected this node's certificate"
-            self._tell_why(peer, f"no TLS with node {peer.node_id} at {peer.addr}: {why}")
+            self._tell_why(peer, f"no TLS with node {peer.node_id} at {link.addr}: {why}")
+        elif peer is not None and self._requires_secret and link.proof is not None and not link.proof.is_complete:
+            why = "closed the connection before it proved the cluster secret"
+            self._tell_why(peer, f"node {peer.node_id} at {link.addr} {why}")
+
+    # ---- the cluster secret ----
+
+    def _prove_secret(self, link: Link, proof: Proof, frame: Frame) -> None:
+        reply = proof.answer(frame)
+        if reply is not None:
+            link.send(reply)
+        else:
+            link.reader.limit = HANDSHAKE_LIMIT
+            self._send_hello(link)
+
+    def _verify_secret(self, link: Link, frame: Frame) -> None:
+        if self._secret is None:
+            self._refuse_secret(link, "has no cluster secret")
+            return
+        proof = link.proof or AcceptorProof(self._secret)
+        link.proof = proof
+        try:
+            reply = proof.answer(frame)
+        except ProtocolError:
+            reply = None
+        if reply is None:
+            self._refuse_secret(link, "has a different cluster secret")
+        elif proof.target not in (ANY_NODE, self.node_id):
+            self._refuse_secret(link, "is not the node that was dialled")
+        else:
+            link.send(reply)
+            if proof.is_complete:
+                link.reader.limit = HANDSHAKE_LIMIT
+
+    def _is_authorized(self, link: Link, kind: int) -> bool:
+        if not self._requires_secret:
+            return True
+        if link.proof is not None and link.proof.is_complete:
+            return kind == DISCOVER or link.proof.target == self.node_id
+        return kind == DISCOVER and is_local(self.addr) and is_local(self._listen)
+
+    def _refuse_secret(self, link: Link, why: str) -> None:
+        self._refuse(link, Refusal("secret", f"node {self.node_id} {why}", refused_by=self.node_id))
 
     # ---- handshake, the side that dialled ----
 
     def _answered(self, link: Link, frame: Frame) -> None:
+        if link.node_id < 0:
+            raise ProtocolError("the peer sent a frame before the handshake began")
         if frame[0] == REFUSED:
-            refusal = read_refusal(frame)
-            link.abort()
-            self._acceptor.refused(refusal)
+            self._take_refusal(link, read_refusal(frame))
+            return
+        if link.proof is not None and not link.proof.is_complete:
+            self._prove_secret(link, link.proof, frame)
             return
         if frame[0] != WELCOME:
             raise ProtocolError("expected WELCOME or REFUSED in reply to HELLO")
@@ -444,8 +538,7 @@ class TcpTransport:
         refusal_by_us = refuse_version(version_of(frame), own)
         hello = read_hello(frame) if refusal_by_us is None else None
         if hello is None or hello.node_id != link.node_id:
-            addr = self._peer(link.node_id).addr
-            self._say(f"the node at {addr} is not node {link.node_id}", link.node_id)
+            self._say(f"the node at {link.addr} is not node {link.node_id}", link.node_id)
             link.abort()
             return
         peer = self._peer(hello.node_id)
@@ -453,6 +546,18 @@ class TcpTransport:
             link.abort()
             return
         self._admit(link, hello)
+
+    def _take_refusal(self, link: Link, refusal: Refusal) -> None:
+        link.abort()
+        peer = self._peer(link.node_id)
+        if refusal.reason == "secret" or (link.proof is not None and not link.proof.is_complete):
+            # An unauthenticated refusal must not stop this node.
+            self._tell_why(peer, f"authentication with {link.addr} failed: {refusal.message[:200]!r}")
+        elif refusal.reason == "cluster" and len(peer.addresses()) > 1:
+            # Another cluster may have taken over an outdated address.
+            self._acceptor.refused(replace(refusal, fatal=False))
+        else:
+            self._acceptor.refused(refusal)
 
     def _same_incarnation(self, peer: Peer, hello: Hello) -> bool:
         """Whether the hello is of the incarnation that other connections of the peer are of; else ask these for life."""
@@ -507,7 +612,7 @@ class TcpTransport:
         asked = [(old, old.ping()) for old in peer.links() if old.is_open]
         while link.is_open and peer.links() and peer.incarnation != hello.incarnation:
             if any(old.last_pong >= number for old, number in asked):
-                addr = peer.addr or asked[0][0].peer_name
+                addr = peer.advertised_addr or peer.addr or asked[0][0].peer_name
                 self._refuse(link, refuse_duplicate(hello, addr, self._acceptor.own_hello(CONTROL)), hello.node_id)
                 return
             await asyncio.sleep(POLL_S)
@@ -526,6 +631,7 @@ class TcpTransport:
     def _admit(self, link: Link, hello: Hello) -> None:
         self._strangers.pop(link, None)
         link.node_id, link.incarnation, link.channel = hello.node_id, hello.incarnation, hello.channel
+        link.was_admitted = True
         link.reader.limit = FRAME_LIMIT
         if self._direct_polling is not None and hello.channel == CONTROL:
             link.poll_directly(*self._direct_polling)
@@ -539,7 +645,7 @@ class TcpTransport:
             replaced.abort()
             self._mark_down(peer)
         if not link.dialled:
-            peer.addr = hello.addr if self._network.leads_to(hello.addr) else peer.addr
+            peer.advertised_addr = self._dialable(hello.addr)
             self._keep_dialling(peer, CONTROL)
         self._acceptor.admitted(hello)
         self._update(peer)
@@ -605,5 +711,5 @@ def _unusable_address(node_id: int, addr: str, error: OSError) -> ClusterError:
         )
     return ClusterError(
         f"node {node_id} cannot listen on {addr}: {error.strerror or error}",
-        hint="A node's own address must belong to the machine that it runs on.",
+        hint="The address must belong to this machine. Behind a port forwarder, set listen to a local address.",
     )
