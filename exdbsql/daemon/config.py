@@ -4,18 +4,30 @@ Unknown keys are errors, because an ignored typo such as ``qrnak`` would surface
 names the file, the key and the expected value.
 
 The keys of ``[cluster]`` are the parameters of :class:`~exdbsql.cluster.parameters.ClusterParams`, except callbacks.
-Paths are relative to the file.
+Paths are relative to the file. Environment variables override its keys (environment.py).
 """
 
 import difflib
+import logging
+import os
 import re
+import stat
 import tomllib
 import unicodedata
 from collections.abc import Callable
 from pathlib import Path
 from typing import Annotated, Any, Literal
 
-from pydantic import AfterValidator, BaseModel, ConfigDict, Field, ValidationError, field_validator, model_validator
+from pydantic import (
+    AfterValidator,
+    BaseModel,
+    ConfigDict,
+    Field,
+    SecretStr,
+    ValidationError,
+    field_validator,
+    model_validator,
+)
 
 from exdbsql.cluster.parameters import (
     ClusterNodeParams,
@@ -23,11 +35,15 @@ from exdbsql.cluster.parameters import (
     ClusterWindow,
     NotifyCallback,
     TcpParameters,
+    check_secret,
 )
 from exdbsql.common.address import Address, parse_address
+from exdbsql.daemon.environment import apply_overrides
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.encodings import decode_file
 from exdbsql.schema.errors import InterfaceError, InvalidParameterError
+
+log = logging.getLogger("exdbsql.cluster")
 
 
 def _address_to_listen(text: str) -> str:
@@ -69,12 +85,20 @@ class DatabaseSection(_Section):
 class SqlSection(_Section):
     """``[sql]``: the service for clients.
 
-    There is no authentication yet, so the service binds to loopback unless `allow_remote` says that the network in
-    front of it is trusted. `server_files` lets clients COPY from and to files of the node's machine.
+    `server_files` lets clients COPY from and to files of the node's machine.
     """
 
     listen: ListenAddress = "127.0.0.1:5500"
     allow_remote: bool = False
+    auth: Literal["auto", "password", "trust"] | None = None
+    admin_password: SecretStr | None = Field(default=None, strict=False)
+    admin_password_file: str | None = None
+    ssl_cert_file: str | None = None
+    ssl_key_file: str | None = None
+    require_ssl: bool = False
+    authentication_timeout: float = Field(default=10.0, gt=0, le=3600)
+    max_pending_connections: int = Field(default=256, ge=1, le=100_000)
+    idle_in_transaction_session_timeout: int = Field(default=0, ge=0, lt=2**31)
     server_files: bool = False
     workers: int = Field(default=32, ge=1, le=1024)
     max_connections: int = Field(default=2000, ge=1, le=100_000)
@@ -82,11 +106,20 @@ class SqlSection(_Section):
 
     @model_validator(mode="after")
     def _only_loopback(self) -> "SqlSection":
-        if not self.allow_remote and not parse_address(self.listen, lowest_port=0).is_loopback:
+        is_intended = self.allow_remote or self.auth or self.admin_password or self.admin_password_file
+        if not is_intended and not parse_address(self.listen, lowest_port=0).is_loopback:
             raise ValueError(
-                f"listen = {self.listen!r} is reachable from the network, and this version has no authentication; set "
-                "allow_remote = true to give full access to every host that can reach it"
+                f"listen = {self.listen!r} is reachable from the network, but no authentication is configured; set "
+                "admin_password_file, or set allow_remote = true to give full access to every host that can reach it"
             )
+        return self
+
+    @model_validator(mode="after")
+    def _complete_tls(self) -> "SqlSection":
+        if bool(self.ssl_cert_file) != bool(self.ssl_key_file):
+            raise ValueError("ssl_cert_file and ssl_key_file must be set together")
+        if self.require_ssl and not self.ssl_cert_file:
+            raise ValueError("require_ssl needs ssl_cert_file and ssl_key_file")
         return self
 
 
@@ -119,6 +152,10 @@ class ClusterSection(_Section):
     clusterSendBuf: int = Field(default=0, ge=0)
     clusterRecvBuf: int = Field(default=0, ge=0)
     mode_mask: int = Field(default=0, ge=0)
+    listen: NodeAddress | None = None
+    secret: str | None = Field(default=None, repr=False)
+    secret_file: str | None = Field(default=None, min_length=1)
+    secret_required: bool = True
 
     @model_validator(mode="after")
     def _own_entry(self) -> "ClusterSection":
@@ -141,14 +178,16 @@ class ClusterSection(_Section):
     def _as_parameters(self) -> "ClusterSection":
         """What only the cluster's own check finds."""
         try:
-            self.parameters()
+            self.model_copy(update={"secret_file": None}).parameters()
         except InvalidParameterError as error:
             raise ValueError(_in_one_line(error)) from None
         return self
 
     def parameters(self, notify: NotifyCallback | None = None, resolve: Callable[[str], Path] = Path) -> ClusterParams:
-        """The same as an object for `open_database`; `resolve` says where the files of ``ssl_params`` lie."""
+        """The same as an object for `open_database`; `resolve` locates the secret and the TLS files."""
         values = {name: getattr(self, name) for name in _PASSED_ON}
+        if self.secret is None and self.secret_file is not None:
+            values["secret"] = _read_secret(resolve(self.secret_file))
         return ClusterParams(
             nodes=[ClusterNodeParams(node.addr, node.qrank) for node in self.nodes],
             nwparams=self._resolved(resolve),
@@ -174,8 +213,24 @@ class ClusterSection(_Section):
         return nodes
 
 
-_PASSED_ON = tuple(name for name in ClusterSection.model_fields if name not in ("nodes", "nwparams", "window"))
+_PASSED_ON = tuple(
+    name for name in ClusterSection.model_fields if name not in ("nodes", "nwparams", "window", "secret_file")
+)
 _FILES = ("cert_file_pem", "pkey_file_pem", "ca_file", "ca_path")
+
+
+def _read_secret(path: Path) -> str:
+    try:
+        secret = decode_file(path.read_bytes()).strip()
+        check_secret(secret)
+        if os.name == "posix" and path.stat().st_mode & stat.S_IROTH:
+            log.warning("every user can read the cluster secret in %s: set its mode to 0600", path)
+    except (OSError, UnicodeError) as error:
+        why = error.strerror if isinstance(error, OSError) else "it is not text"
+        raise _wrong(path, f"cluster.secret_file cannot be read: {why}") from None
+    except InvalidParameterError as error:
+        raise _wrong(path, error.message) from None
+    return secret
 
 
 def _in_one_line(error: InvalidParameterError) -> str:
@@ -196,7 +251,7 @@ class NodeConfig(_Section):
 
 
 def load_config(path: str | Path) -> NodeConfig:
-    """Read and check a configuration file.
+    """Read and check a configuration file, with the overrides from the environment.
 
     Raises:
         InterfaceError: sqlstate F0000; the file cannot be read, is not TOML, or has a key or value that is wrong. The
@@ -213,7 +268,13 @@ def load_config(path: str | Path) -> NodeConfig:
         values = tomllib.loads(text.replace("\r\n", "\n").replace("\r", "\n"))
     except tomllib.TOMLDecodeError as error:
         raise _wrong(path, f"not TOML: {error}", hint=_syntax_hint(text, error)) from None
-    return check_config(values, path)
+    variables = apply_overrides(values, NodeConfig, os.environ)
+    try:
+        return check_config(values, path)
+    except InterfaceError as error:
+        if variables:
+            error.hint = f"These environment variables override the file: {', '.join(variables)}."
+        raise
 
 
 def _syntax_hint(text: str, error: tomllib.TOMLDecodeError) -> str | None:
@@ -257,6 +318,8 @@ def _explain(item: Any) -> str:
             return f"{key}: missing required key"
         case "value_error":
             return f"{key}: {item['ctx']['error']}"
+        case _ if key in ("cluster.secret", "sql.admin_password"):
+            return f"{key}: input should be a valid string"
         case _:
             got = item["input"]
             return f"{key}: {item['msg'][0].lower()}{item['msg'][1:]}, not {got!r} ({type(got).__name__})"
