@@ -28,6 +28,7 @@ from exdbsql.cluster.core.messages import Message
 from exdbsql.cluster.host.apply_wait import ApplyWait
 from exdbsql.cluster.host.proposals import Proposals
 from exdbsql.cluster.host.window import Window
+from exdbsql.cluster.locks.client import LockClient
 from exdbsql.cluster.parameters import ClusterWindow
 from exdbsql.cluster.replica.disk import DiskWriter
 from exdbsql.cluster.replica.membership_file import MembershipFile
@@ -105,6 +106,7 @@ class ReadyLoop:
         self.request_queue, self.wakeups = RequestQueue(), WakeupQueue()
         self.io_lock, self.polled = IoLock(), PolledConnections()
         self.transport: TcpTransport | None = None
+        self.lock_client: LockClient | None = None
         self.is_far = False
         self.ended = False
         self._node_id = node_id
@@ -259,6 +261,8 @@ class ReadyLoop:
         if ready.outcomes:
             self._settle(ready.outcomes)
         self._apply_wait.advance()
+        if self.lock_client is not None and self.lock_client.unapplied:
+            self.lock_client.advance()
         if ready.events:
             if self.io_lock.is_inline:
                 self.io_lock.later(self._owner.take_events, ready.events)

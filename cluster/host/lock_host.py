@@ -1,0 +1,64 @@
+"""Runs the lock protocol (cluster/locks/) on a node's replica and transport, under the I/O lock."""
+
+import time
+from typing import Any
+
+from exdbsql.cluster.features import MemberLevels
+from exdbsql.cluster.host.ready_loop import ReadyLoop
+from exdbsql.cluster.locks.messages import LOCK_LEVEL
+from exdbsql.cluster.locks.service import LockService
+from exdbsql.cluster.transport.frames import LOCKS
+from exdbsql.schema.errors import ClusterStoppedError
+
+
+class NodeLockHost:
+    """The :class:`~exdbsql.cluster.locks.service.LockHost` of one runtime."""
+
+    def __init__(self, ready_loop: ReadyLoop, levels: MemberLevels) -> None:
+        self._ready_loop = ready_loop
+        self._core = ready_loop.replica.core
+        self._levels = levels
+        self._term = self._term_start = 0
+        self.service = LockService(self._core.id, self)
+        ready_loop.lock_client = self.service.client
+
+    def follow(self) -> None:
+        """Adapt to the current leader and connections."""
+        core, transport = self._core, self._ready_loop.transport
+        if transport is None or self._ready_loop.ended:
+            return
+        if core.leader == core.id:
+            if core.term != self._term:
+                self._term, self._term_start = core.term, core.log.last_index
+            self.service.follow(core.term, serves=True, peers=[*filter(self._supports_locks, transport.up_peers())])
+        else:
+            is_released = core.leader is not None and not self._supports_locks(core.leader)
+            self.service.follow(core.term, serves=is_released, peers=())
+
+    def close(self) -> None:
+        """End all waits."""
+        self.service.client.close(ClusterStoppedError("this node's cluster runtime stopped during a lock wait"))
+
+    def _supports_locks(self, node_id: int) -> bool:
+        return self._levels.known.get(node_id, 0) >= LOCK_LEVEL
+
+    def now(self) -> float:
+        """A monotonic time in seconds."""
+        return time.monotonic()
+
+    def applied(self) -> int:
+        """The log position that this node has applied."""
+        return self._core.applied
+
+    def position_for(self, node_id: int) -> int:
+        """The commit index. A new leader does not know it yet, and assumes that its whole log is committed."""
+        core = self._core
+        if node_id != core.id:
+            self._ready_loop.tell_now()
+        return max(core.commit, self._term_start) if core.leader == core.id else core.commit
+
+    def transmit(self, node_id: int, packet: list[Any]) -> None:
+        """Send a packet, unless the node has restarted with an older version."""
+        transport = self._ready_loop.transport
+        if transport is not None and self._supports_locks(node_id):
+            transport.send(node_id, [LOCKS, *packet])

@@ -1,0 +1,145 @@
+"""Connects a node's lock client to the current lock server, and runs the server while the node leads.
+
+The leader opens a channel to each connected node that supports locks. If the leader itself does not support them, each
+node serves its own sessions, and certification resolves the conflicts between nodes.
+"""
+
+from collections import deque
+from collections.abc import Sequence
+from functools import partial
+from typing import Any, Protocol
+
+from exdbsql.cluster.locks.channel import Channel, Message
+from exdbsql.cluster.locks.client import LockClient
+from exdbsql.cluster.locks.server import LockServer
+from exdbsql.schema.errors import ProtocolError
+
+
+class LockHost(Protocol):
+    """The node services that :class:`LockService` uses."""
+
+    def now(self) -> float:
+        """A monotonic time in seconds."""
+
+    def applied(self) -> int:
+        """The log position that this node has applied."""
+
+    def position_for(self, node_id: int) -> int:
+        """Return the commit index, and make sure that the node learns it soon."""
+
+    def transmit(self, node_id: int, packet: list[Any]) -> None:
+        """Send a packet, which may be lost."""
+
+
+class LockService:
+    """One node's part in the lock protocol. Call `flush` after using `client`."""
+
+    def __init__(self, node_id: int, host: LockHost) -> None:
+        self.client = LockClient(node_id, self._to_server, host.applied)
+        self.server: LockServer | None = None
+        self._node_id = node_id
+        self._host = host
+        self._term = 0
+        self._serial = int(host.now() * 1000)
+        self._clients: dict[int, Channel] = {}
+        self._upstream: Channel | None = None
+        self._own_messages: deque[Message] = deque()
+
+    def follow(self, term: int, *, serves: bool, peers: Sequence[int]) -> None:
+        """Start or stop the server as the leadership requires. `peers` are the other nodes that it should serve."""
+        if term < self._term:
+            return
+        if term > self._term or not serves:
+            self._stop_server(term)
+        if not serves:
+            return
+        if self.server is None:
+            self._upstream = None
+            self.server = LockServer(
+                self._host.now(), [self._node_id, *peers], self._to_client, self._host.position_for
+            )
+            self.server.connect(self._node_id)
+            self.client.connect()
+        for peer in peers:
+            if peer not in self._clients:
+                self._serial += 1
+                self._clients[peer] = Channel((term, self._serial), partial(self._host.transmit, peer))
+                self.server.connect(peer)
+        self.flush()
+
+    def _stop_server(self, term: int) -> None:
+        self._term, self.server = term, None
+        self._clients.clear()
+        if self._upstream is not None and self._upstream.epoch[0] < term:
+            self._upstream = None
+
+    def peer_lost(self, node_id: int) -> None:
+        """Release the locks of a disconnected node."""
+        if self._clients.pop(node_id, None) is not None and self.server is not None:
+            self.server.disconnect(node_id)
+            self.flush()
+
+    def tick(self) -> None:
+        """Handle timeouts. Call it about ten times a second."""
+        for channel in (self._upstream, *self._clients.values()):
+            if channel is not None:
+                channel.tick()
+        if self.server is not None:
+            self.server.table.now = self._host.now()
+            self.server.tick()
+            self.flush()
+
+    def receive(self, sender: int, packet: list[Any]) -> None:
+        """Handle a peer's packet. Raises ProtocolError if it is malformed."""
+        if list(map(type, packet)) != [int, int, int, int, bytes]:
+            raise ProtocolError("malformed lock frame")
+        try:
+            self._receive(sender, (packet[0], packet[1]), packet[2:])
+        except (TypeError, ValueError) as problem:
+            raise ProtocolError(f"malformed lock message: {problem}") from problem
+
+    def _receive(self, sender: int, epoch: tuple[int, int], content: list[Any]) -> None:
+        if epoch[0] > self._term:
+            self._stop_server(epoch[0])
+        if self.server is not None:
+            channel = self._clients.get(sender)
+            if channel is not None and channel.epoch == epoch:
+                self.server.table.now = self._host.now()
+                for message in channel.receive(*content):
+                    self.server.receive(sender, message)
+                self.flush()
+            return
+        opens = epoch[0] == self._term and content[:2] == [0, 1]  # the first packet of a server
+        if opens and (self._upstream is None or epoch > self._upstream.epoch):
+            self._upstream = Channel(epoch, partial(self._host.transmit, sender))
+            for message in self._upstream.receive(*content):
+                self.client.receive(message)
+            self.client.connect()
+        elif self._upstream is not None and epoch == self._upstream.epoch:
+            for message in self._upstream.receive(*content):
+                self.client.receive(message)
+
+    def flush(self) -> None:
+        """Let the local server handle this node's messages, and announce changes of the guarded spaces."""
+        server = self.server
+        if server is None:
+            return
+        server.table.now = self._host.now()
+        while self._own_messages:
+            server.receive(self._node_id, self._own_messages.popleft())
+        announcement = server.announcement()
+        if announcement is not None:
+            for node_id in (self._node_id, *self._clients):
+                self._to_client(node_id, announcement)
+
+    def _to_server(self, message: Message) -> None:
+        if self.server is not None:
+            self._own_messages.append(message)
+        elif self._upstream is not None:
+            self._upstream.send(message)
+
+    def _to_client(self, node_id: int, message: Message) -> None:
+        if node_id == self._node_id:
+            self.client.receive(message)
+        elif node_id in self._clients:
+            self._clients[node_id].send(message)

@@ -1,0 +1,279 @@
+"""The lock table: granted locks, wait queues and deadlock detection. It has no clock and is not thread-safe.
+
+A resource is a key in a *space*, such as the rows of one table. A request names a set of keys and is granted as a
+whole, so locking many rows costs a few set operations. The key `ALL` stands for every key of its space.
+
+Conflicting requests are granted in arrival order, unless that order would cause a deadlock. An owner waits for one
+request at a time. A cycle can therefore only form when a wait begins, and it is detected then.
+"""
+
+from collections.abc import Callable, Hashable, Iterable, Iterator
+from typing import Any, Final, NamedTuple
+
+from exdbsql.cluster.locks.modes import CONFLICTS, EXPLICIT, GUARDING, IMPLICIT, PRIORITY
+
+Owner = tuple[int, int]
+"""A node id and a session number."""
+
+Space = tuple[Any, ...]
+"""A kind of resource, followed by values that identify it. Spaces and keys consist of SQL values."""
+
+Hold = tuple[Owner, int, bool]
+"""An owner, a mode, and whether the lock outlasts the owner's transaction."""
+
+ALL: Final = None
+
+WAITING: Final = 0
+GRANTED: Final = 1
+BUSY: Final = 2
+DEADLOCK: Final = 3
+
+IMPLICIT_WAIT_S: Final = 1.0
+"""How long an optimistic transaction waits for an explicit lock."""
+
+GUARD_S: Final = 1.0
+"""How long a space stays guarded after its last guarding lock."""
+
+
+class LockRequest:
+    """A request for keys of one space.
+
+    Attributes:
+        waits: whether to queue. Otherwise a conflict gives BUSY.
+        for_session: whether the lock outlasts the transaction.
+        lease_s: the time after which the granted lock expires, or 0.
+        notify: receives the outcome of a request that had to wait.
+    """
+
+    blocker: Owner | None = None
+    overtakes = False
+    since = 0.0
+    notify: Callable[[object], object]
+
+    def __init__(
+        self,
+        owner: Owner,
+        space: Space,
+        keys: set[Hashable],
+        mode: int,
+        waits: bool = True,
+        for_session: bool = False,
+        lease_s: float = 0.0,
+    ) -> None:
+        self.owner = owner
+        self.space = space
+        self.keys = keys
+        self.mode = mode
+        self.waits = waits
+        self.for_session = for_session
+        self.lease_s = lease_s
+
+    def conflicts(self, mode: int, keys: set[Hashable]) -> bool:
+        """Whether another owner's lock in the same space excludes this request."""
+        if not CONFLICTS[self.mode] & mode or (mode == PRIORITY and not self.waits):
+            return False
+        return not keys.isdisjoint(self.keys) or ALL in keys or ALL in self.keys
+
+
+class LockInfo(NamedTuple):
+    """One held or awaited lock."""
+
+    owner: Owner
+    space: Space
+    key: Hashable
+    mode: int
+    for_session: bool
+    granted: bool
+
+
+class LockTable:
+    """The locks of one lock server.
+
+    Attributes:
+        now: the time in seconds, which the caller sets.
+        guarded: the spaces in which optimistic commits must take locks, with the time of their last use.
+    """
+
+    def __init__(self) -> None:
+        self.now = 0.0
+        self.guarded: dict[Space, float] = {}
+        self._held: dict[Space, dict[Hold, set[Hashable]]] = {}
+        self._owned: dict[Owner, dict[tuple[Space, Hold], None]] = {}
+        self._waiting: dict[Owner, LockRequest] = {}
+        self._leases: dict[tuple[Space, Hold], float] = {}
+
+    def acquire(self, request: LockRequest) -> int:
+        """Return GRANTED, BUSY, DEADLOCK or WAITING. After WAITING, the caller sets `request.notify`."""
+        if request.mode & GUARDING:
+            self.guarded[request.space] = self.now
+        if self._waiting or request.space in self._held:
+            request.blocker = self._blocker(request)
+        if request.blocker is None:
+            self.grant(request)
+            return GRANTED
+        if not request.waits:
+            return BUSY
+        outcomes: list[Any] = [WAITING]
+        request.since, request.notify = self.now, outcomes.append
+        self._waiting[request.owner] = request
+        self._resolve_cycles(request)
+        return int(outcomes[-1])
+
+    def grant(self, request: LockRequest) -> None:
+        """Record a lock without checking for conflicts."""
+        owner, space = request.owner, request.space
+        hold = (owner, request.mode, request.for_session)
+        self._owned.setdefault(owner, {})[space, hold] = None  # first, so that `release` cleans up after an interrupt
+        if request.lease_s:
+            self._leases[space, hold] = self.now + request.lease_s
+        self._held.setdefault(space, {}).setdefault(hold, set()).update(request.keys)
+
+    def unlock(self, request: LockRequest) -> None:
+        """Release the keys of a request, and withdraw the owner's waiting request."""
+        hold = (request.owner, request.mode, request.for_session)
+        keys = self._held.get(request.space, {}).get(hold)
+        if keys is not None:
+            keys -= request.keys
+            if not keys:
+                self._drop(request.space, hold)
+        self._waiting.pop(request.owner, None)
+        self._wake(request.owner)
+
+    def release(self, owner: Owner, session_ends: bool = False) -> None:
+        """Release the locks of an owner's transaction, or all its locks, and withdraw its waiting request."""
+        for space, hold in list(self._owned.get(owner, ())):
+            if session_ends or not hold[2]:
+                self._drop(space, hold)
+        if self._waiting:
+            self._waiting.pop(owner, None)
+            self._wake(owner)
+
+    def release_node(self, node_id: int) -> None:
+        """Release everything that the sessions of a node hold or await."""
+        for owner in [*reversed(self._waiting), *self._owned]:
+            if owner[0] == node_id:
+                self.release(owner, session_ends=True)
+
+    def expire(self) -> None:
+        """End the leases, bounded waits and guards whose time has passed."""
+        now = self.now
+        for (space, hold), end in list(self._leases.items()):
+            if end <= now:
+                self._drop(space, hold)
+                self._wake(hold[0])
+        for request in list(self._waiting.values()):
+            is_due = request.mode & IMPLICIT and request.since + IMPLICIT_WAIT_S <= now
+            if is_due and request.owner in self._waiting and self._awaits_explicit(request):
+                self._refuse(request, BUSY)
+        for space, used in list(self.guarded.items()):
+            if used + GUARD_S <= now:
+                is_awaited = any(request.space == space for request in self._waiting.values())
+                if is_awaited or any(hold[1] & GUARDING for hold in self._held.get(space, ())):
+                    self.guarded[space] = now
+                else:
+                    del self.guarded[space]
+
+    def held(self) -> Iterator[LockRequest]:
+        """The granted locks, as requests that do not wait."""
+        for space, holds in self._held.items():
+            for (owner, mode, for_session), keys in holds.items():
+                yield LockRequest(owner, space, keys, mode, False, for_session)
+
+    def listing(self) -> list[LockInfo]:
+        """All held locks, then the awaited ones in arrival order."""
+        return describe(self.held(), granted=True) + describe(self._waiting.values(), granted=False)
+
+    def _drop(self, space: Space, hold: Hold) -> None:
+        holds, owned = self._held.get(space, {}), self._owned[hold[0]]
+        holds.pop(hold, None)
+        if not holds:
+            self._held.pop(space, None)
+        if self._leases:
+            self._leases.pop((space, hold), None)
+        del owned[space, hold]
+        if not owned:
+            del self._owned[hold[0]]
+
+    # Queues
+
+    def _holders(self, request: LockRequest) -> list[Hold]:
+        holds = self._held.get(request.space, {})
+        return [hold for hold, keys in holds.items() if hold[0] != request.owner and request.conflicts(hold[1], keys)]
+
+    def _ahead(self, request: LockRequest) -> list[LockRequest]:
+        """The earlier requests that must be granted first."""
+        ahead = []
+        if request.waits and not request.overtakes:
+            for other in self._waiting.values():
+                if other is request:
+                    break
+                if other.space == request.space and request.conflicts(other.mode, other.keys):
+                    ahead.append(other)
+        return ahead
+
+    def _blocker(self, request: LockRequest) -> Owner | None:
+        """An owner that the request waits for. Choosing the last in the queue makes a release examine one request."""
+        if self._waiting and (ahead := self._ahead(request)):
+            return ahead[-1].owner
+        holders = self._holders(request)
+        return holders[0][0] if holders else None
+
+    def _awaits_explicit(self, request: LockRequest) -> bool:
+        return any(hold[1] & EXPLICIT for one in (request, *self._ahead(request)) for hold in self._holders(one))
+
+    def _wake(self, owner: Owner) -> None:
+        for request in [request for request in self._waiting.values() if request.blocker == owner]:
+            self.try_again(request)
+
+    def try_again(self, request: LockRequest) -> None:
+        """Grant a waiting request if nothing blocks it."""
+        if self._waiting.get(request.owner) is not request:
+            return
+        request.blocker = self._blocker(request)
+        if request.blocker is None:
+            self.grant(request)
+            request.notify(GRANTED)
+            del self._waiting[request.owner]
+
+    def _refuse(self, request: LockRequest, outcome: int) -> None:
+        del self._waiting[request.owner]
+        request.notify(outcome)
+        self._wake(request.owner)
+
+    # Deadlocks
+
+    def _resolve_cycles(self, request: LockRequest) -> None:
+        """Break each cycle through a new request, by reordering a queue if possible."""
+        while request.owner in self._waiting and self._is_awaited(request.owner) and (cycle := self._cycle(request)):
+            for waiter, awaited in zip(cycle, [*cycle[1:], request], strict=True):
+                if all(hold[0] != awaited.owner for hold in self._holders(waiter)):
+                    waiter.overtakes = True
+                    self.try_again(waiter)
+                    break
+            else:
+                self._refuse(next((one for one in cycle if one.mode & IMPLICIT), request), DEADLOCK)
+
+    def _is_awaited(self, owner: Owner) -> bool:
+        return any(
+            other.space == space and other.conflicts(hold[1], self._held[space][hold])
+            for space, hold in self._owned.get(owner, ())
+            for other in self._waiting.values()
+        )
+
+    def _cycle(self, start: LockRequest) -> list[LockRequest]:
+        """A shortest cycle of requests from `start`, each waiting for the owner of the next; empty if there is none."""
+        paths, seen = [[start]], {start.owner}
+        for path in paths:
+            last = path[-1]
+            for owner in [hold[0] for hold in self._holders(last)] + [one.owner for one in self._ahead(last)]:
+                if owner == start.owner:
+                    return path
+                if owner not in seen and owner in self._waiting:
+                    seen.add(owner)
+                    paths.append([*path, self._waiting[owner]])
+        return []
+
+
+def describe(requests: Iterable[LockRequest], *, granted: bool) -> list[LockInfo]:
+    """One entry for each key of the requests."""
+    return [LockInfo(r.owner, r.space, key, r.mode, r.for_session, granted) for r in requests for key in r.keys]
