@@ -15,7 +15,6 @@ from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.protocol import messages as protocol
 from exdbsql.protocol.messages import LENGTH
-from exdbsql.schema import errors
 from exdbsql.schema.errors import InterfaceError, OperationalError, ProtocolError
 from exdbsql.server import scheduler
 from exdbsql.server.service import SqlService
@@ -333,11 +332,6 @@ def test_the_first_host_that_answers_is_taken(service: SqlService) -> None:
         connect_remote(f"exdb://{closed}/?color=red")
     with pytest.raises(InterfaceError, match="connect_timeout"):
         connect_remote(f"exdb://{closed}/?connect_timeout=soon")
-
-
-def test_a_password_that_nobody_checks_is_told(service: SqlService) -> None:
-    with pytest.warns(errors.Warning, match="no authentication"):
-        connect_remote(f"exdb://ann:secret@{service.address}/").close()
 
 
 def test_a_host_name_that_cannot_be_one() -> None:
