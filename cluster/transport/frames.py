@@ -20,6 +20,7 @@ The content after the kind is:
 - APPLIED: the request number.
 - GIL_CONTENTION: the sender's percentage of delayed samples (cluster/host/leader_transfer.py).
 - REACH: the ids of the nodes that the sender reaches, including itself (same module).
+- LOCKS: a packet of cluster/locks/channel.py. It is sent only to nodes of feature level 1.
 - EXCHANGE: see cluster/exchange/frames.py.
 - DISCOVER: nothing. It is sent instead of HELLO.
 - MEMBERS: the reply to DISCOVER: node id, cluster id and a list of (node id, address, rank).
@@ -39,6 +40,7 @@ ASK_APPLIED: Final = 12
 APPLIED: Final = 13
 GIL_CONTENTION: Final = 14
 REACH: Final = 15
+LOCKS: Final = 16
 EXCHANGE: Final = 30
 DISCOVER: Final = 40
 MEMBERS: Final = 41

@@ -171,7 +171,9 @@ _HONOURED: Final = {
     "datestyle": Setting("ISO, MDY", _text),  # checked by Settings.set, because a new value builds on the old one
     "default_transaction_isolation": Setting(REPEATABLE_READ, check_isolation),
     "default_transaction_read_only": Setting("off", _boolean),
+    "lock_timeout": Setting("0", _duration),
     "read_consistency": Setting("local", _one_of("local", "linearizable")),
+    "row_locks": Setting("optimistic", _one_of("optimistic", "wait")),
     "statement_timeout": Setting("0", _duration),
     "synchronous_commit": Setting(
         "quorum",
@@ -246,7 +248,6 @@ _WITHOUT_EFFECT: Final = {
     "effective_cache_size": Setting("4GB", _size),
     "escape_string_warning": Setting("on", _boolean),
     "jit": Setting("off", _boolean),
-    "lock_timeout": Setting("0", _duration),  # no statement waits for a lock
     "maintenance_work_mem": Setting("64MB", _size),
     "max_parallel_maintenance_workers": Setting("0", _number),
     "max_parallel_workers_per_gather": Setting("0", _number),
