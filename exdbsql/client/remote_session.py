@@ -10,7 +10,6 @@ not to be replicated. `resume` starts a new session on another host of the targe
 """
 
 import itertools
-import warnings
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any, Final
@@ -30,7 +29,6 @@ from exdbsql.protocol.parameter_encoding import changed_by, may_commit, no_sql_v
 from exdbsql.protocol.remote_calls import RemoteCalls
 from exdbsql.protocol.wire_socket import WireSocket
 from exdbsql.replication.commit_ids import SESSION_BYTES, name_of, text_of, text_of_bound
-from exdbsql.schema import errors
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import quote_name, quote_text
 from exdbsql.schema.base.locks import new_lock
@@ -56,12 +54,7 @@ def connect_remote(target: str) -> "RemoteSession":
         NotSupportedError, OperationalError: the server refuses, or nobody answers (08001).
     """
     parsed = parse_target(target)
-    hosts = Hosts(parsed, read_options(parsed))
-    if parsed.password is not None:
-        warnings.warn(
-            "this version has no authentication: the password is neither sent nor checked", errors.Warning, stacklevel=3
-        )
-    return RemoteSession(hosts)
+    return RemoteSession(Hosts(parsed, read_options(parsed)))
 
 
 class RemoteSession:
@@ -418,6 +411,7 @@ class RemoteSession:
         """The reply, and what it says of this session."""
         message = self._wire.receive(request_id)
         if message[0] == "refused":
+            self._disconnect()
             messages.check_welcome(message)
         reply = messages.check_reply(message, request_id)
         self._take_state(reply)

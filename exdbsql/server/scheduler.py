@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Final, Generic, Literal, Protocol, TypeVar
 
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
+from exdbsql.server.idle_timeout import IdleTimeout
 from exdbsql.session.session import Session
 
 if TYPE_CHECKING:
@@ -80,6 +81,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
         self._share = SHARE
         self._farewell: Error | None = None
         self._cancel_again: asyncio.TimerHandle | None = None
+        self._idle_timeout = IdleTimeout(self._terminate)
 
     @abstractmethod
     def _refuse(self, error: Error) -> None:
@@ -136,6 +138,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
         assert self._handler is not None
         service = self._service
         executor = self._handler.executor_for(request)
+        self._idle_timeout.stop()
         self._running, self._is_running, self._is_cancelled = request, True, False
         if executor == "loop" and service.fibers is not None:
             service.fibers.begin(partial(self._execute, request), self._finished)
@@ -176,6 +179,8 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
             transport.abort()
         else:
             transport.write(reply)
+            assert self._handler is not None
+            self._idle_timeout.start(self._handler.session)
             if self._farewell is not None:
                 self._say_goodbye(self._farewell)
             elif self._queue or not self._may_read:
@@ -217,12 +222,18 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
         """Cancel the running request, and close the session after it."""
         self._is_closing = True
         self._queue.clear()
+        self._idle_timeout.stop()
         if self._handler is None:
             self._service.links.discard(self)
             return
         self._cancel_running()
         if not self._is_running:
             self._end_session()
+
+    def _terminate(self, error: Error) -> None:
+        """Report a fatal error, and close without waiting for the client to read."""
+        self._refuse(error)
+        self.cut_off()
 
     def _end_session(self) -> None:
         self._is_running = True
