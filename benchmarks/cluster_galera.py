@@ -13,6 +13,7 @@ import json
 import os
 import shutil
 import subprocess
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -57,7 +58,7 @@ def _provider() -> Path | None:
 class Galera:
     """One node: a server that is this process's child, and writers that are a child of it too, for each run."""
 
-    def __init__(self, node: int, ports: list[int], state_dir: str) -> None:
+    def __init__(self, node: int, ports: list[int], state_dir: str, options: Sequence[str] = ()) -> None:
         self.node = node
         self.folder = Path(state_dir)
         founder = Path(f"{state_dir.removesuffix(str(node))}0")  # the folder of the node that founds the cluster
@@ -69,7 +70,7 @@ class Galera:
         if node:
             until(lambda: self._first_must_have(node))
         self._write_position(int(self._status("last_committed", self.first)) if node else 0)
-        self.server = child([*self._command(ports), *([] if node else ["--wsrep-new-cluster"])], self.folder / "log")
+        self.server = child([*self._command(ports), *options, *([] if node else ["--wsrep-new-cluster"])], self.folder / "log")
         try:
             until(self._is_member, is_hopeless=lambda: self.server.poll() is not None)
             if node == 0:

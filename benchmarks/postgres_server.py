@@ -21,16 +21,17 @@ class ServerNotFound(Exception):
 
 
 class PostgresServer:
-    """Starts a server; `address` is what a driver connects to."""
+    """Starts a server; `address` is what a driver connects to. With a `port`, that is TCP on loopback."""
 
-    def __init__(self) -> None:
+    def __init__(self, port: int | None = None) -> None:
         binaries = _binaries()
         self._as = _other_user()
         self._folder = Path(tempfile.mkdtemp(prefix="pgbench", dir="/tmp"))
         if self._as:
             shutil.chown(self._folder, self._as["user"])
         data = self._folder / "data"
-        self.address = f"host={self._folder} dbname=postgres user=bench"
+        where = f"host={self._folder}" if port is None else f"host=127.0.0.1 port={port}"
+        self.address = f"{where} dbname=postgres user=bench"
         made = subprocess.run(
             [binaries / "initdb", "-D", data, "-A", "trust", "-U", "bench", "-E", "UTF8", "--locale=C", "--no-sync"],
             capture_output=True,
@@ -43,6 +44,8 @@ class PostgresServer:
             shutil.rmtree(self._folder, ignore_errors=True)
             raise ServerNotFound(f"initdb says {made.stderr.strip() or made.returncode}")
         options = [part for setting in _SETTINGS for part in ("-c", setting)]
+        if port is not None:
+            options += ["-h", "127.0.0.1", "-p", str(port)]
         self._process = subprocess.Popen(
             [binaries / "postgres", "-D", data, "-k", self._folder, *options],
             stdout=subprocess.DEVNULL,
@@ -54,7 +57,7 @@ class PostgresServer:
 
     def _wait(self, is_ready: Path) -> None:
         deadline = time.monotonic() + _PATIENCE_S
-        asked = [is_ready, "-q", "-h", self._folder]
+        asked: list[str | Path] = [is_ready, "-q", "-d", self.address]
         while subprocess.run(asked, check=False).returncode:
             if self._process.poll() is not None or time.monotonic() > deadline:
                 self.stop()
