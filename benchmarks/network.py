@@ -8,6 +8,7 @@ not counted. The comparisons need the Python packages psycopg and mariadb.
 """
 
 import argparse
+import gc
 import multiprocessing
 import os
 import platform
@@ -119,6 +120,7 @@ THREE_NODES: Lines = [("TPC-B-style", Client.tpcb, (1, 3, 16))]
 
 def measure(nodes: list[Connect], work: Work, clients: int, seconds: float) -> float:
     """Return the total runs per second of concurrent client processes."""
+    gc.freeze()  # otherwise the first collection in each client copies the inherited heap
     context = multiprocessing.get_context("fork")
     ready, rates = context.Barrier(clients), context.SimpleQueue()
 

@@ -7,7 +7,7 @@ switches, which otherwise dominate their cost.
 A fiber is a greenlet (https://greenlet.readthedocs.io). Creating one takes microseconds, so they are pooled. Rules for
 code in a fiber:
 
-1. It may wait only through a `Call` or :func:`sleep`, and must not run for long, because that blocks the loop.
+1. It may wait only through a `Call`, :func:`sleep` or :func:`offload`. It must not run for long, which blocks the loop.
 2. It must not hold a lock while waiting. Another fiber of the thread could acquire the same reentrant lock.
 3. Cancellation and loop shutdown are raised at the wait. Like KeyboardInterrupt, they do not derive from `Exception`.
 
@@ -348,3 +348,15 @@ def sleep(seconds: float) -> None:
         fiber.wait_for(pause)
     finally:
         timer.cancel()
+
+
+def offload(work: Callable[[], T]) -> T:
+    """Call a blocking function. In a fiber, a thread calls it while the loop continues."""
+    fiber = current()
+    if fiber is None:
+        return work()
+    pause = _Pause()
+    future = fiber.fibers.loop.run_in_executor(None, work)
+    future.add_done_callback(lambda _: pause.end())
+    fiber.wait_for(pause)
+    return future.result()

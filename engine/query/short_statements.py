@@ -10,14 +10,35 @@ from typing import Any, Final
 from exdbsql.engine.query.binder.index_matching import bound_index
 from exdbsql.engine.query.codegen.fast_path_eligibility import HARMLESS, is_column
 from exdbsql.engine.query.ir.expressions import Call, Case, Clock, Coalesce, Expr, InList
-from exdbsql.engine.query.ir.plan import Derived, Filter, OneRow, Plan, PointAccess, Project, Scan, Values, walk
+from exdbsql.engine.query.ir.plan import (
+    Aggregate,
+    AggregateCall,
+    Cut,
+    Derived,
+    Distinct,
+    Filter,
+    Join,
+    Limit,
+    ListAccess,
+    OneRow,
+    Plan,
+    PointAccess,
+    Project,
+    RangeAccess,
+    Scan,
+    SeekAccess,
+    Sort,
+    Values,
+    walk,
+)
 from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Insert, Update
 from exdbsql.schema.model.dictionary import Dictionary
 
 MAX_ROWS: Final = 100
 """Rows of VALUES."""
 
-_PLANS: Final = (Project, Filter, OneRow, Derived)
+_PLANS: Final = (Project, Filter, OneRow, Derived, Limit, Sort, Cut, Distinct)
+_AGGREGATES: Final = frozenset(("count", "sum", "min", "max", "avg"))
 _EXPRESSIONS: Final = (*HARMLESS, Case, Clock, Coalesce, InList)
 _CALLS: Final = frozenset(
     (
@@ -56,6 +77,24 @@ def is_short(bound: BoundStatement, dictionary: Dictionary) -> bool:
     if not isinstance(change, (Insert, Update, Delete)) or not _is_short_plan(change.source):
         return False
     return _is_quick(tuple(_expressions(change, dictionary))) and not _is_referred_to(change, dictionary)
+
+
+def is_index_read(bound: BoundStatement) -> bool:
+    """Whether a query reads one index range, does a bounded amount of work for each row, and never blocks."""
+    if bound.tables or bound.change is not None or bound.query is None:
+        return False
+    ranges = 0
+    for part in walk(bound.query):
+        match part:
+            case Scan(access=SeekAccess() | RangeAccess() | ListAccess()):
+                ranges += 1
+            case Scan(access=PointAccess()) | Join() | Aggregate():
+                pass
+            case AggregateCall(name=name) if name not in _AGGREGATES:
+                return False
+            case Plan() if not isinstance(part, _PLANS):
+                return False
+    return ranges <= 1 and _is_quick(bound.query)
 
 
 def _is_short_plan(plan: Plan) -> bool:

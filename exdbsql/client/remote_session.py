@@ -21,10 +21,11 @@ from exdbsql.cluster.threads import callbacks
 from exdbsql.common.address import Address, SharedName, parse_target
 from exdbsql.common.forking import close_in_children, hint_after_fork
 from exdbsql.common.interface import DISCONNECTED, IDLE, KEPT_NOTICES, OPEN
-from exdbsql.common.result import Answer, Parameters, Result, Row, result_of
+from exdbsql.common.result import Answer, Parameters, Result, Row, Shape, result_of
 from exdbsql.common.statement_arguments import check_text, sendable
 from exdbsql.protocol import messages
 from exdbsql.protocol.messages import PAGE_ROWS, Reply
+from exdbsql.protocol.pages import unpack_page
 from exdbsql.protocol.parameter_encoding import changed_by, may_commit, no_sql_value, packed
 from exdbsql.protocol.remote_calls import RemoteCalls
 from exdbsql.protocol.wire_socket import WireSocket
@@ -41,9 +42,10 @@ from exdbsql.schema.errors import (
     ProtocolError,
 )
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire
-from exdbsql.schema.types import codec
 
 MANY_TABLES: Final = 1000
+KEPT_SHAPES: Final = 256
+_SENDABLE: Final = frozenset({tuple, list, dict, type(None)})
 
 
 def connect_remote(target: str) -> "RemoteSession":
@@ -70,6 +72,8 @@ class RemoteSession:
         self._autocommit = False
         self._notices: list[str] = []
         self._request_ids = itertools.count(1)
+        self._shapes: dict[int, tuple[Any, Shape]] = {}
+        """The last shape of each statement, as sent and as decoded, by the hash of its text."""
         self._busy = new_lock()
         self._cluster = RemoteCalls(lambda name, arguments: self._ask("call", name, arguments))
         self._begin(hosts.first())
@@ -80,6 +84,7 @@ class RemoteSession:
         welcome = self.welcome = greeting.welcome
         node_id, names = welcome.get("node_id"), welcome.get("names")
         self._wire = greeting.wire
+        self._page_rows = -PAGE_ROWS if welcome.get("columnar") else PAGE_ROWS
         self._address = greeting.address
         self._database = str(welcome.get("database"))
         self._node_id = node_id if isinstance(node_id, int) else None
@@ -194,10 +199,11 @@ class RemoteSession:
 
     def run(self, sql: str, parameters: Parameters = None) -> Answer:
         """Run one statement; the result comes in pages."""
-        with self._before_sending():
-            check_text(sql)
-            values = sendable(parameters)
-        return self._answer(self._ask("execute", sql, values, PAGE_ROWS))
+        if type(sql) is not str or type(parameters) not in _SENDABLE:
+            with self._before_sending():
+                check_text(sql)
+                parameters = sendable(parameters)
+        return self._answer(self._ask("execute", sql, parameters, self._page_rows), sql)
 
     def run_many(self, sql: str, rows: Sequence[Any]) -> Answer:
         """Run one statement for each row of parameters, as one statement: all or nothing."""
@@ -219,14 +225,16 @@ class RemoteSession:
                 self._ask("fail")
             raise
 
-    def _answer(self, payload: Any) -> Answer:
+    def _answer(self, payload: Any, sql: str = "") -> Answer:
         match payload:
-            case [shape, int(count), None, int()]:
-                return messages.shape_from_wire(shape), None, count, None
-            case [shape, int(count), bytes(page), int(result_id)]:
-                rows = codec.unpack_rows(page)
+            case [described, count, page, result_id] if type(count) is int and type(result_id) is int:
+                known = self._shapes.get(hash(sql))
+                if known is None or known[0] != described:
+                    if len(self._shapes) >= KEPT_SHAPES:
+                        self._shapes.clear()
+                    known = self._shapes[hash(sql)] = described, messages.shape_from_wire(described)
                 more = _Pages(self, self._wire, result_id).next_page if result_id else None
-                return messages.shape_from_wire(shape), rows, count, more
+                return known[1], None if page is None else unpack_page(page), count, more
         raise ProtocolError("the answer cannot be read")
 
     def copy_in(self, sql: str) -> RemoteCopyIn:
@@ -255,9 +263,9 @@ class RemoteSession:
             raise InterfaceError(
                 "the connection that returned this result was lost", sqlstate=states.CONNECTION_DOES_NOT_EXIST
             )
-        match self._ask("next", result_id, PAGE_ROWS):
-            case [bytes(page), bool(is_last)]:
-                return codec.unpack_rows(page), is_last
+        match self._ask("next", result_id, self._page_rows):
+            case [page, bool(is_last)]:
+                return unpack_page(page), is_last
         raise ProtocolError("the page cannot be read")
 
     def not_wanted(self, wire: WireSocket, result_id: int) -> None:
@@ -321,8 +329,8 @@ class RemoteSession:
             try:
                 while self._unwanted:
                     self._exchange("close", [self._unwanted.pop()])
-                reply = self._exchange_named(operation, list(arguments))
-                return (reply or self._exchange(operation, list(arguments))).value()
+                reply = self._exchange_named(operation, arguments) if self._alone else None
+                return (reply or self._exchange(operation, arguments)).value()
             finally:
                 self._under_way = 0
 
@@ -333,10 +341,10 @@ class RemoteSession:
         elif self._node_id is not None and not (operation in ("commit", "rollback") and self._state == IDLE):
             callbacks.refuse(f"{operation}()" if operation in ("commit", "rollback") else "a statement")
 
-    def _exchange_named(self, operation: str, arguments: list[Any]) -> Reply | None:
+    def _exchange_named(self, operation: str, arguments: Sequence[Any]) -> Reply | None:
         """The same for a statement that commits by itself, if its commit is in the cluster's log: then its outcome can be known though the
         answer is lost. None where nothing was done, because it would not be."""
-        if not (self._alone and self._autocommit and self._state == IDLE and operation in messages.COMMITTING):
+        if not (self._autocommit and self._state == IDLE and operation in messages.COMMITTING):
             return None
         changed = operation if operation == "copydone" else changed_by(arguments[0])
         if changed is None or changed in self._not_logged:
@@ -350,7 +358,7 @@ class RemoteSession:
             self._not_logged.add(changed)
         return None
 
-    def _exchange(self, operation: str, arguments: list[Any]) -> Reply:
+    def _exchange(self, operation: str, arguments: Sequence[Any]) -> Reply:
         request_id = next(self._request_ids)
         commits = may_commit(operation, arguments, alone=self._autocommit and self._state == IDLE)
         was_sent = False
@@ -417,7 +425,7 @@ class RemoteSession:
         self._take_state(reply)
         if reply.own:
             (self._own,) = reply.own
-        if reply.is_farewell:
+        if reply.status and reply.is_farewell:
             self._disconnect()
         if reply.notices:
             self._notices = [*self._notices, *reply.notices][-KEPT_NOTICES:]

@@ -18,7 +18,8 @@ A frame is a four-byte big-endian length followed by a msgpack list.
    with 57014. ``["ping"]`` is answered immediately with ``["alive"]``.
 4. A length above the limit closes the connection before the memory is allocated. The limit is small during the
    handshake.
-5. The client requests results page by page, so a slow reader does not block other clients.
+5. The client requests results page by page, so a slow reader does not block other clients. If the welcome has
+   ``columnar``, the client may negate the page size to accept columnar pages (:mod:`.pages`).
 6. An error is sent with its class and all fields, and the client raises the same class.
 
 The node caches prepared statements by text, so there is no prepare operation. Version 3 has no authentication or TLS.
@@ -28,6 +29,7 @@ import struct
 from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Any, Final
 
 from exdbsql.common.result import ColumnInfo, Shape
@@ -108,11 +110,12 @@ class FrameReader:
 
     Attributes:
         limit: bytes that one frame may have; raised by the owner when the handshake is over.
+        buffer: received bytes that have not been decoded.
     """
 
     def __init__(self, limit: int = HANDSHAKE_LIMIT) -> None:
         self.limit = limit
-        self._buffer = bytearray()
+        self.buffer = bytearray()
 
     def feed(self, data: bytes) -> Iterator[list[Any]]:
         """Add what was received; yields the messages that are complete.
@@ -120,7 +123,7 @@ class FrameReader:
         Raises:
             ProtocolError: a frame that is too long, not msgpack, or not a list. The stream is lost then.
         """
-        buffer = self._buffer
+        buffer = self.buffer
         buffer += data
         while len(buffer) >= LENGTH.size:
             (length,) = LENGTH.unpack_from(buffer)
@@ -129,7 +132,7 @@ class FrameReader:
             end = LENGTH.size + length
             if len(buffer) < end:
                 return
-            message = decode(bytes(memoryview(buffer)[LENGTH.size : end]))
+            message = decode(memoryview(buffer)[LENGTH.size : end].tobytes())
             del buffer[:end]
             yield message
 
@@ -138,9 +141,9 @@ class FrameReader:
 
         Receiving and storing happen in one interpreter step, so KeyboardInterrupt cannot lose data.
         """
-        before = len(self._buffer)
-        deque(map(self._buffer.extend, map(receive, (size,))), 0)
-        return len(self._buffer) - before
+        before = len(self.buffer)
+        deque(map(self.buffer.extend, map(receive, (size,))), 0)
+        return len(self.buffer) - before
 
 
 def decode(body: bytes) -> list[Any]:
@@ -197,7 +200,7 @@ def check_hello(message: list[Any]) -> dict[str, Any]:
 
 def welcome(values: dict[str, Any]) -> list[Any]:
     """The server's answer to a hello; `values` has node_id, database, server, limit, names, and shared (``exdbsql/server/shared_database.py``)."""
-    return ["welcome", {"version": VERSION, **values}]
+    return ["welcome", {"version": VERSION, "columnar": True, **values}]
 
 
 def refused(error: Error) -> list[Any]:
@@ -226,18 +229,18 @@ def check_request(message: list[Any]) -> tuple[int, str, list[Any]]:
     Raises:
         ProtocolError: unknown operation, wrong number or types of arguments.
     """
-    match message:
-        case [int(request_id), str(operation), *arguments] if request_id >= 0:
-            expected = OPERATIONS.get(operation)
-            if expected is None:
-                raise ProtocolError(f"unknown operation {operation!r}")
-            if len(arguments) != len(expected) or not all(map(isinstance, arguments, expected)):
-                raise ProtocolError(f"wrong arguments for {operation}")
-            return request_id, operation, arguments
-    raise ProtocolError("invalid request")
+    request_id, operation, arguments = message[0], message[1] if len(message) > 1 else None, message[2:]
+    if not isinstance(request_id, int) or request_id < 0 or not isinstance(operation, str):
+        raise ProtocolError("invalid request")
+    expected = OPERATIONS.get(operation)
+    if expected is None:
+        raise ProtocolError(f"unknown operation {operation!r}")
+    if len(arguments) != len(expected) or not all(map(isinstance, arguments, expected)):
+        raise ProtocolError(f"wrong arguments for {operation}")
+    return request_id, operation, arguments
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Reply:
     """A reply (rule 2). `bound` is the commit ID prefix, and `own` holds the optional sixth element."""
 
@@ -276,11 +279,12 @@ def check_reply(message: list[Any], request_id: int) -> Reply:
     Raises:
         ProtocolError: not that.
     """
-    match message:
-        case [int(replied), int(status), payload, str(state), [*notices], *own] if replied == request_id:
-            if len(own) <= 1 and all(one is None or isinstance(one, dict) for one in own):
-                state, _, bound = state.partition(" ")
-                return Reply(status, payload, state, bound, notices, own)
+    if 5 <= len(message) <= 6:
+        replied, status, payload, state, notices, *own = message
+        is_valid = type(status) is int and type(state) is str and type(notices) is list
+        if is_valid and replied == request_id and (not own or own[0] is None or type(own[0]) is dict):
+            state, _, bound = state.partition(" ")
+            return Reply(status, payload, state, bound, notices, own)
     raise ProtocolError(f"invalid reply to request {request_id}")
 
 
@@ -346,6 +350,7 @@ def error_from_wire(value: Any) -> Error:
 # --- results ---------------------------------------------------------------------------------------------------------
 
 
+@lru_cache(maxsize=1024)
 def shape_to_wire(shape: Shape) -> list[Any]:
     """Kind and columns of a result."""
     return [shape.kind, None if shape.columns is None else columns_to_wire(shape.columns)]

@@ -89,7 +89,7 @@ class WireSocket:
         self._tls_lock = new_lock()
         self._received: deque[list[Any]] = deque()
         self._sending = new_lock()
-        self._leaving: tuple[int, memoryview, list[int]] | None = None
+        self._leaving: tuple[int, bytes, list[int]] | None = None
         """The request that was sent last: its id, its bytes, and how many of them went each time."""
         self._interval_s = self._limit_s = 0.0
         self._heard_at = self._urged_at = 0.0
@@ -121,13 +121,13 @@ class WireSocket:
             if not tls.incoming.write(self._socket.recv(CHUNK)):
                 raise ConnectionError("the node closed the connection")
 
-    def _encrypt(self, frames: bytes) -> memoryview:
+    def _encrypt(self, frames: bytes) -> bytes:
         """Return the bytes to send. The caller holds `_sending`, because records must be sent in order."""
         if self._tls is None:
-            return memoryview(frames)
+            return frames
         with self._tls_lock:
             try:
-                return memoryview(self._tls.encrypt(frames))
+                return self._tls.encrypt(frames)
             except OSError as error:
                 raise self._lost(error) from error
             except BaseException:
@@ -207,10 +207,11 @@ class WireSocket:
                 self._send(data, sent)
         return bool(sent)
 
-    def _send(self, data: memoryview, sent: list[int]) -> None:
+    def _send(self, data: bytes, sent: list[int]) -> None:
         """Send what is left of it; `sent` has how many bytes went each time."""
         waited_s = 0.0
-        while rest := data[sum(sent) :]:
+        while (done := sum(sent)) < len(data):
+            rest = memoryview(data)[done:] if done else data
             try:
                 sent.extend(
                     map(self._socket.send, (rest,))
@@ -255,7 +256,8 @@ class WireSocket:
         """
         received = self._received
         while True:
-            received.extend(self._reader.feed(b""))
+            if self._reader.buffer:
+                received.extend(self._reader.feed(b""))
             while received:
                 message = received[0]
                 if message != messages.ALIVE and not (isinstance(message[0], int) and message[0] < request_id):

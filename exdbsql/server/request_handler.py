@@ -14,6 +14,7 @@ from exdbsql.common.interface import IDLE, OPEN
 from exdbsql.common.result import Answer, Row
 from exdbsql.protocol import messages
 from exdbsql.protocol.messages import FAILED, NAMED, NOT_LOGGED, OK
+from exdbsql.protocol.pages import pack_columns, suits_columns
 from exdbsql.protocol.remote_calls import serve_call
 from exdbsql.replication import commit_ids
 from exdbsql.replication.replicator import Replication
@@ -22,7 +23,7 @@ from exdbsql.schema.errors import Error, InternalError, OperationalError, Protoc
 from exdbsql.schema.model.dictionary import dictionary_to_wire
 from exdbsql.schema.types import codec
 from exdbsql.schema.types.value_size import rows_fit
-from exdbsql.server.scheduler import Executor
+from exdbsql.server.executors import Executor, commit_executor, statement_executor
 from exdbsql.session.session import Session
 
 Request = tuple[int, str, list[Any]]
@@ -70,9 +71,9 @@ class RequestHandler:
         _, operation, arguments = request
         match operation:
             case "execute" | "execute+":
-                return "loop" if self.session.is_short(arguments[0], arguments[1]) else "pool"
+                return statement_executor(self.session, arguments[0], arguments[1])
             case "commit":
-                return "loop" if self.session.commits_soon else "pool"
+                return commit_executor(self.session)
             case "rollback" | "autocommit" | "close" | "fail":
                 return "loop"
             case "call":
@@ -139,8 +140,10 @@ class RequestHandler:
     def _state(self) -> str:
         """The transaction's state; with what makes its commit's name, where that is bound."""
         state, transaction = self.session.transaction_state, self.session.block.transaction
+        if self._replication is None:
+            return state
         bound = None
-        if state == OPEN and transaction is not None and self._replication is not None:
+        if state == OPEN and transaction is not None:
             bound = self._replication.bound_name(transaction, self._number)
         if bound is None:
             self._bound = None
@@ -275,18 +278,19 @@ class RequestHandler:
             del self._results[result_id]
         return [page, end >= len(rows)]
 
-    def _page(self, rows: list[Row], start: int, page_rows: int) -> tuple[bytes, int]:
+    def _page(self, rows: list[Row], start: int, page_rows: int) -> tuple[bytes | list[bytes], int]:
         """Packed rows from `start`, as many as asked for and as fit into half a frame, and where they end."""
-        wanted = min(max(1, page_rows), MAX_PAGE_ROWS)
+        wanted = min(abs(page_rows) or 1, MAX_PAGE_ROWS)
         limit = self._frame_limit // 2
         while True:
             part = rows[start : start + wanted]
             if len(part) > 1 and not rows_fit(part, limit):  # rows that share a value take far more when packed
                 wanted = len(part) // 2
                 continue
-            page = codec.pack_rows(part)
+            is_columnar = page_rows < 0 and suits_columns(part)
+            page = pack_columns(part) if is_columnar else codec.pack(part)
             if len(page) <= limit:
-                return page, start + len(part)
+                return [page] if is_columnar else page, start + len(part)
             if wanted == 1:
                 raise OperationalError(
                     f"a row of {len(page)} bytes does not fit into a message",

@@ -15,10 +15,11 @@ from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Final, Generic, Literal, Protocol, TypeVar
+from typing import TYPE_CHECKING, Final, Generic, Protocol, TypeVar
 
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
+from exdbsql.server.executors import Executor
 from exdbsql.server.idle_timeout import IdleTimeout
 from exdbsql.session.session import Session
 
@@ -27,9 +28,6 @@ if TYPE_CHECKING:
 
 Request = TypeVar("Request")
 Request_contra = TypeVar("Request_contra", contravariant=True)
-
-Executor = Literal["loop", "pool", "thread"]
-"""Where a request runs: in a fiber of the event loop, in the bounded pool, or in a thread outside that bound."""
 
 QUEUE_LIMIT: Final = 64
 GOODBYE_S: Final = 0.1
@@ -96,6 +94,11 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
 
     def submit(self, request: Request) -> None:
         """Run a request after the earlier ones, and send its reply."""
+        is_free = not (self._queue or self._is_running or self._is_closing or self._farewell)
+        if is_free and self._may_write and self._share > 1:
+            self._share -= 1
+            self._start(request)
+            return
         self._queue.append(request)
         if len(self._queue) >= QUEUE_LIMIT and self._transport is not None:
             self._may_read = False

@@ -58,7 +58,9 @@ _MICROSECOND: Final = timedelta(microseconds=1)
 _BIG_INTEGER_MAX_BYTES: Final = 65_536
 _NAN_BYTES: Final = b"\xcb\x7f\xf8\0\0\0\0\0\0"
 """NaN as msgpack writes it."""
+_ONLY_TUPLES: Final = frozenset({tuple})
 _unpackb: Final = msgpack.unpackb
+_new_tuple: Final[Any] = tuple.__new__
 _uint32: Final = struct.Struct(">I")
 _uint64: Final = struct.Struct(">Q")
 _int64: Final = struct.Struct(">q")
@@ -97,7 +99,7 @@ def pack_rows(rows: Iterable[Sequence[Any]]) -> bytes:
 def unpack_rows(data: bytes | bytearray | memoryview, *, max_bytes: int | None = None) -> list[tuple[Any, ...]]:
     """The rows that `pack_rows` made `data` from, each a tuple. Raises ProtocolError as `unpack` does."""
     rows = _unpack(data, max_bytes, use_list=False)
-    if type(rows) is not tuple or not all(type(row) is tuple for row in rows):
+    if type(rows) is not tuple or not _ONLY_TUPLES.issuperset(map(type, rows)):
         raise ProtocolError("malformed row data")
     return list(rows)
 
@@ -133,36 +135,41 @@ def _with_ordered_floats(value: Any) -> Any:
     return value
 
 
+def _extension(kind: int, data: bytes) -> Any:
+    """An ExtType, without the slow argument checks of its constructor."""
+    return _new_tuple(msgpack.ExtType, (kind, data))
+
+
 def _extend(value: object) -> Any:
     """What msgpack calls for a value that it does not know."""
     if isinstance(value, Decimal):
-        return msgpack.ExtType(DECIMAL, str(value).encode("ascii"))
+        return _extension(DECIMAL, str(value).encode("ascii"))
     if isinstance(value, datetime):
         if value.tzinfo is None:
-            return msgpack.ExtType(TIMESTAMP, _int64.pack((value - _EPOCH) // _MICROSECOND))
-        return msgpack.ExtType(TIMESTAMPTZ, _int64.pack((value - _EPOCH_UTC) // _MICROSECOND))
+            return _extension(TIMESTAMP, _int64.pack((value - _EPOCH) // _MICROSECOND))
+        return _extension(TIMESTAMPTZ, _int64.pack((value - _EPOCH_UTC) // _MICROSECOND))
     if isinstance(value, date):
-        return msgpack.ExtType(DATE, _uint32.pack(value.toordinal()))
+        return _extension(DATE, _uint32.pack(value.toordinal()))
     if isinstance(value, time) and value.tzinfo is None:
         seconds = (value.hour * 60 + value.minute) * 60 + value.second
-        return msgpack.ExtType(TIME, _uint64.pack(seconds * 1_000_000 + value.microsecond))
+        return _extension(TIME, _uint64.pack(seconds * 1_000_000 + value.microsecond))
     if isinstance(value, uuid.UUID):
-        return msgpack.ExtType(UUID, value.bytes)
+        return _extension(UUID, value.bytes)
     if isinstance(value, timedelta):  # a parameter on its way to the server: it means an interval there
         value = Interval.from_timedelta(value)
     if isinstance(value, Interval):
-        return msgpack.ExtType(INTERVAL, _interval.pack(value.months, value.days, value.microseconds))
+        return _extension(INTERVAL, _interval.pack(value.months, value.days, value.microseconds))
     if isinstance(value, Jsonb):
-        return msgpack.ExtType(JSONB, str(value).encode())
+        return _extension(JSONB, str(value).encode())
     if isinstance(value, Array):
-        return msgpack.ExtType(ARRAY, pack(value.elements))
+        return _extension(ARRAY, pack(value.elements))
     if isinstance(value, EnumValue):
-        return msgpack.ExtType(ENUM_VALUE, pack([value.position, value.label]))
+        return _extension(ENUM_VALUE, pack([value.position, value.label]))
     if isinstance(value, int):
         size = value.bit_length() // 8 + 1
         if size > _BIG_INTEGER_MAX_BYTES:
             raise InternalError(f"cannot pack an integer of {size} bytes")
-        return msgpack.ExtType(BIG_INTEGER, value.to_bytes(size, "big", signed=True))
+        return _extension(BIG_INTEGER, value.to_bytes(size, "big", signed=True))
     raise InternalError(f"cannot pack a value of the Python class {type(value).__name__}")
 
 
@@ -204,8 +211,8 @@ _RESTORERS: Final = {
     DECIMAL: _restore_decimal,
     DATE: lambda data: date.fromordinal(_uint32.unpack(data)[0]),
     TIME: _restore_time,
-    TIMESTAMP: lambda data: _EPOCH + timedelta(microseconds=_int64.unpack(data)[0]),
-    TIMESTAMPTZ: lambda data: _EPOCH_UTC + timedelta(microseconds=_int64.unpack(data)[0]),
+    TIMESTAMP: lambda data: _EPOCH + _MICROSECOND * _int64.unpack(data)[0],
+    TIMESTAMPTZ: lambda data: _EPOCH_UTC + _MICROSECOND * _int64.unpack(data)[0],
     UUID: lambda data: uuid.UUID(bytes=data),
     BIG_INTEGER: _restore_big_integer,
     INTERVAL: lambda data: Interval(*_interval.unpack(data)),

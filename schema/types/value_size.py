@@ -38,13 +38,15 @@ def room_behind(values: Iterable[Any], room: int) -> int:
     for value in values:
         if type(value) in _SMALL:
             continue
-        if isinstance(value, str | bytes):
+        if isinstance(value, (str, bytes)):
             room -= len(value)
+        elif isinstance(value, (tuple, list)):
+            room = room_behind(value, room - 8 * len(value))
         elif isinstance(value, Jsonb):
             room = room_behind((value.root,), room)
         elif isinstance(value, dict):
             room = room_behind(value.values(), room_behind(value, room - 8 * len(value)))
-        elif isinstance(value, list | tuple | Array):
+        elif isinstance(value, Array):
             room = room_behind(value, room - 8 * len(value))
         if room < 0:
             break

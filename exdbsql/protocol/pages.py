@@ -1,0 +1,82 @@
+"""Encodes a page of a result column by column.
+
+msgpack calls a Python hook for each numeric, date and time value. A columnar page converts such a column in one
+pass instead. It is a list of ``[conversion, values]``, where the conversion is nil for ordinary msgpack values.
+"""
+
+from collections.abc import Callable, Sequence
+from datetime import UTC, date, datetime, time
+from decimal import Decimal
+from operator import attrgetter, itemgetter
+from types import NoneType
+from typing import Any, Final
+
+from exdbsql.common.result import Row
+from exdbsql.schema.errors import ProtocolError
+from exdbsql.schema.types import codec
+
+MIN_ROWS: Final = 16
+
+_Convert = Callable[[Any], Any]
+_WRITERS: Final[dict[type, tuple[str, _Convert]]] = {
+    Decimal: ("numeric", Decimal.__str__),
+    date: ("date", date.toordinal),
+    time: ("time", time.isoformat),
+    datetime: ("timestamp", datetime.isoformat),
+}
+_READERS: Final[dict[str, _Convert]] = {
+    "numeric": Decimal,
+    "date": date.fromordinal,
+    "time": time.fromisoformat,
+    "timestamp": datetime.fromisoformat,
+}
+
+
+def suits_columns(rows: Sequence[Row]) -> bool:
+    """Whether a sample suggests that a columnar page is faster than a page of rows."""
+    return len(rows) >= MIN_ROWS and not _WRITERS.keys().isdisjoint(map(type, (*rows[0], *rows[-1])))
+
+
+def pack_columns(rows: Sequence[Row]) -> bytes:
+    """Encode at least one row of at least one column."""
+    return codec.pack([_column(list(map(itemgetter(at), rows))) for at in range(len(rows[0]))])
+
+
+def _column(values: list[Any]) -> tuple[str | None, list[Any]]:
+    kind = next((type(value) for value in values if value is not None), NoneType)
+    if kind not in _WRITERS:
+        return None, values
+    kinds = set(map(type, values))
+    if not kinds <= {kind, NoneType}:
+        return None, values
+    if kind is Decimal and not all(map(Decimal.is_finite, filter(None, values))):
+        return None, values
+    if kind is datetime and not set(map(attrgetter("tzinfo"), filter(None, values))) <= {None, UTC}:
+        return None, values
+    name, write = _WRITERS[kind]
+    return name, _convert(write, values, NoneType in kinds)
+
+
+def _convert(convert: _Convert, values: Sequence[Any], has_nulls: bool) -> list[Any]:
+    if has_nulls:
+        return [None if value is None else convert(value) for value in values]
+    return list(map(convert, values))
+
+
+def unpack_page(page: Any) -> list[Row]:
+    """Decode a page of rows (bytes) or a columnar page (bytes in a list).
+
+    Raises:
+        ProtocolError: it is neither.
+    """
+    if type(page) is bytes:
+        return codec.unpack_rows(page)
+    try:
+        (data,) = page
+        columns = [
+            values if name is None else _convert(_READERS[name], values, not all(values))
+            for name, values in codec.unpack_tuples(data)
+        ]
+        return list(zip(*columns, strict=True))
+    except (ArithmeticError, KeyError, TypeError, ValueError) as error:
+        raise ProtocolError("the page cannot be read") from error
