@@ -7,16 +7,16 @@ An expression may fail (``1 / n``). `verify` raises the error at the end of a st
 must not fail, so `value_of` returns `OUTSIDE` instead. This affects only row versions older than the index.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, ClassVar, Final
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from exdbsql.engine.mvcc.definition_compiler import compiler
 from exdbsql.engine.mvcc.expression_errors import with_known_errors
-from exdbsql.engine.mvcc.index import Buckets, Index, add_to_bucket
+from exdbsql.engine.mvcc.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.keys import KeyPart
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.versions import Row
 from exdbsql.schema.base.coercion_rules import old_rules
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
@@ -24,16 +24,6 @@ from exdbsql.schema.model.table import IndexColumn, IndexDef, UniqueKey
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.table import TableStore
-
-
-class Outside:
-    """The class of `OUTSIDE`, the value of a row that an index does not hold."""
-
-    def __repr__(self) -> str:
-        return "OUTSIDE"
-
-
-OUTSIDE: Final = Outside()
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,50 +70,9 @@ class ComputedIndex(Index):
         self.is_corrected = False
         self.old_value_of = self.value_of
 
-    def holds(self, value: Any) -> bool:
-        """Whether rows with this value are in the index."""
-        return value is not OUTSIDE
-
-    def is_ordered(self, value: Any) -> bool:
-        """Whether the value has a place in the order."""
-        return value is not OUTSIDE and super().is_ordered(value)
-
     def is_null(self, value: Any) -> bool:
         """Whether the value contains NULL or is `OUTSIDE`, and so equals no other value."""
         return value is OUTSIDE or super().is_null(value)
-
-    def has_no_null(self, row: Row, width: int) -> bool:
-        """Whether the first `width` parts of the row's value are not NULL."""
-        return None not in self.value_of(row)[:width]
-
-    def note_gone(self, value: Any, key: Key, version: int) -> None:
-        """Keep for older snapshots that `key` had `value` until `version`."""
-        if value is not OUTSIDE:
-            super().note_gone(value, key, version)
-
-    def _add(self, value: Any, key: Key) -> None:
-        if value is not OUTSIDE:
-            super()._add(value, key)
-
-    def _remove(self, value: Any, key: Key) -> None:
-        if value is not OUTSIDE:
-            super()._remove(value, key)
-
-    def add_many(self, rows: Mapping[Key, Row]) -> None:
-        """Add rows with new keys."""
-        self.expect_changes(len(rows))
-        for key, value in zip(rows, map(self.value_of, rows.values()), strict=True):
-            self._add(value, key)
-
-    def rebuild(self) -> None:
-        """Rebuild the index from the rows."""
-        self.sorted_part = None
-        buckets: Buckets = {}
-        for key, row in self.store.rows.items():
-            value = self.value_of(row)
-            if value is not OUTSIDE:
-                add_to_bucket(buckets, value, key)
-        self.buckets = buckets
 
 
 def _without_errors(value_of: Callable[[Row], Any]) -> Callable[[Row], Any]:

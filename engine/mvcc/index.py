@@ -1,34 +1,38 @@
 """Indexes for equality and range lookups.
 
 The hash part, `buckets`, maps a value to a key, or to ``{key: None}`` if several keys share it. A key is never a dict.
-The ordered part is built by the first range scan and dropped by bulk changes, because one sort is cheaper than many
-inserts. A primary key uses the table's rows as its hash part.
+The ordered part, `sorted_part`, holds the distinct values. Every commit maintains it, so no read has to sort. A primary
+key uses the table's rows as its hash part.
 
 Both parts describe the newest committed rows. For older snapshots, `gone` records which keys lost each value, and at
 which version. It is filled before the parts change and pruned with the version chains.
 
 A reader takes keys from the bucket first and from `gone` second, then checks each row against its snapshot. It thus
-finds every visible row at any point in a concurrent commit. Nothing blocks: a first sort that overlaps a commit serves
-only its own reader.
+finds every visible row at any point in a concurrent commit.
 """
 
-import threading
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from operator import eq, itemgetter
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from itertools import compress
+from operator import is_not, itemgetter, ne
 from typing import TYPE_CHECKING, Any, ClassVar, Final
 
 from exdbsql.engine.mvcc.keys import KeyOrder, KeyPart, has_null, value_reader
-from exdbsql.engine.mvcc.sorted_set import Bound, SortedBlocks, place
+from exdbsql.engine.mvcc.sorted_set import SortedBlocks
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.model.table import IndexColumn, Table, UniqueKey
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.table import TableStore
 
-BULK_SHARE: Final = 8
-"""More changes at once than this share of an index drop its ordered part instead of keeping it up."""
 
-_second = itemgetter(1)
+class Outside:
+    """The class of `OUTSIDE`, the value of a row that an index does not hold."""
+
+    def __repr__(self) -> str:
+        return "OUTSIDE"
+
+
+OUTSIDE: Final = Outside()
 
 Buckets = dict[Any, Any]
 
@@ -51,6 +55,22 @@ def add_to_bucket(buckets: Buckets, value: Any, key: Key) -> bool:
     elif bucket is not key and bucket != key:
         buckets[value] = {bucket: None, key: None}
     return False
+
+
+def fill_buckets(buckets: Buckets, keys: Iterable[Key], values: Iterable[Any]) -> list[Any]:
+    """Put distinct keys, which are in no bucket, under their values. Return the values that are new."""
+    new = []
+    for key, value in zip(keys, values, strict=True):
+        if value is OUTSIDE:
+            continue
+        bucket = buckets.setdefault(value, key)
+        if bucket is key:
+            new.append(value)
+        elif type(bucket) is dict:
+            bucket[key] = None
+        else:
+            buckets[value] = {bucket: None, key: None}
+    return new
 
 
 def remove_from_bucket(buckets: Buckets, value: Any, key: Key) -> bool:
@@ -86,8 +106,7 @@ class Index:
         finds_all: whether every row has an entry, under the values of its columns.
         is_computed: whether its values are more than the values of columns (:mod:`exdbsql.engine.mvcc.computed_index`).
         nulls_equal: whether NULL is a value like any other for uniqueness.
-        buckets, gone: see the module.
-        sorted_part: the ordered part, or None until the first range scan.
+        buckets, sorted_part, gone: see the module.
     """
 
     __slots__ = (
@@ -157,13 +176,13 @@ class Index:
         self.finds_all = True
         self.buckets: Buckets = {}
         self.gone: dict[Any, dict[Key, int]] = {}
-        self.sorted_part: SortedBlocks | None = None
+        self.sorted_part = SortedBlocks()
 
     # What readers ask
 
     def holds(self, value: Any) -> bool:
         """Whether rows with this value are in the index."""
-        return True
+        return value is not OUTSIDE
 
     def keys(self, value: Any) -> list[Key]:
         """Keys of the newest rows with this value."""
@@ -174,43 +193,25 @@ class Index:
         keys = self.gone.get(value)
         return list(keys) if keys else []
 
-    def gone_values(self) -> list[Any]:
-        """Values that `gone_keys` knows keys for."""
-        return list(self.gone)
+    def former_values(self) -> dict[Any, Any]:
+        """Return a dict whose keys include every removed value that an open snapshot may see."""
+        return self.gone
 
     def is_null(self, value: Any) -> bool:
         """Whether a value holds a NULL, and so is equal to none."""
         return not self.nulls_equal and has_null(value, self.width)
 
-    def has_no_null(self, row: Row, width: int) -> bool:
-        """Whether the first `width` parts of the row's value are not NULL."""
-        return all(row[position] is not None for position in self.positions[:width])
-
-    def ordered(self, commit_lock: threading.Lock) -> SortedBlocks:
-        """Return the ordered part, building it if necessary."""
-        found = self.sorted_part
-        if found is not None:
-            return found
-        if commit_lock.locked():
-            return self._sort()
-        with commit_lock:  # not acquire(): a cancelled statement's exception could arrive between it and the `try`
-            found = self.sorted_part = self._sort()
-        return found
-
-    def _sort(self) -> SortedBlocks:
-        values: Iterable[Any] = list(self.buckets)
-        if self.width == 1:
-            values = [value for value in values if value is not None]
-        return SortedBlocks(values if self.order.plain else map(self.order.entry, values))
+    def is_ordered(self, value: Any) -> bool:
+        """Whether the value has a place in the order; the NULLs of an index of one column are kept apart."""
+        return value is not None and value is not OUTSIDE
 
     def keys_in_order(self, entries: list[Any]) -> list[Key]:
         """Keys of the values that some entries of the ordered part stand for. Within a commit there may be buckets
         among them.
         """
-        values: Iterable[Any] = entries if self.order.plain else map(_second, entries)
-        found = map(self.buckets.get, values)
-        if self.one_key_each:
-            return list(found)
+        found = list(map(self.buckets.get, entries))
+        if self.one_key_each or dict not in map(type, found):
+            return found
         keys: list[Key] = []
         for bucket in found:
             if type(bucket) is dict:
@@ -223,6 +224,8 @@ class Index:
 
     def note_gone(self, value: Any, key: Key, version: int) -> None:
         """Keep for older snapshots that `key` had `value` until `version`."""
+        if value is OUTSIDE:
+            return
         keys = self.gone.get(value)
         if keys is None:
             self.gone[value] = {key: version}
@@ -231,103 +234,88 @@ class Index:
 
     def replace(self, key: Key, before: Row | None, after: Row | None, version: int) -> None:
         """One row changed, appeared (`before` is None) or vanished (`after` is None)."""
-        if before is None:
-            if after is not None:
-                self._add(self.value_of(after), key)
-            return
-        value = self.value_of(before)
-        new_value = value if after is None else self.value_of(after)
-        if after is not None and new_value == value:
-            return
-        gone = self.gone
-        if gone:
-            self.note_gone(value, key, version)
-        else:
-            gone[value] = {key: version}
-        self._remove(value, key)
-        if after is not None:
-            self._add(new_value, key)
-
-    def replace_many(self, former: Sequence[Row | None], rows: Mapping[Key, Row], version: int) -> None:
-        """Many rows changed, or appeared where the former one is None. Those that keep their value cost little."""
-        after = list(map(self.value_of, rows.values()))
-        if all(former):
-            before = list(map(self.value_of, former))  # type: ignore[arg-type]  # no None among them
-            if before == after:
+        value_of, buckets = self.value_of, self.buckets
+        new = OUTSIDE if after is None else value_of(after)
+        if before is not None and (old := value_of(before)) is not OUTSIDE:
+            if old == new:
                 return
-            kept = map(eq, before, after)
-            changed = [
-                (key, old, rows[key]) for key, old, is_kept in zip(rows, former, kept, strict=True) if not is_kept
-            ]
-        else:
-            changed = list(zip(rows, former, rows.values(), strict=True))
-        self.expect_changes(len(changed))
-        for key, old, new in changed:
-            self.replace(key, old, new, version)
-
-    def _add(self, value: Any, key: Key) -> None:
-        """As `add_to_bucket`, with one look-up where the value is new."""
-        buckets = self.buckets
-        size = len(buckets)
-        bucket = buckets.setdefault(value, key)
-        if len(buckets) > size:
-            if self.sorted_part is not None and self.is_ordered(value):
-                self.sorted_part.add(self.order.entry(value))
+            if self.gone:
+                self.note_gone(old, key, version)
+            else:
+                self.gone[old] = {key: version}
+            if remove_from_bucket(buckets, old, key) and old is not None:
+                self.sorted_part.remove(old if self.width == 1 or None not in old else self.order.entry(old))
+        if new is OUTSIDE:
+            return
+        bucket = buckets.get(new)
+        if bucket is None:
+            buckets[new] = key
+            if new is not None:
+                self.sorted_part.add(new if self.width == 1 or None not in new else self.order.entry(new))
         elif type(bucket) is dict:
             bucket[key] = None
-        elif bucket is not key and bucket != key:
-            buckets[value] = {bucket: None, key: None}
+        elif bucket != key:
+            buckets[new] = {bucket: None, key: None}
 
-    def _remove(self, value: Any, key: Key) -> None:
-        if remove_from_bucket(self.buckets, value, key) and self.sorted_part is not None and self.is_ordered(value):
-            self.sorted_part.remove(self.order.entry(value))
-
-    def is_ordered(self, value: Any) -> bool:
-        """Whether the value has a place in the order; the NULLs of an index of one column are kept apart."""
-        return value is not None or self.width > 1
+    def replace_many(self, former: Sequence[Row], rows: Mapping[Key, Row], version: int) -> None:
+        """Replace existing rows. `former` has their old contents in the same order."""
+        if not self.is_computed and not any(
+            any(map(is_not, map(read, former), map(read, rows.values()))) for read in map(itemgetter, self.positions)
+        ):
+            return
+        before, after = list(map(self.value_of, former)), list(map(self.value_of, rows.values()))
+        changed = list(map(ne, before, after))
+        keys = list(compress(rows, changed))
+        self._remove_values(keys, list(compress(before, changed)), version)
+        self._add_values(keys, list(compress(after, changed)))
 
     def add_many(self, rows: Mapping[Key, Row]) -> None:
         """Add rows with new keys."""
-        buckets = self.buckets
-        self.expect_changes(len(rows))
-        if self.sorted_part is not None:
-            for key, row in rows.items():
-                self._add(self.value_of(row), key)
-            return
-        if self.one_key_each:
-            buckets.update(zip(map(self.value_of, rows.values()), rows, strict=True))
-            return
-        get = buckets.get
-        for key, value in zip(rows, map(self.value_of, rows.values()), strict=True):
-            bucket = get(value)
+        self._add_values(rows, list(map(self.value_of, rows.values())))
+
+    def remove_many(self, former: Mapping[Key, Row], version: int) -> None:
+        """Remove existing rows."""
+        self._remove_values(former, list(map(self.value_of, former.values())), version)
+
+    def _add_values(self, keys: Collection[Key], values: list[Any]) -> None:
+        self.sorted_part.add_sorted(self.order.sorted_entries(fill_buckets(self.buckets, keys, values)))
+
+    def _remove_values(self, keys: Collection[Key], values: list[Any], version: int) -> None:
+        buckets, gone = self.buckets, self.gone
+        emptied = []
+        for key, value in zip(keys, values, strict=True):
+            bucket = buckets.get(value)
             if bucket is None:
-                buckets[value] = key
-            elif type(bucket) is dict:
-                bucket[key] = None
+                continue
+            gone.setdefault(value, {})[key] = version
+            if type(bucket) is dict:
+                bucket.pop(key, None)
+                if len(bucket) == 1:
+                    buckets[value] = next(iter(bucket))
             else:
-                buckets[value] = {bucket: None, key: None}
+                del buckets[value]
+                emptied.append(value)
+        self.sorted_part.remove_sorted(self.order.sorted_entries(emptied))
 
     def rebuild(self) -> None:
         """Rebuild the index from the rows."""
-        self.sorted_part = None
+        rows = self.store.rows
         buckets: Buckets = {}
-        for key, row in self.store.rows.items():
-            add_to_bucket(buckets, self.value_of(row), key)
+        self._reorder(fill_buckets(buckets, rows, map(self.value_of, rows.values())))
         self.buckets = buckets
 
-    def expect_changes(self, number: int) -> None:
-        """Drop the ordered part where keeping it up through so many changes costs more than sorting again."""
-        if self.sorted_part is not None and number > 64 and number * BULK_SHARE > len(self.buckets):
-            self.sorted_part = None
+    def _reorder(self, values: Iterable[Any]) -> None:
+        ordered = SortedBlocks()
+        ordered.add_sorted(self.order.sorted_entries(values))
+        self.sorted_part = ordered
 
     def forget_gone(self, floor: int) -> None:
-        """Forget what no snapshot from `floor` on needs."""
-        for value, keys in list(self.gone.items()):
-            needed = {key: version for key, version in keys.items() if version > floor}
-            if not needed:
-                del self.gone[value]
-            elif len(needed) < len(keys):
-                self.gone[value] = needed
+        """Forget what no snapshot from `floor` on needs. Readers rely on a `gone` dict never shrinking."""
+        self.gone = {
+            value: needed
+            for value, keys in self.gone.items()
+            if (needed := {key: version for key, version in keys.items() if version > floor})
+        }
 
 
 class PrimaryIndex(Index):
@@ -348,41 +336,35 @@ class PrimaryIndex(Index):
         """Return no keys, because `keys` covers all versions."""
         return []
 
-    def gone_values(self) -> list[Any]:
-        """Keys that have changed: some of them may have no row now, and an older one."""
-        return list(self.store.chains)
+    def former_values(self) -> dict[Any, Any]:
+        """Return the version chains, whose keys include the deleted ones."""
+        return self.store.chains
 
     def keys_in_order(self, entries: list[Any]) -> list[Key]:
-        """The keys that some entries of the ordered part stand for."""
-        return entries if self.order.plain else list(map(_second, entries))
-
-    def _sort(self) -> SortedBlocks:
-        values = list(self.store.rows)
-        return SortedBlocks(values if self.order.plain else map(self.order.entry, values))
+        """Return the entries, which are the keys."""
+        return entries
 
     def replace(self, key: Key, before: Row | None, after: Row | None, version: int) -> None:
         """One row changed, appeared or vanished; only the ordered part has to know."""
-        if self.sorted_part is None or (before is None) == (after is None):
-            return
         if after is None:
-            self.sorted_part.remove(self.order.entry(key))
-        else:
-            self.sorted_part.add(self.order.entry(key))
+            self.sorted_part.remove(key)
+        elif before is None:
+            self.sorted_part.add(key)
+
+    def replace_many(self, former: Sequence[Row], rows: Mapping[Key, Row], version: int) -> None:
+        """Do nothing, because the keys stay."""
 
     def add_many(self, rows: Mapping[Key, Row]) -> None:
-        """Add rows with new keys, before the table stores them."""
-        if self.sorted_part is None:
-            return
-        if len(rows) > 64 and len(rows) * BULK_SHARE > len(self.store.rows):
-            self.sorted_part = None
-            return
-        for key in rows:
-            self.sorted_part.add(self.order.entry(key))
+        """Add rows with new keys."""
+        self.sorted_part.add_sorted(self.order.sorted_entries(rows))
 
-    def expect_changes(self, number: int) -> None:
-        """Drop the ordered part where keeping it up costs more than sorting again."""
-        if self.sorted_part is not None and number > 64 and number * BULK_SHARE > len(self.store.rows):
-            self.sorted_part = None
+    def remove_many(self, former: Mapping[Key, Row], version: int) -> None:
+        """Remove existing rows."""
+        self.sorted_part.remove_sorted(self.order.sorted_entries(former))
+
+    def rebuild(self) -> None:
+        """Rebuild the ordered part from the rows."""
+        self._reorder(self.store.rows)
 
     def forget_gone(self, floor: int) -> None:
         """Nothing to forget: the chains are the table's."""
@@ -398,23 +380,3 @@ def column_part(table: Table, column: IndexColumn) -> KeyPart:
         descending=column.descending,
         nulls_swapped=column.nulls_swapped,
     )
-
-
-def merged_entries(own: Sequence[Any], committed: Iterable[list[Any]], reverse: bool) -> Iterator[Any]:
-    """Distinct entries of sorted `own` and of sorted `committed` pieces, in one order."""
-    waiting = list(own) if reverse else list(reversed(own))
-    for piece in committed:
-        for entry in reversed(piece) if reverse else piece:
-            while waiting and (waiting[-1] > entry if reverse else waiting[-1] < entry):
-                yield waiting.pop()
-            if waiting and waiting[-1] == entry:
-                waiting.pop()
-            yield entry
-    while waiting:
-        yield waiting.pop()
-
-
-def within(entry: Any, start: Bound, stop: Bound) -> bool:
-    """Whether an entry lies between two bounds."""
-    one = [entry]
-    return (start is None or place(one, start) == 0) and (stop is None or place(one, stop) == 1)

@@ -3,21 +3,24 @@
 A single-column key is the bare value. A multicolumn key is a tuple. Two SQL values need special handling:
 
 - By default, NULLs sort last (first if descending) and are distinct in a unique key. Python cannot order None. A
-  single-column index lists NULLs separately (:mod:`exdbsql.engine.mvcc.index`), and a multicolumn index wraps them.
+  single-column index lists NULLs separately (:mod:`exdbsql.engine.mvcc.index`), and a multicolumn index uses markers.
 - NaN equals NaN and sorts after every number. A dict finds NaN only by identity, so each NaN is replaced by the
   canonical object of its class.
 
-If neither can occur and all directions agree, a sort entry is the value itself. Otherwise it is ``(comparable,
-value)``.
+Entries are stored ascending in every column, whatever directions the index declares. An entry equals its value and has
+the same hash, so it can be looked up in the hash part.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from decimal import Decimal
-from operator import itemgetter
+from functools import partial
+from operator import attrgetter, is_, is_not, itemgetter
 from typing import Any, Final, NamedTuple
+from uuid import UUID
 
 from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.versions import Row
+from exdbsql.schema.values.enum_value import EnumValue
 from exdbsql.schema.values.special_numbers import DECIMAL_NAN, NAN
 
 
@@ -33,32 +36,41 @@ class KeyPart(NamedTuple):
 class _Top:
     """Greater than everything: ends a prefix after all that begin with it."""
 
-    def __lt__(self, other: object) -> bool:
-        return False
-
-    def __gt__(self, other: object) -> bool:
-        return True
+    # Always false and always true, as entries contain no None. A search calls these often, so they are C functions.
+    __lt__ = staticmethod(partial(is_, None))
+    __gt__ = staticmethod(partial(is_not, None))
 
 
 TOP: Final = _Top()
+_AFTER: Final = (TOP,)
 
 
-class _Descending:
-    """Turns an order around, for one column among ascending ones."""
+class _Null:
+    """Stands for NULL in a multicolumn entry. It equals None and sorts before or after all values."""
 
-    __slots__ = ("part",)
+    __slots__ = ("is_low",)
 
-    def __init__(self, part: Any) -> None:
-        self.part = part
+    def __init__(self, is_low: bool) -> None:
+        self.is_low = is_low
 
     def __lt__(self, other: object) -> bool:
-        return bool(other.part < self.part) if isinstance(other, _Descending) else True  # only TOP is the other case
+        return other is TOP or (self.is_low and other is not self)
+
+    def __gt__(self, other: object) -> bool:
+        return not (self.is_low or other is TOP or other is self)
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, _Descending) and bool(self.part == other.part)
+        return other is None or other is self
 
     def __hash__(self) -> int:
-        return hash(self.part)
+        return hash(None)
+
+
+_NULL_LOW: Final = _Null(True)
+_NULL_HIGH: Final = _Null(False)
+
+_SORT_KEYS: Final[dict[type, Any]] = {UUID: attrgetter("int"), EnumValue: attrgetter("position")}
+"""Sort keys for the common classes that compare in Python code."""
 
 
 def canonical(value: Any) -> Any:
@@ -93,77 +105,83 @@ def same(left: Any, right: Any) -> bool:
 class KeyOrder:
     """How the values of one index are ordered.
 
-    Entries are kept ascending; `flipped` says that every column is descending, so that the index reads them backwards.
-    `nulls_low` says of an index of one column that its NULLs come before all that is kept.
+    Attributes:
+        descending: the declared direction of each column.
+        flipped: the last column is descending.
+        uniform_from: the columns from this position on have one direction.
+        nulls_low: the NULLs of a single-column index precede the stored entries.
     """
 
-    __slots__ = ("_mixed", "_parts", "flipped", "nulls_low", "plain", "width")
+    __slots__ = ("_may_be_nan", "_nulls", "descending", "flipped", "nulls_low", "uniform_from", "width")
 
     def __init__(self, parts: Sequence[KeyPart]) -> None:
-        self._parts = tuple(parts)
         self.width = len(parts)
-        self.flipped = all(part.descending for part in parts)
+        self.descending = tuple(part.descending for part in parts)
+        self.flipped = self.descending[-1]
+        self.uniform_from = max((at + 1 for at, part in enumerate(parts) if part.descending != self.flipped), default=0)
         self.nulls_low = self.width == 1 and parts[0].nulls_swapped
-        self._mixed = not self.flipped and any(part.descending for part in parts)
-        wrapped = any(part.may_be_nan or (part.may_be_null and self.width > 1) for part in parts)
-        self.plain = not (self._mixed or wrapped)
+        self._nulls = tuple(_NULL_LOW if part.nulls_swapped else _NULL_HIGH for part in parts)
+        self._may_be_nan = any(part.may_be_nan for part in parts)
 
     def entry(self, value: Any) -> Any:
-        """The entry of the order that stands for a value of the index."""
-        return value if self.plain else (self._comparable(value if self.width > 1 else (value,)), value)
+        """Return the entry for an index value or a prefix of one."""
+        if self.width == 1 or None not in value:
+            return value
+        return tuple([null if part is None else part for part, null in zip(value, self._nulls, strict=False)])
 
-    def value(self, entry: Any) -> Any:
-        """The value of the index that an entry stands for."""
-        return entry if self.plain else entry[1]
+    def sorted_entries(self, values: Iterable[Any]) -> list[Any]:
+        """Return the entries of distinct values in the stored order, without the NULL of a single-column index."""
+        if self.width == 1:
+            entries = [value for value in values if value is not None]
+            if entries:
+                entries.sort(key=_SORT_KEYS.get(type(entries[0])))
+            return entries
+        entries = list(values)
+        has_nulls = len(entries) == 1
+        for at in reversed(range(self.width)):  # stable passes over single values are faster than comparing tuples
+            try:
+                entries = _sorted_by(entries, at)
+            except (TypeError, AttributeError):
+                has_nulls = True
+                nulls = [value for value in entries if value[at] is None]
+                others = _sorted_by([value for value in entries if value[at] is not None], at)
+                entries = nulls + others if self._nulls[at].is_low else others + nulls
+        return list(map(self.entry, entries)) if has_nulls else entries
 
-    def _comparable(self, prefix: Sequence[Any]) -> tuple[Any, ...]:
-        return tuple(self._comparable_part(part, value) for part, value in zip(self._parts, prefix, strict=False))
-
-    def _comparable_part(self, part: KeyPart, value: Any) -> Any:
-        comparable: Any
-        value = canonical(value)
-        if value is None:
-            comparable = (-1,) if part.nulls_swapped else (2,)
-        elif value is NAN or value is DECIMAL_NAN:
-            comparable = (1,)
-        else:
-            comparable = (0, value)
-        return _Descending(comparable) if self._mixed and part.descending else comparable
+    def sort_as_declared(self, entries: list[Any], first: int, reverse: bool) -> None:
+        """Sort entries by their columns from `first` on, in the declared directions or their reverse."""
+        for at in reversed(range(first, self.width)):
+            entries.sort(key=itemgetter(at), reverse=reverse is not self.descending[at])
 
     def bounds(self, low: Any, high: Any, low_inclusive: bool, high_inclusive: bool) -> tuple[Bound, Bound]:
-        """Start and stop in the order, for the values from `low` to `high`; None is no bound.
+        """Start and stop in the stored order, for the values from `low` to `high`; None is no bound.
 
         For an index of several columns they are tuples, prefixes of its columns, that differ in their last part at
         most; a prefix stands for all values that begin with it.
         """
-        if self.width == 1 and self.plain:
-            return (
-                None if low is None else (low, not low_inclusive),
-                None if high is None else (high, high_inclusive),
-            )
-        low, high = self._as_tuple(low), self._as_tuple(high)
-        deciding = max(len(low or ()), len(high or ())) - 1
-        if self._mixed and self._parts[max(deciding, 0)].descending:
-            low, high, low_inclusive, high_inclusive = high, low, high_inclusive, low_inclusive
+        if self.width == 1:
+            if self._may_be_nan:
+                low, high = canonical(low), canonical(high)
+            return None if low is None else (low, not low_inclusive), None if high is None else (high, high_inclusive)
+        if self._may_be_nan or (low and None in low) or (high and None in high):
+            low, high = [bound and self.entry(tuple(map(canonical, bound))) for bound in (low, high)]
         return (
-            None if low is None else (self._probe(low, not low_inclusive), False),
-            None if high is None else (self._probe(high, high_inclusive), False),
+            None if low is None else (low if low_inclusive else low + _AFTER, False),
+            None if high is None else (high + _AFTER if high_inclusive else high, False),
         )
 
-    def _as_tuple(self, bound: Any) -> tuple[Any, ...] | None:
-        if bound is None or self.width > 1:
-            return bound  # type: ignore[no-any-return]  # None, or a tuple where the index has several parts
-        return (bound,)
+    def without_nulls(self, start: Bound, stop: Bound, prefix: tuple[Any, ...]) -> tuple[Bound, Bound]:
+        """Narrow multicolumn bounds so that they exclude NULL in the column after `prefix`."""
+        null = self._nulls[len(prefix)]
+        if self._may_be_nan:
+            prefix = tuple(map(canonical, prefix))
+        if null.is_low:
+            bound = ((*prefix, null, TOP), False)
+            return bound if start is None else max(start, bound), stop
+        bound = ((*prefix, null), False)
+        return start, bound if stop is None else min(stop, bound)
 
-    def _probe(self, prefix: tuple[Any, ...], after: bool) -> Any:
-        """What lies before all entries that begin with `prefix`, or after them."""
-        comparable: tuple[Any, ...] = prefix if self.plain else self._comparable(prefix)
-        if after:
-            comparable = (*comparable, TOP)
-        return comparable if self.plain else (comparable,)
 
-    def bounded_columns(self, low: Any, high: Any) -> int:
-        """Count the leading columns that the bounds constrain. NULL in any of them excludes a row."""
-        if self.width == 1:
-            return 0 if low is None and high is None else 1
-        return max(len(low or ()), len(high or ()))
+def _sorted_by(values: list[Any], at: int) -> list[Any]:
+    key = _SORT_KEYS.get(type(values[0][at])) if values else None
+    return sorted(values, key=itemgetter(at) if key is None else lambda value: key(value[at]))

@@ -7,18 +7,18 @@ The set is a list of sorted blocks, like ``sortedcontainers.SortedList``. Three 
 2. A fence is never below an entry of its block or above an entry of the next. It is raised before an insert and is not
    lowered by a removal.
 3. An insert or removal is a single list operation, and a copy is atomic (:mod:`exdbsql.engine.mvcc.atomic`). A search
-   in a live block is not atomic: after a concurrent commit, its result or IndexError is meaningless.
+   in a live block is not atomic: after a concurrent commit, its result is meaningless.
 
 A reader that holds `top` finds every entry that existed when it read `top` and has not been removed since.
 :mod:`exdbsql.engine.mvcc.index` retains removed entries for older snapshots.
 """
 
-from array import array
 from bisect import bisect_left, bisect_right, insort
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterator
 from typing import Any, Final, TypeAlias
 
 from exdbsql.engine.mvcc.atomic import slice_of
+from exdbsql.engine.mvcc.gc_tuning import untrack
 
 BLOCK_ENTRIES: Final = 512
 """Size of a new block; a block splits at twice this."""
@@ -27,57 +27,86 @@ Bound: TypeAlias = tuple[Any, bool] | None
 """A place in the order: (probe, after equals), or None for the end of the order on that side."""
 
 
-def place(entries: Sequence[Any], bound: tuple[Any, bool]) -> int:
-    """Where `bound` falls in sorted `entries`."""
-    return bisect_right(entries, bound[0]) if bound[1] else bisect_left(entries, bound[0])
+_MERGE_SHARE: Final = 8
+"""A block is rewritten if more than one in this many of its entries change. Fewer changes are made by bisection."""
 
 
-def cut(entries: list[Any], start: Bound, stop: Bound) -> list[Any]:
-    """The sorted entries between two bounds."""
-    low = 0 if start is None else place(entries, start)
-    high = len(entries) if stop is None else place(entries, stop)
-    return slice_of(entries, low, high)
-
-
-def _side_by_side(fences: list[Any]) -> list[Any]:
-    """Equal fences; integers as copies that lie together in memory, where a search finds them sooner."""
-    try:
-        return array("q", fences).tolist()
-    except (TypeError, OverflowError):
-        return fences
+def within(entry: Any, start: Bound, stop: Bound) -> bool:
+    """Whether an entry lies between two bounds."""
+    if start is not None and (not start[0] < entry if start[1] else entry < start[0]):
+        return False
+    return stop is None or bool(not stop[0] < entry if stop[1] else entry < stop[0])
 
 
 class SortedBlocks:
-    """Sorted, distinct entries. `add` and `remove` from one thread at a time; `between` from any."""
+    """Sorted, distinct entries. One thread at a time may change them, and any thread may call `batch`."""
 
     __slots__ = ("top",)
 
-    def __init__(self, entries: Iterable[Any]) -> None:
-        """Sort `entries`, which must be distinct."""
-        ordered = sorted(entries)
-        blocks = [ordered[at : at + BLOCK_ENTRIES] for at in range(0, len(ordered), BLOCK_ENTRIES)] or [[]]
-        self.top: tuple[list[list[Any]], list[Any]] = (blocks, _side_by_side([block[-1] for block in blocks if block]))
+    def __init__(self) -> None:
+        self.top: tuple[list[list[Any]], list[Any]] = ([], [])
 
-    def __len__(self) -> int:
-        return sum(map(len, self.top[0]))
+    def __iter__(self) -> Iterator[Any]:
+        for block in self.top[0]:
+            yield from block
+
+    def batch(self, near: Bound, far: Bound, reverse: bool, size: int, copy: bool = False) -> list[Any]:
+        """Return the first `size` entries from `near` towards `far`, descending if `reverse`.
+
+        With `copy`, the search runs on copies of the blocks and is valid during concurrent changes.
+        """
+        blocks, fences = self.top
+        if not blocks:
+            return []
+        last = len(blocks) - 1
+        if near is None:
+            at = last if reverse else 0
+            block = list(blocks[at]) if copy else blocks[at]
+            position = len(block) if reverse else 0
+        else:
+            probe, after = near
+            search = bisect_right if after else bisect_left
+            at = search(fences, probe, 0, last)
+            block = list(blocks[at]) if copy else blocks[at]
+            try:
+                position = search(block, probe)
+            except IndexError:  # a concurrent removal
+                return []
+        if reverse:
+            found = slice_of(block, position - size if position > size else 0, position)
+            while len(found) < size and at:
+                at -= 1
+                found[:0] = slice_of(blocks[at], len(found) - size, None)
+            if far is not None and found and not far[0] < found[0]:
+                del found[: (bisect_right if far[1] else bisect_left)(found, far[0])]
+            found.reverse()
+            return found
+        found = slice_of(block, position, position + size)
+        while len(found) < size and at < last:
+            at += 1
+            found += slice_of(blocks[at], 0, size - len(found))
+        if far is not None and found and not found[-1] < far[0]:
+            del found[(bisect_right if far[1] else bisect_left)(found, far[0]) :]
+        return found
 
     def add(self, entry: Any) -> None:
-        """Insert an entry that is not there."""
+        """Insert an entry that is not in the set."""
         blocks, fences = self.top
         if not fences:
             self.top = ([[entry]], [entry])
             return
-        at = bisect_left(fences, entry)
-        if at == len(fences):
-            at -= 1
-            fences[at] = entry
-        block = blocks[at]
-        insort(block, entry)
+        if fences[-1] < entry:
+            fences[-1] = entry
+            block = blocks[-1]
+            block.append(entry)
+        else:
+            block = blocks[bisect_left(fences, entry)]
+            insort(block, entry)
         if len(block) >= 2 * BLOCK_ENTRIES:
-            self._split(at)
+            self._replace_blocks({bisect_left(fences, entry): block})
 
     def remove(self, entry: Any) -> None:
-        """Take out an entry; nothing happens where it is not there."""
+        """Remove an entry if it is in the set."""
         blocks, fences = self.top
         at = bisect_left(fences, entry)
         if at == len(fences):
@@ -88,22 +117,70 @@ class SortedBlocks:
             return
         del block[position]
         if not block:
-            self.top = ([*blocks[:at], *blocks[at + 1 :]] or [[]], [*fences[:at], *fences[at + 1 :]])
+            self._replace_blocks({at: block})
 
-    def _split(self, at: int) -> None:
+    def add_sorted(self, entries: list[Any]) -> None:
+        """Insert ascending entries that are not in the set."""
+        if not entries:
+            return
+        if not self.top[0]:
+            self.top = ([[]], [entries[-1]])
         blocks, fences = self.top
-        block = blocks[at]
-        left, right = block[:BLOCK_ENTRIES], block[BLOCK_ENTRIES:]
-        self.top = (
-            [*blocks[:at], left, right, *blocks[at + 1 :]],
-            [*fences[:at], left[-1], fences[at], *fences[at + 1 :]],
-        )
+        fences[-1] = max(fences[-1], entries[-1])
+        replaced = {}
+        for at, part in self._by_block(entries):
+            block = blocks[at]
+            if not block or block[-1] < part[0]:
+                block += part
+            elif len(part) * _MERGE_SHARE > len(block):
+                block = replaced[at] = sorted(block + part)
+            else:
+                for entry in part:
+                    insort(block, entry)
+            if len(block) >= 2 * BLOCK_ENTRIES:
+                replaced[at] = block
+        if replaced:
+            self._replace_blocks(replaced)
 
-    def between(self, start: Bound, stop: Bound) -> list[list[Any]]:
-        """The blocks that may hold entries between two bounds, in order; `cut` each of them."""
-        blocks, fences = self.top
-        if not fences:
-            return []
-        first = 0 if start is None else place(fences, start)
-        last = len(blocks) if stop is None else place(fences, stop) + 1
-        return blocks[first:last]
+    def remove_sorted(self, entries: list[Any]) -> None:
+        """Remove ascending entries that are all in the set."""
+        blocks = self.top[0]
+        replaced: dict[int, list[Any]] = {}
+        for at, part in self._by_block(entries):
+            block = blocks[at]
+            if len(part) == len(block):
+                replaced[at] = []
+                continue
+            position = 0
+            is_dense = len(part) * 2 * _MERGE_SHARE > len(block)
+            for entry in part:
+                position = block.index(entry, position) if is_dense else bisect_left(block, entry, position)
+                del block[position]
+        if replaced:
+            self._replace_blocks(replaced)
+
+    def _by_block(self, entries: list[Any]) -> Iterator[tuple[int, list[Any]]]:
+        """Divide ascending entries, none above the last fence, among the blocks."""
+        fences = self.top[1]
+        at = begin = 0
+        while begin < len(entries):
+            at = bisect_left(fences, entries[begin], at)
+            end = bisect_right(entries, fences[at], begin + 1)
+            yield at, entries[begin:end]
+            begin = end
+
+    def _replace_blocks(self, replaced: dict[int, list[Any]]) -> None:
+        """Publish new contents for blocks, given in ascending order. Long blocks split, and empty ones are dropped."""
+        blocks, fences = map(list, self.top)
+        for at, entries in reversed(replaced.items()):
+            size = BLOCK_ENTRIES if len(entries) >= 2 * BLOCK_ENTRIES else 2 * BLOCK_ENTRIES
+            parts = [entries[begin : begin + size] for begin in range(0, len(entries), size)]
+            for part in parts:
+                untrack(part)
+            blocks[at : at + 1] = parts
+            fences[at : at + 1] = [*(part[-1] for part in parts[:-1]), fences[at]] if parts else []
+            if not parts and blocks:
+                # The neighbour inherits the key range. Readers of the old `top` must not see it receive those keys.
+                heir = min(at, len(blocks) - 1)
+                blocks[heir] = list(blocks[heir])
+        self.top = (blocks, fences)

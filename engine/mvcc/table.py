@@ -17,8 +17,8 @@ them.
 
 import hashlib
 import weakref
-from collections.abc import Callable, Mapping
-from itertools import pairwise
+from collections.abc import Callable, Iterable, Mapping
+from itertools import compress, pairwise
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.atomic import copy_of
@@ -192,13 +192,10 @@ class TableStore:
             self.changes_from = version
         else:
             note_changes(self, version, writes)
-        if len(writes) > _BULK and all(writes.values()):  # rows are true, without a look at their values
-            if not self.rows or self.rows.keys().isdisjoint(writes):
-                return self._apply_new_rows(version, writes)  # type: ignore[arg-type]  # no None among them
-            if self.size_of is None:
-                return self._apply_many_rows(version, writes)  # type: ignore[arg-type]  # likewise
+        if len(writes) > _BULK:
+            return self._apply_many(version, writes)
         rows, chains, size_of = self.rows, self.chains, self.size_of
-        indexes = self._indexes_to_keep_up(len(writes))
+        indexes = self._all_indexes()
         growth = 0
         for key, row in writes.items():
             before = rows.get(key)
@@ -228,13 +225,15 @@ class TableStore:
         """Dropped indexes that a statement still holds."""
         return tuple(index for ref in self.retired if (index := ref()) is not None)
 
-    def _indexes_to_keep_up(self, changes: int) -> tuple[Index, ...]:
+    def _all_indexes(self) -> tuple[Index, ...]:
         indexes = self.secondary_indexes()
-        if self.primary is not None and self.primary.sorted_part is not None:
-            indexes = (*indexes, self.primary)
-        for index in indexes:
-            index.expect_changes(changes)
-        return indexes
+        return indexes if self.primary is None else (*indexes, self.primary)
+
+    def load(self, rows: dict[Key, Row]) -> None:
+        """Set the rows of a table that no reader knows yet. The caller builds the secondary indexes."""
+        self.rows = rows
+        if self.primary is not None:
+            self.primary.rebuild()
 
     def apply_again(self, version: int, writes: Mapping[Key, Row | None]) -> None:
         """Finish an `apply` that was interrupted at an unknown point: what it did is recognised by its links."""
@@ -248,7 +247,7 @@ class TableStore:
             else:
                 self.rows[key] = row
         if self.primary is not None:
-            self.primary.sorted_part = None
+            self.primary.rebuild()
         for index in self.secondary_indexes():
             for key in writes:
                 before = row_before(key, self.chains[key])
@@ -256,33 +255,45 @@ class TableStore:
                     index.note_gone(index.value_of(before), key, version)
             index.rebuild()
 
-    def _apply_new_rows(self, version: int, writes: Mapping[Key, Row]) -> int:
-        """Many new keys at once."""
-        self._lengthen_chains(version, writes, None)
-        if self.primary is not None:
-            self.primary.add_many(writes)
-        if len(writes) < MANY:
-            untrack_each(writes.values())
-        for index in self.secondary_indexes():
-            index.add_many(writes)
-        self.rows.update(writes)
-        self.credit += len(writes)
-        return 0 if self.size_of is None else sum(map(self.size_of, writes.values()))
-
-    def _apply_many_rows(self, version: int, writes: Mapping[Key, Row]) -> int:
-        """Rows for many keys, none of which goes."""
+    def _apply_many(self, version: int, writes: Mapping[Key, Any]) -> int:
+        """Apply the deletions, updates and inserts among `writes` as one batch each."""
         rows = self.rows
-        if not self.chains and len(rows) <= len(writes) * _COPY_SHARE:  # else many such copies may have to be kept
-            former: Any = rows.copy()  # may have more than is asked for
-        else:
-            former = dict(zip(writes, map(rows.get, writes), strict=True))
-        self._lengthen_chains(version, writes, former)
-        self._keep_up_indexes(version, writes)
+        self.credit += len(writes)
+        growth = 0
+        if not all(writes.values()):  # a row is true, whatever its values
+            deleted = {key: rows[key] for key, row in writes.items() if row is None and key in rows}
+            writes = {key: row for key, row in writes.items() if row is not None}
+            self._lengthen_chains(version, deleted, deleted)
+            for index in self._all_indexes():
+                index.remove_many(deleted, version)
+            for key in deleted:
+                del rows[key]
+            growth -= self._size(deleted.values())
+        inserted = writes
+        if rows and not rows.keys().isdisjoint(writes):
+            former: list[Any] = list(map(rows.get, writes))
+            updated, inserted = writes, {}
+            if not all(former):
+                updated = dict(compress(writes.items(), former))
+                inserted = {key: row for key, row in writes.items() if key not in updated}
+                former = list(filter(None, former))
+            # With chains, many copies of the table might have to be kept.
+            is_most = not self.chains and len(rows) <= len(updated) * _COPY_SHARE
+            self._lengthen_chains(version, updated, rows.copy() if is_most else dict(zip(updated, former, strict=True)))
+            for index in self.secondary_indexes():
+                index.replace_many(former, updated, version)
+            growth -= self._size(former)
+        if inserted:
+            self._lengthen_chains(version, inserted, None)
+            for index in self._all_indexes():
+                index.add_many(inserted)
         if len(writes) < MANY:
             untrack_each(writes.values())
         rows.update(writes)
-        self.credit += len(writes)
-        return 0
+        return growth + self._size(writes.values())
+
+    def _size(self, rows: Iterable[Row]) -> int:
+        return 0 if self.size_of is None else sum(map(self.size_of, rows))
 
     def _lengthen_chains(self, version: int, keys: Mapping[Key, object], preimage: Preimage) -> None:
         """Store a preimage of many keys: those that share a chain, or have none, go on to share one."""
@@ -299,16 +310,6 @@ class TableStore:
         self.chains.update(zip(keys, map(made.__getitem__, map(id, chains)), strict=True))
         if deep:
             self.deep += [key for key, chain in zip(keys, chains, strict=True) if id(chain) in deep]
-
-    def _keep_up_indexes(self, version: int, writes: Mapping[Key, Row]) -> None:
-        """Tell the indexes of rows that are about to be put in."""
-        indexes, primary, rows = self.secondary_indexes(), self.primary, self.rows
-        if indexes:
-            former = list(map(rows.get, writes))
-            for index in indexes:
-                index.replace_many(former, writes, version)
-        if primary is not None and primary.sorted_part is not None and not writes.keys() <= rows.keys():
-            primary.add_many({key: row for key, row in writes.items() if key not in rows})
 
     # Pruning, under the commit lock
 
@@ -335,13 +336,12 @@ class TableStore:
                     index.gone = {}
 
     def _sweep(self, floor: int) -> None:
-        for key, chain in list(self.chains.items()):
-            if chain[0] <= floor:
-                del self.chains[key]
-                continue
+        kept: dict[Key, Chain] = {}  # index scans rely on `chains` never shrinking while a snapshot is open
+        for key, chain in self.chains.items():
             shorter = trimmed(chain, floor)
-            if shorter is not None and shorter[3] < chain[3]:
-                self.chains[key] = shorter
+            if shorter is not None:
+                kept[key] = shorter if shorter[3] < chain[3] else chain
+        self.chains = kept
         for index in self.secondary_indexes():
             index.forget_gone(floor)
         self.swept_floor = floor
@@ -387,11 +387,7 @@ class TableStore:
                     value = index.value_of(before)
                     index.note_gone(value, key, max(link[0], index.gone.get(value, {}).get(key, 0)))
                 link = link[2]
-        if not definition.unique:
-            index.add_many(self.rows)
-            return index
-        for key, row in self.rows.items():
-            index.replace(key, None, row, 0)
+        index.add_many(self.rows)
         return index
 
     def first_duplicate(self, index: Index) -> Any:
@@ -429,15 +425,13 @@ class TableStore:
                     expected.setdefault(value, set()).add(key)
             if {value: set(index.keys(value)) for value in index.buckets} != expected:
                 raise InternalError(f"index {index.name} of table {self.name} differs from the rows")
-            self._check_order(index, sum(map(index.is_ordered, expected)))
+            self._check_order(index, set(filter(index.is_ordered, expected)))
         if self.primary is not None:
-            self._check_order(self.primary, len(self.rows))
+            self._check_order(self.primary, set(self.rows))
 
-    def _check_order(self, index: Index, entries: int) -> None:
-        if index.sorted_part is None:
-            return
-        found = [entry for block in index.sorted_part.between(None, None) for entry in block]
-        if len(found) != entries or not all(a < b for a, b in pairwise(found)):
+    def _check_order(self, index: Index, values: set[Any]) -> None:
+        found = list(index.sorted_part)
+        if set(found) != values or not all(a < b for a, b in pairwise(found)):
             raise InternalError(f"the order of index {index.name} of table {self.name} is broken")
 
 

@@ -15,7 +15,8 @@ Only index conditions are recorded. A filtered scan depends on the whole table.
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from exdbsql.engine.mvcc.index import Index, within
+from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.sorted_set import within
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 

@@ -7,26 +7,20 @@ remaining code handles tables that changed after the snapshot or have buffered w
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import chain
 from operator import itemgetter
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 from exdbsql.engine.mvcc.fixed_point import integers
-from exdbsql.engine.mvcc.index import Index, merged_entries, within
-from exdbsql.engine.mvcc.keys import same
+from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.scan_cache import ROWS, columns_with, shared_columns
-from exdbsql.engine.mvcc.sorted_set import BLOCK_ENTRIES, Bound, cut
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn.index_scan import RemovedEntries, committed_items, scan, scan_mixed
 from exdbsql.engine.txn.overlay import ABSENT, Overlay
-from exdbsql.engine.txn.short_range import few_between
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
-
-
-_FIRST_PIECE: Final = 16
-"""So many values of an index are looked at first: who wants more than the first rows pays for one piece more."""
 
 
 class Reads:
@@ -36,14 +30,16 @@ class Reads:
         by_table: own writes, by table.
         snapshot: the version that it sees; -1 while it is being opened.
         position: the log position that `snapshot` belongs to.
+        removed_entries: set by the first index scan that meets a newer commit.
     """
 
-    __slots__ = ("_database", "by_table", "position", "snapshot")
+    __slots__ = ("_database", "by_table", "position", "removed_entries", "snapshot")
 
     _database: "EngineState"
     by_table: dict[TableStore, Overlay]
     snapshot: int
     position: int
+    removed_entries: dict[Index, RemovedEntries]
 
     def get(self, store: TableStore, key: Key) -> Row | None:
         """The row with this key, or None."""
@@ -203,17 +199,8 @@ class Reads:
         return self._sought(index, value)
 
     def _sought(self, index: Index, value: Any) -> list[tuple[Key, Row]]:
-        store = index.store
-        keys = dict.fromkeys(index.keys(value))
-        keys.update(dict.fromkeys(index.gone_keys(value)))
-        overlay = self.by_table.get(store)
-        found = []
-        for key in keys:
-            if overlay is not None and key in overlay.writes:
-                continue
-            row = store.row_at(key, store.rows.get(key), self.snapshot)
-            if row is not None and same(index.value_of(row), value):
-                found.append((key, row))
+        overlay = self.by_table.get(index.store)
+        found = list(committed_items(index, value, {} if overlay is None else overlay.writes, self.snapshot))
         if overlay is not None:
             for key in overlay.own_keys(index, value):
                 own = overlay.writes[key]
@@ -237,18 +224,9 @@ class Reads:
         Bounds speak of values, whatever the direction of the columns; None is no bound. For an index of several columns
         they are tuples: prefixes of its columns, equal except in their last part. A row with NULL in a column that a
         bound speaks of is out; without bounds, NULLs sort last, or first where descending. `reverse` reads the index
-        backwards. Without `nulls`, rows with NULL in the column behind the bounds are left out.
+        backwards. Without `nulls`, rows with NULL in the column behind the common prefix are left out.
         """
-        if low is not None and high is not None and not reverse:
-            if isinstance(index, TableStore):
-                index = primary_of(index)
-            store, order = index.store, index.order
-            if order.plain and order.width == 1 and not order.flipped and store not in self.by_table:
-                rows = few_between(index, low, high, low_inclusive, high_inclusive)
-                if rows is not None and store.changed_at <= self.snapshot:
-                    return rows
-        pieces = self._range_pieces(index, low, high, low_inclusive, high_inclusive, reverse, nulls, False)
-        return chain.from_iterable(pieces)
+        return self._range(index, low, high, low_inclusive, high_inclusive, reverse, nulls, False)
 
     def range_items(
         self,
@@ -261,10 +239,9 @@ class Reads:
         nulls: bool = True,
     ) -> Iterable[tuple[Key, Row]]:
         """As `range`, with the keys."""
-        pieces = self._range_pieces(index, low, high, low_inclusive, high_inclusive, reverse, nulls, True)
-        return chain.from_iterable(pieces)
+        return self._range(index, low, high, low_inclusive, high_inclusive, reverse, nulls, True)
 
-    def _range_pieces(
+    def _range(
         self,
         index: Index | TableStore,
         low: Any,
@@ -274,136 +251,30 @@ class Reads:
         reverse: bool,
         nulls: bool,
         with_keys: bool,
-    ) -> Iterator[list[Any]]:
+    ) -> Iterable[Any]:
         if isinstance(index, TableStore):
-            index = primary_of(index)
+            index = index.primary or primary_of(index)
         order = index.order
-        reverse = reverse is not order.flipped
         start, stop = order.bounds(low, high, low_inclusive, high_inclusive)
-        unbounded = low is None and high is None
-        # An index of one column has its NULLs apart: behind the order, so first when it is read backwards; or before it.
-        nulls_apart = nulls and unbounded and index.width == 1 and not index.is_primary
-        bounded_columns = 0 if index.width == 1 else order.bounded_columns(low, high) + (not nulls)
-        if nulls_apart and reverse is not order.nulls_low:
-            yield self._piece(self._sought(index, None), with_keys)
-        entries_pieces = self._visible_pieces(index, start, stop, reverse, with_keys)
-        if bounded_columns and not index.one_key_each:
-            has_no_null = index.has_no_null
-            for piece in entries_pieces:
-                yield [item for item in piece if has_no_null(item[1] if with_keys else item, bounded_columns)]
-        else:
-            yield from entries_pieces
-        if nulls_apart and reverse is order.nulls_low:
-            yield self._piece(self._sought(index, None), with_keys)
+        backwards = reverse is not order.flipped
+        if order.width > 1:
+            prefix = low or ()
+            if low != high:
+                prefix, nulls = max(prefix, high or (), key=len)[:-1], False
+            if None in prefix:
+                return ()
+            if not (nulls or index.is_primary or len(prefix) == order.width):
+                start, stop = order.without_nulls(start, stop, prefix)
+            if len(prefix) < order.uniform_from:
+                return scan_mixed(self, index, start, stop, len(prefix), reverse, with_keys)
+        elif low is None and high is None and nulls and not index.is_primary:
+            parts = [scan(self, index, None, None, backwards, with_keys), self._nulls(index, with_keys)]
+            return chain.from_iterable(parts if backwards is order.nulls_low else reversed(parts))
+        return scan(self, index, start, stop, backwards, with_keys)
 
-    def _visible_pieces(
-        self, index: Index, start: Bound, stop: Bound, reverse: bool, with_keys: bool
-    ) -> Iterator[list[Any]]:
-        """The range block by block: at C speed while nothing newer or own is in the way, entry by entry from then
-        on.
-        """
-        store = index.store
-        blocks = index.ordered(self._database.commit_lock).between(start, stop)
-        if reverse:
-            blocks.reverse()
-        done, size = 0, _FIRST_PIECE
-        if store not in self.by_table:
-            for block in blocks:
-                try:
-                    entries = cut(block, start, stop)
-                except IndexError:  # a commit made it shorter under the search
-                    break
-                if store.changed_at > self.snapshot:  # also where nothing was found: that may be the commit's doing
-                    break
-                if reverse:
-                    entries.reverse()
-                at = 0
-                while at < len(entries):
-                    piece = entries[at : at + size]
-                    keys = index.keys_in_order(piece)
-                    if store.changed_at > self.snapshot:  # they may be no keys then
-                        break
-                    rows = list(map(store.rows.get, keys))
-                    if store.changed_at > self.snapshot or store in self.by_table:
-                        break
-                    at += size
-                    size = BLOCK_ENTRIES
-                    after = (piece[-1], not reverse)
-                    start, stop = (start, after) if reverse else (after, stop)
-                    yield list(zip(keys, rows, strict=True)) if with_keys else rows
-                else:
-                    done += 1
-                    continue
-                break
-            if done == len(blocks) and store.changed_at <= self.snapshot:
-                return
-        yield from self._merged_pieces(index, blocks[done:], start, stop, reverse, with_keys)
-
-    def _merged_pieces(
-        self, index: Index, blocks: list[list[Any]], start: Bound, stop: Bound, reverse: bool, with_keys: bool
-    ) -> Iterator[list[Any]]:
-        """The range with vanished and own rows in it, some blocks at a time: who wants the first rows does not pay for
-        all.
-
-        A block that no such row lies in is read at C speed. More and more blocks are taken together where there are
-        vanished rows, so that those are not looked through for each block.
-        """
-        store = index.store
-        overlay = self.by_table.get(store)
-        own = [] if overlay is None else overlay.own_entries(index, start, stop)
-        at, size, is_last = 0, 1, False
-        while not is_last:
-            committed = [cut(list(block), start, stop) for block in blocks[at : at + size]]
-            at += size
-            is_last = at >= len(blocks)
-            edge = next((piece[0 if reverse else -1] for piece in reversed(committed) if piece), None)
-            if edge is None and not is_last:
-                continue
-            low, high = start, stop
-            if not is_last:
-                low, high = ((edge, False), stop) if reverse else (start, (edge, True))
-            gone = index.gone_values()  # after the blocks: what left them since is here
-            extra = {entry for entry in self._entries_of(index, gone) if within(entry, low, high)}
-            extra.update(cut(own, low, high))
-            rest = committed
-            if not extra:
-                rest = []
-                for number, piece in enumerate(committed):
-                    items = self._untouched(index, piece[::-1] if reverse else piece)
-                    if items is None:
-                        rest = committed[number:]
-                        break
-                    yield self._piece(items, with_keys)
-            for entry in merged_entries(sorted(extra), rest, reverse):
-                yield self._piece(self._sought(index, index.order.value(entry)), with_keys)
-            if gone:
-                size *= 2
-            start, stop = (start, (edge, False)) if reverse else ((edge, True), stop)
-
-    @staticmethod
-    def _entries_of(index: Index, values: list[Any]) -> Iterator[Any]:
-        return map(index.order.entry, filter(index.is_ordered, values))
-
-    def _untouched(self, index: Index, entries: list[Any]) -> list[tuple[Key, Row]] | None:
-        """Committed rows of some entries, without those that the transaction has written; None if others have
-        changed the table.
-        """
-        store = index.store
-        keys = index.keys_in_order(entries)
-        if store.changed_at > self.snapshot:  # they may be no keys then
-            return None
-        overlay = self.by_table.get(store)
-        if overlay is not None:
-            writes = overlay.writes
-            keys = [key for key in keys if key not in writes]
-        rows = list(map(store.rows.get, keys))
-        if store.changed_at > self.snapshot:
-            return None
-        return list(zip(keys, rows, strict=True))  # type: ignore[arg-type]  # a None could only come from a newer commit
-
-    @staticmethod
-    def _piece(items: list[tuple[Key, Row]], with_keys: bool) -> list[Any]:
-        return items if with_keys else [row for _, row in items]
+    def _nulls(self, index: Index, with_keys: bool) -> Iterator[Any]:
+        for item in self._sought(index, None):
+            yield item if with_keys else item[1]
 
 
 def primary_of(store: TableStore) -> Index:

@@ -86,7 +86,7 @@ def rebuilt(
     """
     store = TableStore(definition, version, sized=old.size_of is not None)
     store.rebuilt_at = version
-    store.rows = rekeyed(old, store, rows, change)
+    store.load(rekeyed(old, store, rows, change))
     if same_key(old.definition, definition):
         store.touched = old.touched
         store.distributed = old.distributed

@@ -156,7 +156,8 @@ class KeptTables:
                 if not store.rows and store.distributed is None:
                     continue
                 kept = TableStore(store.definition, engine.head[0], sized=store.size_of is not None)
-                kept.rows, kept.distributed = dict(store.rows), store.distributed
+                kept.load(dict(store.rows))
+                kept.distributed = store.distributed
                 engine.origin = another_origin(store, engine.origin)
                 if store.distributed is not None:
                     store.distributed = Dots()

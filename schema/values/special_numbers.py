@@ -15,6 +15,7 @@ from exdbsql.schema.base.decimal_context import new_context
 
 _QUIET: Final = new_context(prec=40, traps=[])
 _HASH: Final = hash("NaN")
+_NUMBERS: Final = (int, float, Decimal)
 
 
 def _is_nan(value: object) -> bool:
@@ -39,13 +40,13 @@ class NotANumber(float):
         return not _is_nan(other)
 
     def __lt__(self, other: object) -> bool:
-        return False
+        return False if isinstance(other, _NUMBERS) else NotImplemented
 
     def __le__(self, other: object) -> bool:
         return _is_nan(other)
 
     def __gt__(self, other: object) -> bool:
-        return not _is_nan(other)
+        return not _is_nan(other) if isinstance(other, _NUMBERS) else NotImplemented
 
     def __ge__(self, other: object) -> bool:
         return True
@@ -72,19 +73,19 @@ class SpecialNumeric(Decimal):
         return _HASH if self.is_nan() else hash(float(self))
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, (int, float, Decimal)) and self._rank() == _rank_of(other)
+        return isinstance(other, _NUMBERS) and self._rank() == _rank_of(other)
 
     def __ne__(self, other: object) -> bool:
         return not self == other
 
     def __lt__(self, other: Any) -> bool:
-        return self._rank() < _rank_of(other)
+        return self._rank() < _rank_of(other) if isinstance(other, _NUMBERS) else NotImplemented
 
     def __le__(self, other: Any) -> bool:
         return self._rank() <= _rank_of(other)
 
     def __gt__(self, other: Any) -> bool:
-        return self._rank() > _rank_of(other)
+        return self._rank() > _rank_of(other) if isinstance(other, _NUMBERS) else NotImplemented
 
     def __ge__(self, other: Any) -> bool:
         return self._rank() >= _rank_of(other)

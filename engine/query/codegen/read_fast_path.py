@@ -1,4 +1,4 @@
-"""Generates the fast path for small reads: one row by key, one index value or a narrow range.
+"""Generates the fast path for small reads: one row by key or one index value.
 
 Parameter binding and transaction setup dominate the cost of such a query. The fast path replaces them with one
 function. None selects the general path, which also reports all errors.
@@ -22,10 +22,9 @@ from exdbsql.engine.query.codegen.fast_path_eligibility import HARMLESS
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.expressions import Column, Expr
-from exdbsql.engine.query.ir.plan import Plan, PointAccess, Project, RangeAccess, Scan, SeekAccess, walk
+from exdbsql.engine.query.ir.plan import Plan, PointAccess, Project, Scan, SeekAccess, walk
 from exdbsql.engine.query.parser.parse import Placeholders
 from exdbsql.engine.query.semantics.context import COMPARE, Slot
-from exdbsql.engine.txn.short_range import rows_between
 
 ReadFastPath = Callable[[tuple[Any, ...], Any, int], list[tuple[Any, ...]] | None]
 
@@ -60,7 +59,7 @@ def compile_read(
     lines = parameter_lines("read", "snapshot", placeholders.count, literals)
     if any(tests):
         lines += [f"    if not ({' and '.join(t for t in tests if t)}):", "        return None"]
-    return writer.module.function("read", [*lines, *indented(body)], rows_between=rows_between)
+    return writer.module.function("read", [*lines, *indented(body)])
 
 
 def guard_of(slot: Slot, variable: str) -> str | None:
@@ -108,8 +107,6 @@ class _FastPathWriter:
             return [f"{self.row} = {self.table}.rows.get({self._key(access.key)})", *self._changed(), *self._one_row()]
         if isinstance(access, SeekAccess) and len(access.key) == 1:
             return self._seek(access)
-        if isinstance(access, RangeAccess) and not access.reverse:
-            return self._range(access)
         return None
 
     def _key(self, key: Sequence[Expr]) -> str:
@@ -169,20 +166,3 @@ class _FastPathWriter:
         return (kind.is_integer or kind.is_text) and all(
             isinstance(e, Column) and e.rel == self.scan.rel and e.index == position for e in self.plan.exprs
         )
-
-    def _range(self, access: RangeAccess) -> list[str] | None:
-        store = self.module.database.table(self.scan.table)
-        index = store.primary if access.index is None else store.indexes[access.index]
-        if index is None or index.width != 1 or not index.order.plain or index.order.flipped:
-            return None
-        if access.low is None or access.high is None:
-            return None
-        name = self.module.bind("index", index)
-        low, high = self.compiler.value(access.low), self.compiler.value(access.high)
-        return [
-            f"rows = rows_between({name}, {low}, {high}, {access.low_inclusive}, {access.high_inclusive})",
-            "if rows is None:",
-            "    return None",
-            *self._changed(),
-            f"return {self._many_rows()}",
-        ]

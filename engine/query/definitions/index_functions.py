@@ -8,8 +8,8 @@ from __future__ import annotations
 from functools import partial
 
 from exdbsql.engine.mvcc.catalog import Definitions
-from exdbsql.engine.mvcc.computed_index import OUTSIDE, IndexFunction
-from exdbsql.engine.mvcc.index import column_part
+from exdbsql.engine.mvcc.computed_index import IndexFunction
+from exdbsql.engine.mvcc.index import OUTSIDE, column_part
 from exdbsql.engine.mvcc.keys import KeyPart, canonical
 from exdbsql.engine.query.binder.definitions import stored_expression
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler

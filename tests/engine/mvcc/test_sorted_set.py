@@ -6,11 +6,20 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from exdbsql.engine.mvcc.sorted_set import BLOCK_ENTRIES, Bound, SortedBlocks, cut
+from exdbsql.engine.mvcc.sorted_set import BLOCK_ENTRIES, Bound, SortedBlocks
 
 
 def between(blocks: SortedBlocks, start: Bound = None, stop: Bound = None) -> list[int]:
-    return [entry for block in blocks.between(start, stop) for entry in cut(block, start, stop)]
+    found = blocks.batch(start, stop, False, 10**6)
+    assert blocks.batch(stop, start, True, 10**6) == found[::-1]
+    assert blocks.batch(stop, start, True, 3, copy=True) == found[::-1][:3]
+    return found
+
+
+def filled(entries) -> SortedBlocks:
+    blocks = SortedBlocks()
+    blocks.add_sorted(sorted(entries))
+    return blocks
 
 
 @given(
@@ -22,7 +31,7 @@ def between(blocks: SortedBlocks, start: Bound = None, stop: Bound = None) -> li
 def test_holds_what_a_set_holds_in_order(
     begin: set[int], steps: list[tuple[bool, int]], start: Bound, stop: Bound
 ) -> None:
-    blocks, model = SortedBlocks(begin), set(begin)
+    blocks, model = filled(begin), set(begin)
     for add, entry in steps:
         if add and entry not in model:
             blocks.add(entry)
@@ -33,13 +42,13 @@ def test_holds_what_a_set_holds_in_order(
     low = -1 if start is None else start[0] + (0.5 if start[1] else -0.5)
     high = 61 if stop is None else stop[0] + (0.5 if stop[1] else -0.5)
     assert between(blocks, start, stop) == sorted(entry for entry in model if low < entry < high)
-    assert len(blocks) == len(model)
+    assert list(blocks) == sorted(model)
 
 
 def test_splits_and_empties_blocks() -> None:
     entries = list(range(5 * BLOCK_ENTRIES))
     random.Random(7).shuffle(entries)
-    blocks = SortedBlocks([])
+    blocks = filled([])
     for entry in entries:
         blocks.add(entry)
     assert between(blocks) == sorted(entries)
@@ -52,8 +61,8 @@ def test_splits_and_empties_blocks() -> None:
 
 
 def test_a_captured_reader_keeps_its_entries_through_splits() -> None:
-    blocks = SortedBlocks(range(0, 4 * BLOCK_ENTRIES, 2))
-    captured = blocks.between(None, None)
+    blocks = filled(range(0, 4 * BLOCK_ENTRIES, 2))
+    captured = blocks.top[0]
     for entry in range(1, 4 * BLOCK_ENTRIES, 2):
         blocks.add(entry)
     seen = [entry for block in captured for entry in block]
@@ -63,6 +72,6 @@ def test_a_captured_reader_keeps_its_entries_through_splits() -> None:
 
 @pytest.mark.parametrize("entry", [-1, 10, 5])
 def test_removing_what_is_not_there_changes_nothing(entry: int) -> None:
-    blocks = SortedBlocks([1, 3, 7])
+    blocks = filled([1, 3, 7])
     blocks.remove(entry)
     assert between(blocks) == [1, 3, 7]

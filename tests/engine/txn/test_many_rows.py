@@ -117,17 +117,12 @@ def test_a_dictionary_of_former_rows_is_no_longer_than_the_table_wants(make_data
     before.rollback()
 
 
-def test_indexes_whose_values_stay_keep_their_order(make_database: Make) -> None:
+def test_indexes_stay_ordered_through_a_bulk_update(make_database: Make) -> None:
     db = filled(make_database, 200)
-    t, txn = db.tables["t"], db.begin()
-    list(txn.range(t)), list(txn.range(t.indexes["t_n"], 1, 3)), list(txn.range(t.indexes["t_code_key"], 1, 3))
-    txn.rollback()
-    assert t.primary is not None
-    kept = [t.primary.sorted_part, t.indexes["t_code_key"].sorted_part]
-    assert None not in kept
+    t = db.tables["t"]
     put(db, {key: (key, "other", key, 77) for key in range(200)})
-    assert [t.primary.sorted_part, t.indexes["t_code_key"].sorted_part] == kept, "nothing in them has changed"
-    assert t.indexes["t_n"].sorted_part is None, "sorting again is sooner done than 200 changes"
+    assert list(t.primary.sorted_part) == list(t.indexes["t_code_key"].sorted_part) == list(range(200))
+    assert list(t.indexes["t_n"].sorted_part) == [77]
     t.check()
 
 

@@ -37,7 +37,7 @@ def warm_up(connection: Connection) -> None:
         connection.execute(SEEK, (1,)).fetchall()
         connection.execute(RANGE, (1, 3)).fetchall()
     planned = connection._session._planned  # type: ignore[attr-defined]
-    assert all(planned[sql].read is not None for sql in (POINT, SEEK, RANGE))
+    assert all(planned[sql].read is not None for sql in (POINT, SEEK))
     connection.rollback()
 
 
