@@ -24,6 +24,7 @@ from exdbsql.cluster.host.barrier import BarrierCall
 from exdbsql.cluster.host.exchange_calls import ExchangeCalls
 from exdbsql.cluster.host.incarnations import RuntimeFactory, usable
 from exdbsql.cluster.host.listener import Listener
+from exdbsql.cluster.host.lock_calls import LockCalls
 from exdbsql.cluster.host.operator_calls import OperatorCalls
 from exdbsql.cluster.host.proposal_timeout import GRACE_S
 from exdbsql.cluster.host.proposals import TAKEN_OFF, leaving_error
@@ -79,6 +80,7 @@ class ClusterNode:
     Attributes:
         node_id: its id.
         exchange: scatter and gather.
+        locks: the cluster-wide locks.
         operator: what an operator may tell the cluster.
 
     Raises:
@@ -113,6 +115,7 @@ class ClusterNode:
         self._machine.committed = self._machine.rolled_back = 0  # what the disk held was counted in former lives
         self._attachment = Attachment(self._listener, self._machine, self._runtimes, first_state)
         self.exchange = ExchangeCalls(self._listener, self.wait_applied_everywhere)
+        self.locks = LockCalls(self._listener, self.require_quorum)
         self.operator = OperatorCalls(self._listener)
         self._trace_if_told()
 

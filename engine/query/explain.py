@@ -175,6 +175,10 @@ class _Printer:
                 return "Unique", [], [plan.child]
             case Sort():
                 return "Sort", [f"Sort Key: {_sort_keys(plan)}"], [plan.child]
+            case Limit(locks=(_, *_)):
+                locks = [f"{one.table} FOR {'SHARE' if one.shared else 'UPDATE'} {one.option}" for one in plan.locks]
+                count = "" if plan.limit is None else f"Rows: {show(plan.limit)}"
+                return "LockRows", [f"Lock: {', '.join(map(str.strip, locks))}", count, _offset(plan)], [plan.child]
             case Limit(child=Sort() as sort) if plan.limit is not None:
                 keys = [f"Sort Key: {_sort_keys(sort)}", f"Top: {show(plan.limit)}"]
                 return "Top-N Sort", [*keys, _offset(plan)], [sort.child]

@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 
 from sqlglot import exp
 
-from exdbsql.engine.query.binder import literal_lists
+from exdbsql.engine.query.binder import literal_lists, locking_clauses
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.from_clause import FromBinder
 from exdbsql.engine.query.binder.grouping import Grouping
@@ -51,12 +51,13 @@ from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import bind_stored
 from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.types.sql_types import BIGINT, TEXT, SqlType
 
 _SET_OPERATIONS = {exp.Union: "UNION", exp.Intersect: "INTERSECT", exp.Except: "EXCEPT"}
 _SELECT_PARTS = (
     *("expressions", "from_", "joins", "laterals", "where", "group", "having", "distinct", "order", "limit", "offset"),
-    *("with_", "windows"),
+    *("with_", "windows", "locks"),
 )
 
 
@@ -116,6 +117,8 @@ class QueryBinder:
     def _set_operation(self, node: exp.SetOperation, parent: Scope | None) -> Plan:
         op = _SET_OPERATIONS[type(node)]
         self.context.only(node, ("this", "expression", "distinct", "order", "limit", "offset"), op)
+        if node.this.args.get("locks") or node.expression.args.get("locks"):
+            raise NotSupportedError("FOR UPDATE is not allowed with UNION/INTERSECT/EXCEPT")
         left, right = self.bind(node.this, parent), self.bind(node.expression, parent)
         columns_left, columns_right = output_columns(left), output_columns(right)
         if len(columns_left) != len(columns_right):
@@ -212,6 +215,8 @@ class QueryBinder:
         ordering = OrderBinder(self.context)
         order = ordering.over_outputs(node.args.get("order"), binder, outputs)
         distinct_on = ordering.distinct_on(node.args.get("distinct"), binder, outputs)
+        if node.args.get("locks"):
+            locking_clauses.check_lockable(node, has_aggregates=bool(grouping.calls), has_windows=bool(windows.calls))
         if group is not None or having is not None or grouping.calls or grouping.mask_used:
             grouping.keys = list(dict.fromkeys(keys))
             exprs = [grouping.over_groups(o.node, o.expr) for o in outputs]
@@ -231,12 +236,16 @@ class QueryBinder:
             plan = Window(windows.rel, plan, tuple(windows.calls))
         if sets.calls:
             plan = ProjectSet(sets.rel, plan, tuple(sets.calls))
+        locks = locking_clauses.bind_locks(node, scope, outputs) if node.args.get("locks") else ()
         visible = sum(1 for o in outputs if not o.hidden)
         columns = tuple(OutputColumn(o.name, o.expr.type, o.expr.nullable) for o in outputs)
         result: Plan = Project(plan, tuple(o.expr for o in outputs), columns, visible)
-        return self._finished(
+        result = self._finished(
             node, result, visible, len(outputs), ordering.numbered(order, outputs), distinct_on, parent
         )
+        if locks:
+            result = locking_clauses.with_locks(result, locks)
+        return Cut(result, visible) if len(outputs) > visible else result
 
     def _groups(
         self,
@@ -284,8 +293,7 @@ class QueryBinder:
                     sqlstate.INVALID_COLUMN_REFERENCE,
                 )
             plan = Distinct(plan, distinct_on)
-        plan = self._limited(node, plan, parent)
-        return Cut(plan, visible) if width > visible else plan
+        return self._limited(node, plan, parent)
 
     def _outputs(self, node: exp.Select, binder: ExpressionBinder, scope: Scope) -> list[Output]:
         outputs: list[Output] = []

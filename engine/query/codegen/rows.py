@@ -29,6 +29,7 @@ from exdbsql.engine.query.ir.plan import (
     With,
     provided_rels,
 )
+from exdbsql.engine.query.runtime.row_locks import lock_rows
 from exdbsql.schema.base.recursion import recursive
 
 
@@ -185,6 +186,10 @@ class RowsCompiler:
 
     def _limit(self, plan: Limit, frame: Frame) -> str:
         offset, stop = self.bounds(plan, frame)
+        if plan.locks:
+            child, bind = plan.child, self.module.bind
+            rows = self.generator(child, frame) if isinstance(child, Project) else self.iterators.iterator(child, frame)
+            return f"{bind('lock_rows', lock_rows)}(txn, {rows}, {bind('locks', plan.locks)}, {stop})[{offset}:]"
         if isinstance(plan.child, Project):
             return f"list(islice({self.generator(plan.child, frame)}, {offset}, {stop}))"
         if plan.child in self.module.pipelined:

@@ -364,12 +364,28 @@ class Cut(Plan):
 
 
 @dataclass(frozen=True, slots=True)
+class RowLock:
+    """A locking clause for one table. `key` has output positions. `option` is NOWAIT, SKIP LOCKED or empty."""
+
+    table: str
+    key: tuple[int, ...]
+    shared: bool
+    option: str
+
+    @property
+    def skips(self) -> bool:
+        """Whether locked rows are omitted."""
+        return self.option == "SKIP LOCKED"
+
+
+@dataclass(frozen=True, slots=True)
 class Limit(Plan):
-    """At most `limit` rows after the first `offset`."""
+    """At most `limit` rows after the first `offset`. With `locks`, it locks each row that it counts."""
 
     child: Plan
     limit: Expr | None
     offset: Expr | None
+    locks: tuple[RowLock, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

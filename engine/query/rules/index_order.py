@@ -65,7 +65,7 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
             case Limit(child=Project(child=Join() as join) as project) if node.limit is not None:
                 wanted = _wanted(node, statistics)
                 return replace(node, child=replace(project, child=_with_leading(join, None, wanted, statistics)))
-            case Cut(child=Limit(child=Project() as project) as limit, visible=visible):
+            case Cut(child=Limit(child=Project() as project, locks=()) as limit, visible=visible):
                 return replace(limit, child=_narrowed(project, visible))
             case Cut(child=Project() as project, visible=visible):
                 return _narrowed(project, visible)

@@ -85,7 +85,7 @@ class Pipelining:
                 return any(map(is_series, plan.calls))
             case ProjectSet():
                 return self._visit(plan.child) or any(map(is_series, plan.calls))
-            case Project() | Filter() | Cut() | Limit() | Distinct(on=None):
+            case Project() | Filter() | Cut() | Limit(locks=()) | Distinct(on=None):
                 return self._visit(plan.child)
             case Derived():
                 return self._visit(plan.plan)

@@ -1,0 +1,54 @@
+"""The cluster-wide locks as application threads use them. Each call queues work for the listener."""
+
+from collections.abc import Callable
+from typing import cast
+
+from exdbsql.cluster.host.listener import Listener
+from exdbsql.cluster.locks.client import LockClient
+from exdbsql.cluster.locks.table import LockInfo, LockRequest, Owner
+from exdbsql.cluster.threads.request_queue import Call, Request
+
+
+class LockCalls:
+    """Only `listing` blocks."""
+
+    def __init__(self, listener: Listener, require_quorum: Callable[[], None]) -> None:
+        self._listener = listener
+        self._require_quorum = require_quorum
+
+    @property
+    def client(self) -> LockClient:
+        """The lock client of the current runtime."""
+        return self._listener.runtime.locks.service.client
+
+    def acquire(self, request: LockRequest) -> Call:
+        """Return a call whose result is the outcome of the request, or an error."""
+        call = self._request(lambda: self.client.acquire(request))
+        request.notify = call.settle
+        self._listener.put(call)
+        return call
+
+    def poll(self, request: LockRequest) -> None:
+        """Raise NoQuorumError or ClusterStoppedError if a waiting request cannot be answered."""
+        del request
+        self._require_quorum()
+
+    def unlock(self, request: LockRequest) -> None:
+        """Undo a request."""
+        self._listener.put(self._request(lambda: self.client.unlock(request)))
+
+    def release(self, owner: Owner, session_ends: bool = False) -> None:
+        """Release the locks of a transaction or a session."""
+        self._listener.put(self._request(lambda: self.client.release(owner, session_ends)))
+
+    def listing(self) -> list[LockInfo]:
+        """The cluster-wide locks that this node's sessions hold or await."""
+        found = self._listener.call("listing locks", lambda call: call.settle(self.client.listing()))
+        return cast(list[LockInfo], found) if isinstance(found, list) else []
+
+    def _request(self, action: Callable[[], None]) -> Request:
+        def run(_: Request) -> None:
+            action()
+            self._listener.runtime.locks.service.flush()
+
+        return Request(run)

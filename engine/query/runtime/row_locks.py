@@ -1,0 +1,80 @@
+"""Executes the locking clauses of queries.
+
+Selected rows are collected while the statement runs. Afterwards, each row selected FOR UPDATE is written unchanged, so
+that waiting locks and certification treat it like any other write.
+"""
+
+from collections.abc import Callable, Iterable, Sequence
+from itertools import islice
+from typing import Any
+
+from exdbsql.engine.mvcc.keys import value_reader
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.engine.query.ir.plan import RowLock
+from exdbsql.engine.txn.row_locker import RowLocker
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import OperationalError
+
+Run = Callable[[Any, tuple[Any, ...]], Any]
+
+
+def lock_rows(transaction: Transaction, rows: Iterable[Row], locks: Sequence[RowLock], stop: int | None) -> list[Row]:
+    """The first `stop` rows that can be locked. Rows are requested in batches, since a request may use the network."""
+    locker, rows = transaction.given_values.locker, iter(rows)
+    found: list[Row] = []
+    while batch := list(islice(rows, None if stop is None else stop - len(found))):
+        if locker is not None:
+            for lock in locks:
+                batch = _locked(transaction, locker, batch, lock)
+        found += batch
+    return found
+
+
+def _locked(transaction: Transaction, locker: RowLocker, rows: list[Row], lock: RowLock) -> list[Row]:
+    store = transaction.table(lock.table)
+    keys = list(map(value_reader(lock.key, True), rows))
+    if not lock.option or locker.claim(transaction, store, keys, lock.shared):
+        locker.selected.append((store, keys, lock.shared))
+        return rows
+    if not lock.skips:
+        raise OperationalError(
+            f'could not obtain lock on row in relation "{store.name}"',
+            sqlstate=sqlstate.LOCK_NOT_AVAILABLE,
+            hint="another transaction has changed it or selected it FOR UPDATE; SKIP LOCKED skips such rows",
+        )
+    half = len(rows) // 2
+    if not half:
+        return []
+    return _locked(transaction, locker, rows[:half], lock) + _locked(transaction, locker, rows[half:], lock)
+
+
+def with_row_locks(call: Run) -> Run:
+    """Wrap the function of a statement that has a locking clause."""
+
+    def run(transaction: Transaction, parameters: tuple[Any, ...]) -> Any:
+        locker = transaction.given_values.locker
+        if locker is None:
+            return call(transaction, parameters)
+        locker.begin_statement()
+        try:
+            outcome = call(transaction, parameters)
+            _mark_selected(transaction, locker)
+        finally:
+            locker.selected.clear()
+        return outcome
+
+    return run
+
+
+def _mark_selected(transaction: Transaction, locker: RowLocker) -> None:
+    for store, selected, shared in locker.selected:
+        overlay = transaction.by_table.get(store)
+        keys = selected if overlay is None else [key for key in selected if key not in overlay.writes]
+        if not keys or store.definition.is_temporary:
+            continue
+        if shared:
+            locker.share(transaction, store, keys)
+        else:
+            transaction.update_many(store, {key: row for key in keys if (row := transaction.get(store, key))})
+    transaction.end_statement()

@@ -1,0 +1,41 @@
+"""The interface between SELECT ... FOR UPDATE and a session's row locks."""
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Protocol
+
+from exdbsql.engine.mvcc.snapshots import SnapshotRegistry
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.transaction import Transaction
+
+
+class RowLocker(Protocol):
+    """The row locks of a session.
+
+    Attributes:
+        selected: the rows that the running statement has selected for locking, and whether FOR SHARE.
+    """
+
+    selected: list[tuple[TableStore, Sequence[Key], bool]]
+
+    def begin_statement(self) -> None:
+        """Prepare for the requests of a new statement."""
+
+    def claim(self, transaction: "Transaction", store: TableStore, keys: Sequence[Key], shared: bool) -> bool:
+        """Lock all the rows without waiting, or return False and lock none."""
+
+    def share(self, transaction: "Transaction", store: TableStore, keys: Sequence[Key]) -> None:
+        """Require that the rows stay unchanged until the commit."""
+
+
+def is_written_by_others(
+    snapshots: SnapshotRegistry, transaction: "Transaction", store: TableStore, keys: Sequence[Key]
+) -> bool:
+    """Whether another open transaction on this node has changed one of the rows. Optimistic writers hold no locks."""
+    for other in list(snapshots.holders):
+        overlay = getattr(other, "by_table", {}).get(store)
+        if overlay is not None and other is not transaction and not overlay.writes.keys().isdisjoint(keys):
+            return True
+    return False

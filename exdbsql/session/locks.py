@@ -1,0 +1,272 @@
+"""The row locks of a session: waiting locks, SKIP LOCKED and NOWAIT, and priority after repeated conflicts.
+
+With ``row_locks = wait``, a statement runs first and then locks the rows and unique values that it wrote. If a commit
+has changed one of them since the snapshot, the statement is undone. Under READ COMMITTED or autocommit it runs again on
+a new snapshot, keeping its locks. An uncontended statement thus runs once, with one request for each table.
+
+An optimistic commit takes locks only in *guarded* tables, where another transaction has recently used them. Locks never
+replace commit-time validation, so a lost lock can cause a conflict but no anomaly.
+"""
+
+import random
+from collections.abc import Callable, Collection, Sequence
+from contextlib import suppress
+from math import inf
+from time import monotonic
+from typing import Any, Final
+
+from exdbsql.cluster.locks.modes import CLAIM, COMMIT, EXCLUSIVE, IMPLICIT, PRIORITY, SHARED
+from exdbsql.cluster.locks.table import ALL, IMPLICIT_WAIT_S, Space
+from exdbsql.cluster.threads import fibers
+from exdbsql.commands.setting_definitions import milliseconds
+from exdbsql.commands.settings import Settings
+from exdbsql.common.cancellation import Cancellation
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.read_set import ReadSet, TableReads
+from exdbsql.engine.txn.row_locker import is_written_by_others
+from exdbsql.engine.txn.transaction import READ_COMMITTED, Transaction
+from exdbsql.schema.errors import ClusterError, ConflictError, IntegrityError
+from exdbsql.schema.model.table import REPLICATED
+from exdbsql.session.lock_manager import LockManager
+from exdbsql.session.lock_owner import LockOwner
+from exdbsql.session.priority import TABLE_LOSSES, Losses
+
+ATTEMPTS: Final = 100
+"""How often the node runs a statement or a READ COMMITTED transaction before it reports a conflict."""
+
+Mark = tuple[int, int]
+"""The numbers of granted requests and of FOR SHARE rows at a savepoint."""
+
+
+def rows_of(store: TableStore) -> Space:
+    """The lock space of a table's rows."""
+    return ("row", store.definition.id)
+
+
+class SessionLocks(LockOwner):
+    """Implements :class:`~exdbsql.engine.txn.row_locker.RowLocker` and the session's hooks.
+
+    Attributes:
+        waits: whether `row_locks` is ``wait``.
+        guarded: false if `before_commit` may be skipped.
+        selected: the rows that the running statement has selected for locking.
+    """
+
+    def __init__(self, manager: LockManager, engine: Engine, running: Cancellation) -> None:
+        super().__init__(manager, running)
+        self.waits = False
+        self.guarded = manager.may_guard
+        self.selected: list[tuple[TableStore, Sequence[Key], bool]] = []
+        self._engine = engine
+        self._shared: dict[tuple[TableStore, Key], Row | None] = {}
+        self._stale: ConflictError | None = None
+        self._losses: Losses | None = None
+        self._has_lost = self._is_refused = False
+
+    def refresh(self, settings: Settings) -> None:
+        """Apply changed settings."""
+        self.waits = settings.get("row_locks") == "wait"
+        self.lock_timeout_s = milliseconds(settings.get("lock_timeout")) / 1000 or inf
+        self.statement_timeout_s = milliseconds(settings.get("statement_timeout")) / 1000 or inf
+
+    @property
+    def may_wait(self) -> bool:
+        """Whether the next statement of a transaction block may wait for a lock. Any commit may wait."""
+        return self.waits or self._losses is not None
+
+    # Statements
+
+    def run(self, transaction: Transaction, call: Callable[[Transaction, Any], Any], values: Any, alone: bool) -> Any:
+        """Run a writing statement with waiting locks. `alone` means that it is an autocommit transaction.
+
+        Raises:
+            ConflictError: a locked row has changed, and the transaction cannot take a new snapshot.
+        """
+        self.begin_statement()
+        engine, mark = self._engine, transaction.savepoint()
+        dictionary = engine.dictionary
+        while True:
+            self._stale = None
+            outcome = call(transaction, values)
+            for store, keys in transaction.written_since(mark).items():
+                if not store.definition.is_temporary:
+                    self._lock_writes(transaction, store, keys)
+            if self._stale is None:
+                return outcome
+            transaction.rollback_to(mark)
+            snapshot, given = transaction.snapshot, transaction.given_values.statement
+            if given:
+                given.clear()
+            if alone or transaction.isolation == READ_COMMITTED:
+                with engine.commit_lock:  # the conflicting commit may not have published its version yet
+                    pass
+                transaction.refresh()
+            if transaction.snapshot == snapshot or engine.dictionary is not dictionary:
+                self.lost(transaction, self._stale)
+                raise self._stale
+
+    def _lock_writes(self, transaction: Transaction, store: TableStore, keys: Collection[Key]) -> None:
+        cluster_wide = store.kind is REPLICATED
+        if store.key_of is not None or any(key in store.rows for key in keys):  # nobody else knows a new row id
+            self.acquire(rows_of(store), keys, EXCLUSIVE, cluster_wide=cluster_wide)
+        if store.changed_at > transaction.snapshot or store.dropped:
+            self._stale = self._stale or _first_conflict(transaction, store, keys)
+        if store.unique_indexes and self._stale is None:
+            self._lock_unique_values(transaction, store, keys)
+
+    def _lock_unique_values(self, transaction: Transaction, store: TableStore, keys: Collection[Key]) -> None:
+        writes = transaction.by_table[store].writes
+        values = set(constraints.claimed_values(store, filter(None, map(writes.get, keys))))
+        values.difference_update(constraints.claimed_values(store, filter(None, map(store.rows.get, keys))))
+        if not values:
+            return
+        self.acquire(("unique", store.definition.id), values, EXCLUSIVE, cluster_wide=store.kind is REPLICATED)
+        if store.changed_at > transaction.snapshot:
+            with self._engine.commit_lock:
+                violation = constraints.newest_violation(store, {key: writes[key] for key in keys if key in writes})
+                if violation is not None:  # an earlier statement may have freed the value
+                    violation = constraints.newest_violation(store, writes)
+            deferred = transaction.deferral.deferred_of(store)
+            if isinstance(violation, IntegrityError) and violation.constraint not in deferred:
+                self._stale = constraints.unique_conflict(violation)
+
+    def claim(self, transaction: Transaction, store: TableStore, keys: Sequence[Key], shared: bool) -> bool:
+        """Lock all the rows without waiting, or return False and lock none."""
+        if store.definition.is_temporary:
+            return True
+        space, mode = rows_of(store), SHARED if shared else EXCLUSIVE if self.waits else CLAIM
+        keys = [key for key in keys if not (self.holds(space, key, mode) or self.holds(space, key, EXCLUSIVE))]
+        if not keys or transaction.former is not None:  # a replay must select the same rows
+            return not keys
+        if _first_conflict(transaction, store, keys) is not None:
+            return False
+        if not shared and is_written_by_others(self._engine.snapshots, transaction, store, keys):
+            return False
+        length = len(self._journal)
+        if not self.acquire(space, keys, mode, cluster_wide=store.kind is REPLICATED, waits=False):
+            return False
+        if _first_conflict(transaction, store, keys) is not None:  # the previous holder has just committed
+            self._unlock_from(length)
+            return False
+        return True
+
+    def share(self, transaction: Transaction, store: TableStore, keys: Sequence[Key]) -> None:
+        """Require that rows selected FOR SHARE stay unchanged until the commit."""
+        self.active = self.guarded = True
+        for key in keys:
+            self._shared[store, key] = transaction.get(store, key)
+        if self.waits:
+            self.acquire(rows_of(store), keys, SHARED, cluster_wide=store.kind is REPLICATED)
+            stale = _first_conflict(transaction, store, keys)
+            if stale is not None:
+                self._stale = stale
+                for key in keys:
+                    self._shared.pop((store, key), None)
+
+    # Transactions
+
+    def before_snapshot(self) -> None:
+        """Give a retry its priority. Call it before a transaction begins, if `active`."""
+        losses, self._has_lost = self._losses, False
+        if losses is None or not losses.is_recent:
+            self._losses = None
+            return
+        if losses.earns_priority:
+            self.begin_statement()
+            with suppress(ClusterError):
+                for store in sorted(losses.rows, key=rows_of):
+                    keys, wide = losses.rows[store], store.kind is REPLICATED
+                    self.acquire(rows_of(store), keys, PRIORITY, cluster_wide=wide, lease_s=losses.lease_s)
+        losses.begin_attempt()
+
+    def before_commit(self, transaction: Transaction) -> None:
+        """Wait for the holders of locks on the written rows. Call it before every commit, if `guarded`.
+
+        Raises:
+            ConflictError: a row is still locked, or a row selected FOR SHARE has changed.
+        """
+        self._is_refused = False
+        if not self.waits and (guarded := self.manager.guarded()):
+            self.begin_statement()
+            for store in sorted(transaction.by_table, key=rows_of):
+                if rows_of(store) in guarded and not store.definition.is_temporary:
+                    self._lock_for_commit(transaction, store)
+        if self._shared:
+            transaction.shared = self._shared_reads()
+
+    def _lock_for_commit(self, transaction: Transaction, store: TableStore) -> None:
+        space, keys = rows_of(store), transaction.by_table[store].writes
+        own = self._held.get((space, PRIORITY), set())
+        if ALL in own or own.issuperset(keys) or _first_conflict(transaction, store, keys) is not None:
+            return
+        began = monotonic()
+        if not self.acquire(space, keys, COMMIT, cluster_wide=store.kind is REPLICATED):
+            self._is_refused = monotonic() - began >= IMPLICIT_WAIT_S
+            raise ConflictError(
+                f"a row of table {store.name} is locked by another transaction",
+                hint="Run the transaction again, or use SET row_locks = wait.",
+                table=store.name,
+            )
+
+    def _shared_reads(self) -> ReadSet:
+        reads: ReadSet = {}
+        for (store, key), row in self._shared.items():
+            if store.rows.get(key) != row:
+                raise constraints.read_conflict(store, key, None)
+            reads.setdefault(store, TableReads()).keys.add(key)
+        return reads
+
+    def lost(self, transaction: Transaction, conflict: ConflictError) -> None:
+        """Record a conflict, and release the locks that optimistic transactions wait for."""
+        for locks, request in self._journal:
+            if request.mode & IMPLICIT and request.keys <= self._held[request.space, request.mode]:
+                self._held[request.space, request.mode] -= request.keys
+                locks.unlock(request)
+        store = self._engine.tables.get(conflict.table or "")
+        if store is not None and not self._is_refused:
+            self._losses = self._losses or Losses()
+            self._losses.add(transaction, store, is_guarded=rows_of(store) in self.manager.guarded())
+            self.active = self._has_lost = True
+
+    def retries(self, attempt: int) -> bool:
+        """Whether the node should run a transaction again after its conflict number `attempt`. It may pause first."""
+        if self._is_refused or attempt >= ATTEMPTS or self._running.has_ended:
+            return False
+        if attempt > TABLE_LOSSES:  # priority does not help against a pending commit or a node of an older version
+            fibers.sleep(random.uniform(0, min(0.0001 * 2**attempt, 0.02)))
+        return True
+
+    def mark(self) -> Mark:
+        """The position for a savepoint."""
+        return len(self._journal), len(self._shared)
+
+    def rollback_to(self, mark: Mark) -> None:
+        """Release the locks taken since a savepoint."""
+        self._unlock_from(mark[0])
+        while len(self._shared) > mark[1]:
+            self._shared.popitem()
+
+    def end(self) -> None:
+        """Release the locks after a commit has been applied, or after a rollback. Call it if `active`."""
+        self.release()
+        if self._shared:
+            self._shared.clear()
+        self.guarded = self.manager.may_guard
+        if not self._has_lost:
+            self._losses = None
+            self.active = False
+
+
+def _first_conflict(transaction: Transaction, store: TableStore, keys: Collection[Key]) -> ConflictError | None:
+    """The conflict for the first of the rows that has changed since the snapshot."""
+    snapshot = transaction.snapshot
+    if store.dropped:
+        return constraints.missing_table_conflict(store.name)
+    if store.changed_at > snapshot:
+        for key in keys:
+            if store.changed_since(key, snapshot):
+                return constraints.write_conflict(store, key, None)
+    return None
