@@ -1,4 +1,4 @@
-"""The command line: ``exdbsql init``, ``serve``, ``shell``, ``discover``.
+"""The command line: ``exdbsql init``, ``certs``, ``serve``, ``shell``, ``discover``.
 
 Each command calls its implementation and reports errors on standard error. The exit code is 1 for an invalid request
 and 2 if no node answered. Imports are deferred so that ``exdbsql --version`` does not load the engine.
@@ -11,7 +11,7 @@ from collections.abc import Callable
 from importlib.metadata import version
 from importlib.util import find_spec
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
 import click
 
@@ -44,14 +44,18 @@ class _OrderedCommand(click.Command):
 
 @main.command()
 @click.argument("folder", metavar="DIR", type=click.Path(file_okay=False, path_type=Path))
-@click.option("--nodes", default=3, show_default=True, help="Number of nodes in the cluster.")
-@click.option("--sql-port", default=5500, show_default=True, help="SQL port of node 0; node i uses this port + i.")
-@click.option(
-    "--cluster-port", default=5600, show_default=True, help="Cluster port of node 0; node i uses this port + i."
-)
+@click.option("--hosts", metavar="A,B,C", help="Write a durable cluster with TLS and passwords, one folder per host.")
+@click.option("--nodes", default=3, show_default=True, help="Number of nodes on this machine.")
+@click.option("--sql-port", default=5500, show_default=True, help="SQL port. Without --hosts, node i adds i.")
+@click.option("--cluster-port", default=5600, show_default=True, help="Cluster port. Without --hosts, node i adds i.")
 @click.option("--name", default="exdb", show_default=True, help="Name of the database.")
-def init(folder: Path, nodes: int, sql_port: int, cluster_port: int, name: str) -> None:
-    """Write the configurations of a cluster, and a sample schema, into DIR."""
+def init(folder: Path, hosts: str | None, nodes: int, sql_port: int, cluster_port: int, name: str) -> None:
+    """Write the configurations and secrets of a cluster into DIR."""
+    if hosts is not None:
+        if click.get_current_context().get_parameter_source("nodes") is not click.core.ParameterSource.DEFAULT:
+            raise click.UsageError("--hosts and --nodes cannot be combined")
+        _init_hosts(folder, hosts.split(","), name, sql_port, cluster_port)
+        return
     from exdbsql.daemon.initialize import InitPlan, write_cluster
 
     plan = InitPlan(nodes=nodes, sql_port=sql_port, cluster_port=cluster_port, name=name)
@@ -60,6 +64,47 @@ def init(folder: Path, nodes: int, sql_port: int, cluster_port: int, name: str) 
         click.echo(f"wrote {path}")
     click.echo(f"Start each node in a terminal of its own:  exdbsql serve -c {folder / 'node0.toml'}")
     click.echo(f"Then open a shell on any of them:          exdbsql shell {plan.host}:{sql_port}")
+
+
+def _init_hosts(folder: Path, hosts: list[str], name: str, sql_port: int, cluster_port: int) -> None:
+    from urllib.parse import quote
+
+    from exdbsql.common.address import Address
+    from exdbsql.daemon.deployment import write_deployment
+
+    written = _or_exit(lambda: write_deployment(folder, hosts, name, sql_port, cluster_port))
+    for path in written:
+        click.echo(f"wrote {path}")
+    options = f"sslmode=verify-full&sslrootcert={quote(str(folder / 'ca.crt'))}"
+    click.echo("Copy each folder to its host, and run in it:  exdbsql serve -c node.toml")
+    click.echo(f"Then connect:  exdbsql shell 'exdb://exdb@{Address(written[0].name, sql_port)}/?{options}'")
+    click.echo(f"The password is in {folder / 'admin.password'}. Keep {folder} private: exdbsql certs needs it.")
+
+
+@main.command()
+@click.argument("folder", metavar="DIR", type=click.Path(file_okay=False, path_type=Path))
+@click.option("--add", metavar="HOST", help="Write the certificate and the other files of a new node.")
+@click.option("--host", metavar="HOST", help="Renew only this host's certificate.")
+@click.option(
+    "--alt-name", "alt_names", multiple=True, metavar="NAME", help="Another name or address of the host; repeatable."
+)
+@click.option("--days", default=365, show_default=True, type=click.IntRange(1, 3650), help="Period of validity.")
+def certs(folder: Path, add: str | None, host: str | None, alt_names: tuple[str, ...], days: int) -> None:
+    """Renew the node certificates in DIR, or issue one for a new node.
+
+    DIR is the folder that `exdbsql init --hosts` wrote.
+    """
+    from exdbsql.daemon.deployment import add_host, renew
+
+    if add is not None and host is not None:
+        raise click.UsageError("--add and --host cannot be combined")
+    if add is not None:
+        click.echo(f"wrote {_or_exit(lambda: add_host(folder, add, alt_names, days))}")
+        click.echo("Copy the folder to its host, and run in it:  exdbsql serve -c node.toml")
+        return
+    for path, expiry in _or_exit(lambda: renew(folder, host, alt_names, days)).items():
+        click.echo(f"wrote {path}, valid until {expiry:%Y-%m-%d}" if expiry else f"wrote {path}")
+    click.echo("Copy each file to its host. The nodes need no restart.")
 
 
 @main.command()
@@ -128,14 +173,28 @@ def shell(
 @main.command()
 @click.argument("address", metavar="HOST:PORT")
 @click.option("--timeout", default=2000, show_default=True, help="Milliseconds to wait for an answer.")
-def discover(address: str, timeout: int) -> None:
+@click.option(
+    "-c", "--config", metavar="FILE", type=click.Path(path_type=Path), help="Use this node's secret and certificate."
+)
+def discover(address: str, timeout: int, config: Path | None) -> None:
     """List the members of the cluster that answers at HOST:PORT (a node's cluster port)."""
     import exdbsql
     from exdbsql.shell.render.discovery import lines_for
 
-    members = _or_exit(lambda: exdbsql.discover(address, timeout=timeout), code=2)
+    credentials = {} if config is None else _or_exit(lambda: _peer_credentials(config))
+    members = _or_exit(lambda: exdbsql.discover(address, timeout=timeout, **credentials), code=2)
     for line in lines_for(members, people=sys.stdout.isatty()):
         click.echo(line)
+
+
+def _peer_credentials(path: Path) -> dict[str, Any]:
+    from exdbsql.daemon.config import load_config
+
+    config = load_config(path)
+    if config.cluster is None:
+        raise click.UsageError(f"{path} has no [cluster] section")
+    params = config.cluster.parameters(resolve=config.resolve)
+    return {"ssl_params": (params.nwparams or {}).get("ssl_params"), "secret": params.secret}
 
 
 def _or_exit(work: Callable[[], T], code: int = 1) -> T:

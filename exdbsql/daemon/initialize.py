@@ -1,12 +1,14 @@
-"""``exdbsql init``: writes one commented configuration per node and a sample schema with each table kind.
+"""``exdbsql init``: writes one commented configuration per node, a secret and a sample schema.
 
 The files work with ``exdbsql serve`` without editing. Existing files are never overwritten.
 """
 
 import json
+import secrets
 from dataclasses import dataclass
 from pathlib import Path
 
+from exdbsql.daemon.generated_files import create_files
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import InterfaceError
 
@@ -54,13 +56,14 @@ state_dir = "state{node_id}"      # folder for the membership file and the store
 db_segment_size = 0          # memory limit for rows, in bytes; 0 = no limit
 
 [sql]
-# There is no authentication yet: every client has full access, so the node listens on loopback.
+# Loopback clients need no password. For a cluster on several machines, use exdbsql init --hosts.
 listen = "{host}:{sql_port}"
 workers = 32                 # statements that run at the same time
 max_connections = 2000
 
 [cluster]
 nodeId = {node_id}                   # this node's index in the list
+secret_file = "cluster.secret"
 nodes = [
 {members}
 ]
@@ -96,6 +99,8 @@ class InitPlan:
         """
         if not 1 <= self.nodes <= 64:
             raise _bad(f"a cluster must have between 1 and 64 nodes, not {self.nodes}")
+        if not 1 <= len(self.name) <= 63:
+            raise _bad(f"a database name must have between 1 and 63 characters, not {len(self.name)}")
         for base in (self.sql_port, self.cluster_port):
             if not 1 <= base <= 65535 - self.nodes + 1:
                 raise _bad(f"ports {base} to {base + self.nodes - 1} are not all between 1 and 65535")
@@ -110,35 +115,20 @@ def _bad(message: str) -> InterfaceError:
 
 
 def write_cluster(folder: str | Path, plan: InitPlan) -> list[Path]:
-    """Write ``node0.toml`` … and ``schema.sql`` into `folder`, which is made where missing.
+    """Write ``node0.toml`` …, ``schema.sql`` and ``cluster.secret`` into `folder`, which is made where missing.
 
     Returns:
-        The files written, the schema last.
+        The files written, in that order.
 
     Raises:
         InterfaceError: a bad plan, a file that is already there (nothing is written then), a folder that cannot be
             written to.
     """
     plan.check()
-    folder = Path(folder)
-    files = {folder / f"node{node_id}.toml": _config_text(plan, node_id) for node_id in range(plan.nodes)}
-    files[folder / "schema.sql"] = SAMPLE_SCHEMA
-    present = [path for path in files if path.exists()]
-    if present:
-        raise InterfaceError(
-            f"{present[0]} already exists, and init does not overwrite files",
-            sqlstate=states.DUPLICATE_OBJECT,
-            detail=f"existing files: {', '.join(path.name for path in present)}",
-            hint="choose another folder, or remove these files",
-        )
-    try:
-        folder.mkdir(parents=True, exist_ok=True)
-        for path, text in files.items():
-            with path.open("x", encoding="utf-8") as file:
-                file.write(text)
-    except OSError as error:
-        raise InterfaceError(f"cannot write to {folder}: {error}", sqlstate=states.IO_ERROR) from None
-    return list(files)
+    files = {f"node{node_id}.toml": _config_text(plan, node_id) for node_id in range(plan.nodes)}
+    files["schema.sql"] = SAMPLE_SCHEMA
+    files["cluster.secret"] = secrets.token_hex(32) + "\n"
+    return create_files(Path(folder), files)
 
 
 def _config_text(plan: InitPlan, node_id: int) -> str:

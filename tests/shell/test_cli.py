@@ -80,7 +80,12 @@ def test_init_writes_and_never_overwrites(tmp_path):
         main, ["init", "--nodes", "2", "--sql-port", "7500", "--cluster-port", "7600", str(folder)]
     )
     assert result.exit_code == 0
-    assert sorted(path.name for path in folder.iterdir()) == ["node0.toml", "node1.toml", "schema.sql"]
+    assert sorted(path.name for path in folder.iterdir()) == [
+        "cluster.secret",
+        "node0.toml",
+        "node1.toml",
+        "schema.sql",
+    ]
     assert f"exdbsql serve -c {folder}/node0.toml" in result.output
     assert "exdbsql shell 127.0.0.1:7500" in result.output
     again = CliRunner().invoke(main, ["init", "--nodes", "2", str(folder)])

@@ -24,7 +24,7 @@ def wrong(**sections: Any) -> str:
 
 def test_what_init_writes_is_a_configuration(tmp_path: Path) -> None:
     files = write_cluster(tmp_path / "new", InitPlan(nodes=3, sql_port=7000, cluster_port=7100))
-    assert [path.name for path in files] == ["node0.toml", "node1.toml", "node2.toml", "schema.sql"]
+    assert [path.name for path in files] == ["node0.toml", "node1.toml", "node2.toml", "schema.sql", "cluster.secret"]
     config = load_config(files[1])
     assert config.cluster is not None
     assert config.cluster.nodeId == 1

@@ -1,0 +1,214 @@
+"""``exdbsql init --hosts`` and ``exdbsql certs``: the files of a cluster on several machines.
+
+A deployment folder has one subfolder for each host. Its top level holds the authority's key and everything else that
+is needed to add a host later. docs/deployment.md lists the files.
+"""
+
+import ipaddress
+import json
+import re
+import secrets
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from pathlib import Path
+from typing import Final
+
+from pydantic import BaseModel, ValidationError
+
+from exdbsql.cluster.core.messages import MAX_MEMBERS
+from exdbsql.common.address import Address
+from exdbsql.daemon.certificates import Authority, expiry_of, new_key
+from exdbsql.daemon.generated_files import create_files, replace_file
+from exdbsql.daemon.initialize import InitPlan
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import InterfaceError
+
+CERTIFICATE_DAYS: Final = 365
+
+_MANIFEST: Final = "deployment.json"
+_SHARED: Final = ("schema.sql", "ca.crt", "cluster.secret", "admin.password")
+_LABEL: Final = r"[a-z0-9_](?:[a-z0-9_-]{0,61}[a-z0-9_])?"
+_HOST_NAME: Final = re.compile(rf"(?:{_LABEL}\.)*(?!\d+$){_LABEL}")
+
+_SCHEMA: Final = "-- The start-up schema. It must be the same on all nodes. It can stay empty: DDL is replicated.\n"
+
+_CONFIG: Final = """\
+# Node {node_id}, on {host}. Start it with:  exdbsql serve -c node.toml
+# Paths are relative to this file. An unknown key is an error.
+
+[database]
+name = {name}
+schema = "schema.sql"
+is_disk = true
+state_dir = "state"
+
+[sql]
+listen = "{sql_listen}"
+auth = "password"
+admin_password_file = "admin.password"  # the initial password of the superuser exdb
+ssl_cert_file = "node.crt"
+ssl_key_file = "node.key"
+require_ssl = true
+
+[cluster]
+nodeId = {node_id}  # this node's index in the list
+listen = "{cluster_listen}"  # the bind address; peers dial the address in the list
+secret_file = "cluster.secret"
+nodes = [
+{members}
+]
+
+[cluster.nwparams.ssl_params]
+cert_file_pem = "node.crt"
+pkey_file_pem = "node.key"
+ca_file = "ca.crt"
+check_hostname = true
+"""
+
+
+class _Manifest(BaseModel):
+    """The position of a host in `hosts` is its node id."""
+
+    name: str
+    sql_port: int
+    cluster_port: int
+    hosts: list[str] = []
+    alt_names: dict[str, list[str]] = {}
+
+    def add(self, text: str) -> str:
+        host = _checked_host(text)
+        if host in self.hosts:
+            raise _invalid(f"host {host} is already in the cluster")
+        if len(self.hosts) >= MAX_MEMBERS:
+            raise _invalid(f"a cluster has at most {MAX_MEMBERS} nodes")
+        self.hosts.append(host)
+        return host
+
+    def set_alt_names(self, host: str, names: Sequence[str]) -> None:
+        if names:
+            self.alt_names[host] = [_checked_host(name) for name in names]
+
+    def text(self) -> str:
+        return self.model_dump_json(indent=2) + "\n"
+
+
+def write_deployment(folder: Path, hosts: Sequence[str], name: str, sql_port: int, cluster_port: int) -> list[Path]:
+    """Write a new deployment and return the folders of the hosts.
+
+    Raises:
+        InterfaceError: an argument is invalid, or a file exists or cannot be written.
+    """
+    InitPlan(1, sql_port, cluster_port, name).check()
+    manifest = _Manifest(name=name, sql_port=sql_port, cluster_port=cluster_port)
+    for host in hosts:
+        manifest.add(host)
+    authority = Authority.create()
+    shared = {
+        "schema.sql": _SCHEMA,
+        "ca.crt": authority.certificate,
+        "cluster.secret": secrets.token_hex(32) + "\n",
+        "admin.password": secrets.token_hex(16) + "\n",
+    }
+    files = {_MANIFEST: manifest.text(), "ca.key": authority.key, **shared}
+    for host in manifest.hosts:
+        files |= _host_files(manifest, host, authority, shared, CERTIFICATE_DAYS)
+    create_files(folder, files)
+    return [folder / host for host in manifest.hosts]
+
+
+def add_host(folder: Path, host: str, alt_names: Sequence[str], days: int) -> Path:
+    """Write and return the folder of a new node, which gets the next id. Raises InterfaceError or OSError."""
+    manifest, authority = _open(folder)
+    host = manifest.add(host)
+    manifest.set_alt_names(host, alt_names)
+    shared = {name: _read(folder / name) for name in _SHARED}
+    create_files(folder, _host_files(manifest, host, authority, shared, days))
+    replace_file(folder / _MANIFEST, manifest.text())
+    return folder / host
+
+
+def renew(folder: Path, host: str | None, alt_names: Sequence[str], days: int) -> dict[Path, datetime | None]:
+    """Renew the certificate of one host or of all. Return the files written, with the expiry of each certificate.
+
+    A host keeps its key, so only one file changes on a running node. A missing key is generated.
+    Raises InterfaceError or OSError.
+    """
+    manifest, authority = _open(folder)
+    hosts = manifest.hosts if host is None else [_checked_host(host)]
+    files = {}
+    for name in hosts:
+        if name not in manifest.hosts:
+            raise _invalid(f"host {name} is not one of {', '.join(manifest.hosts)}", "Use --add for a new node.")
+        manifest.set_alt_names(name, alt_names)
+        key_path = folder / name / "node.key"
+        if key_path.exists():
+            key = _read(key_path)
+        else:
+            key = files[key_path] = new_key()
+        files[folder / name / "node.crt"] = _issue(manifest, name, authority, key, days)
+    for path, text in {**files, folder / _MANIFEST: manifest.text()}.items():
+        replace_file(path, text)
+    return {path: expiry_of(text) if path.suffix == ".crt" else None for path, text in files.items()}
+
+
+def _host_files(
+    manifest: _Manifest, host: str, authority: Authority, shared: Mapping[str, str], days: int
+) -> dict[str, str]:
+    # A machine often resolves its own name to a loopback address, so a name is not used for binding.
+    bind = host if host == "localhost" or not _HOST_NAME.fullmatch(host) else "0.0.0.0"
+    config = _CONFIG.format(
+        node_id=manifest.hosts.index(host),
+        host=host,
+        name=json.dumps(manifest.name, ensure_ascii=False),
+        sql_listen=Address(bind, manifest.sql_port),
+        cluster_listen=Address(bind, manifest.cluster_port),
+        members="\n".join(f'    {{ addr = "{Address(other, manifest.cluster_port)}" }},' for other in manifest.hosts),
+    )
+    key = new_key()
+    files = {"node.toml": config, "node.key": key, "node.crt": _issue(manifest, host, authority, key, days), **shared}
+    return {f"{host}/{name}": text for name, text in files.items()}
+
+
+def _issue(manifest: _Manifest, host: str, authority: Authority, key: str, days: int) -> str:
+    try:
+        return authority.issue([host, *manifest.alt_names.get(host, ())], key, days)
+    except ValueError as error:
+        hint = f"Check ca.crt, ca.key and {host}/node.key."
+        raise _invalid(f"cannot issue a certificate for {host}: {error}", hint) from None
+
+
+def _open(folder: Path) -> tuple[_Manifest, Authority]:
+    try:
+        manifest = _Manifest.model_validate_json(_read(folder / _MANIFEST))
+    except ValidationError as error:
+        raise _invalid(f"{folder / _MANIFEST} is damaged: {error.errors()[0]['msg']}") from None
+    manifest.hosts = [_checked_host(host) for host in manifest.hosts]
+    return manifest, Authority(_read(folder / "ca.crt"), _read(folder / "ca.key"))
+
+
+def _read(path: Path) -> str:
+    try:
+        return path.read_text(encoding="utf-8")
+    except FileNotFoundError:
+        raise _invalid(f"{path} does not exist", "Give the folder that `exdbsql init --hosts` wrote.") from None
+    except UnicodeError:
+        raise _invalid(f"{path} is not UTF-8 text") from None
+
+
+def _checked_host(text: str) -> str:
+    """The canonical form of a host, which is also safe as a folder name and in TOML."""
+    host = text.strip().lower()
+    if _HOST_NAME.fullmatch(host) and len(host) <= 253:
+        return host
+    try:
+        address = ipaddress.ip_address(host.removeprefix("[").removesuffix("]"))
+    except ValueError:
+        address = None
+    if address is None or address.is_unspecified or "%" in host:
+        hint = "Set ports with --sql-port and --cluster-port." if ":" in host else None
+        raise _invalid(f"{text!r} is not the name or IP address of a host", hint)
+    return str(address)
+
+
+def _invalid(message: str, hint: str | None = None) -> InterfaceError:
+    return InterfaceError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE, hint=hint)

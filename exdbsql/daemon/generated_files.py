@@ -1,0 +1,58 @@
+"""Writes the files of ``exdbsql init`` and ``exdbsql certs``. A secret has mode 0600 from its creation on."""
+
+import os
+import secrets
+from collections.abc import Mapping
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from typing import Final
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.disk_sync import sync_file
+from exdbsql.schema.errors import InterfaceError
+
+_SECRET_SUFFIXES: Final = (".key", ".secret", ".password")
+
+
+def create_files(folder: Path, files: Mapping[str, str]) -> list[Path]:
+    """Create all files or none, and return their paths. The names are relative to `folder`.
+
+    Raises:
+        InterfaceError: a file exists or cannot be written.
+    """
+    present = [name for name in files if os.path.lexists(folder / name)]
+    if present:
+        raise InterfaceError(
+            f"{folder / present[0]} already exists, and init does not overwrite files",
+            sqlstate=sqlstate.DUPLICATE_OBJECT,
+            detail=f"existing files: {', '.join(present)}",
+            hint="choose another folder, or remove these files",
+        )
+    try:
+        with ExitStack() as undo:
+            for name, text in files.items():
+                _create(folder / name, text, undo)
+            undo.pop_all()
+    except OSError as error:
+        raise InterfaceError(f"cannot write to {folder}: {error}", sqlstate=sqlstate.IO_ERROR) from None
+    return [folder / name for name in files]
+
+
+def replace_file(path: Path, text: str) -> None:
+    """Write a file atomically and keep its mode, because a running node may read it. Raises OSError."""
+    temporary = path.with_name(f".{secrets.token_hex(4)}.{path.name}")
+    with ExitStack() as undo:
+        _create(temporary, text, undo)
+        with suppress(FileNotFoundError):
+            temporary.chmod(path.stat().st_mode)
+        temporary.replace(path)
+
+
+def _create(path: Path, text: str, undo: ExitStack) -> None:
+    path.parent.mkdir(0o700, parents=True, exist_ok=True)  # the folder will also hold the data
+    mode = 0o600 if path.suffix in _SECRET_SUFFIXES else 0o666
+    with open(path, "x", encoding="utf-8", opener=lambda name, flags: os.open(name, flags, mode)) as file:
+        undo.callback(path.unlink, missing_ok=True)
+        file.write(text)
+        file.flush()
+        sync_file(file.fileno())
