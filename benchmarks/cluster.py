@@ -2,6 +2,7 @@
 
     make bench-cluster                 the compiled build (docs/compiled.md); writes benchmarks/RESULTS-CLUSTER.md
     python benchmarks/cluster.py --rounds 1 --no-write         pure Python
+    python benchmarks/cluster.py --tls --rounds 3              the cost of node TLS; writes benchmarks/RESULTS-TLS.md
 
 Peers, where installed: PySyncObj (`pip install -e '.[bench]'`), Mnesia (erlang-mnesia), etcd (etcd-server), and Galera
 (mariadb-server, galera-4, and sysbench for its load: see `cluster_galera.py`).
@@ -43,10 +44,12 @@ from cluster_servers import why_not
 
 HERE = Path(__file__).parent
 RESULTS = HERE / "RESULTS-CLUSTER.md"
+TLS_RESULTS = HERE / "RESULTS-TLS.md"
 NODES = 3
 UNSAFE = "pysyncobj-tuned"
 TASKS = "exdbsql-asyncio"
 PURE = "exdbsql-pure"
+TLS = "exdbsql-tls"
 COMPILED = HERE.parent / "build" / "compiled"
 
 
@@ -130,7 +133,7 @@ class Processes:
         `ranged`: exdbsql changes the rows of a commit by one UPDATE of their range. The others have one way to do it.
         """
         busy = [(node, count) for node, count in enumerate(writers) if count]
-        asked = {"tasks": tasks, "ranged": ranged and self.name in ("exdbsql", PURE)}
+        asked = {"tasks": tasks, "ranged": ranged and self.name in ("exdbsql", PURE, TLS)}
         how = {name: True for name, wanted in asked.items() if wanted}
         for node, count in busy:
             self.begin(node, writers=count, seconds=seconds, rows=rows, **how)
@@ -138,7 +141,7 @@ class Processes:
 
     def pause(self, whether: bool) -> None:
         """Have exdbsql's nodes take no time from other systems, or go on. Those of peers would lose each other."""
-        if self.name in ("exdbsql", PURE):
+        if self.name in ("exdbsql", PURE, TLS):
             for node in self.nodes:
                 node.send_signal(signal.SIGSTOP if whether else signal.SIGCONT)
 
@@ -323,15 +326,45 @@ def main() -> None:
     parser.add_argument(
         "--compiled", action="store_true", help=f"exdbsql from {COMPILED.relative_to(HERE.parent)}: make compiled"
     )
+    parser.add_argument("--tls", action="store_true", help="measure only the cost of TLS between the nodes")
     parser.add_argument("--rows", type=int, default=1_000_000, help="of the table that a node joins with")
     arguments = parser.parse_args()
     modules = COMPILED if arguments.compiled else None
     memory = Path("/dev/shm")
     with tempfile.TemporaryDirectory(dir=memory if memory.is_dir() else None) as folder:
-        lines = [] if arguments.events_only else comparison(folder, arguments.rounds, modules)
-        lines += events(folder, arguments.seconds, arguments.rows, modules)
+        if arguments.tls:
+            lines = tls_cost(folder, arguments.rounds, modules)
+        else:
+            lines = [] if arguments.events_only else comparison(folder, arguments.rounds, modules)
+            lines += events(folder, arguments.seconds, arguments.rows, modules)
     if not arguments.no_write:
-        RESULTS.write_text("\n".join(lines) + "\n", encoding="utf-8")
+        (TLS_RESULTS if arguments.tls else RESULTS).write_text("\n".join(lines) + "\n", encoding="utf-8")
+
+
+def tls_cost(folder: str, rounds: int, modules: Path | None) -> list[str]:
+    """The table of exdbsql with and without TLS between the nodes."""
+    from exdbsql.daemon.deployment import write_deployment
+
+    def start(name: str) -> Sequence[Cluster]:
+        return (python_cluster(name, folder, modules=modules),)
+
+    write_deployment(Path(folder), ["127.0.0.1"], "bench", 5500, 5600)
+    medians = measure_all([[partial(start, "exdbsql"), partial(start, TLS)]], rounds)
+    lines = [
+        "# The cost of TLS between nodes",
+        "",
+        f"Commits per second of three in-memory nodes on loopback. Each figure is the median of {rounds} turns of a second.",
+        f"Written by `python benchmarks/cluster.py {' '.join(sys.argv[1:])}` on {date.today().isoformat()}:",
+        f"Python {platform.python_version()}, {platform.system()} {platform.machine()}, {os.cpu_count()} processors.",
+        "",
+        "| Work | Without TLS | p50 | With TLS | p50 | Ratio |",
+        "|---|---|---|---|---|---|",
+    ]
+    for (name, _, _), step in zip(STEPS, medians, strict=True):
+        cells = " | ".join(f"{rate:,.0f} | {p50:,.0f} µs" for rate, p50, _ in (step["exdbsql"], step[TLS]))
+        lines.append(f"| {name} | {cells} | {step[TLS][0] / step['exdbsql'][0]:.2f} |")
+    print("\n".join(lines), flush=True)
+    return lines
 
 
 def comparison(folder: str, rounds: int, modules: Path | None) -> list[str]:

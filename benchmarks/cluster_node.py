@@ -14,6 +14,7 @@ import sys
 import threading
 import time
 from collections.abc import Awaitable, Callable
+from pathlib import Path
 from typing import Any, ClassVar, Protocol
 
 from cluster_galera import Galera
@@ -107,13 +108,19 @@ class Exdbsql:
         self.db = exdb.open_database(
             dbname=f"bench{node}",
             dictionary=exdb.load_dictionary("CREATE TABLE counter (id integer PRIMARY KEY, value integer NOT NULL)"),
-            clusterParams=exdb.ClusterParams(nwtype="TCP", nodeId=node, nodes=members, mode_mask=self.mode_mask),
+            clusterParams=exdb.ClusterParams(
+                nwtype="TCP", nodeId=node, nodes=members, mode_mask=self.mode_mask, **self.security(state_dir)
+            ),
             state_dir=state_dir,
         )
         self.listener = threading.Thread(target=self._listen, daemon=True)
         self.listener.start()
         with self.db.connect() as con:
             con.cursor().execute("SELECT count(*) FROM counter")
+
+    def security(self, state_dir: str) -> dict[str, Any]:
+        """The arguments of ClusterParams that protect the connections."""
+        return {}
 
     def _listen(self) -> None:
         con = self.db.connect()
@@ -183,6 +190,17 @@ class Exdbsql:
 
     def close(self) -> None:
         self.db.close()
+
+
+class TlsExdbsql(Exdbsql):
+    """A node with the secret and the certificate that `exdbsql init --hosts` wrote beside its state folder."""
+
+    def security(self, state_dir: str) -> dict[str, Any]:
+        from exdbsql.daemon.config import load_config
+
+        config = load_config(Path(state_dir).parent / "127.0.0.1" / "node.toml")
+        params = config.cluster.parameters(resolve=config.resolve)
+        return {"nwparams": params.nwparams, "secret": params.secret}
 
 
 class EarlyExdbsql(Exdbsql):
@@ -256,6 +274,7 @@ class TunedPySyncObj(PySyncObj):
 
 SYSTEMS: dict[str, Callable[[int, list[int], str], System | Galera]] = {
     "exdbsql": Exdbsql,
+    "exdbsql-tls": TlsExdbsql,
     "exdbsql-early": EarlyExdbsql,
     "exdbsql-remote": RemoteExdbsql,
     "pysyncobj": PySyncObj,
