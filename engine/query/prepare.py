@@ -42,7 +42,7 @@ from exdbsql.engine.query.replanning import ReplanningFunction, Run, depends_on_
 from exdbsql.engine.query.semantics.context import Slot, StatementContext
 from exdbsql.engine.query.semantics.parameter_types import ParameterTypes, generic_converter, groups_to_try
 from exdbsql.engine.query.semantics.parameters import Converter, Parameters, bind_values, converter
-from exdbsql.engine.query.short_statements import is_short
+from exdbsql.engine.query.short_statements import is_index_read, is_short
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import DataError, Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -93,6 +93,7 @@ class PreparedStatement:
         first_write: the fast path of a single-row change that begins a transaction.
         bulk: the fast path of an INSERT, or an UPDATE by key, for many rows of parameters.
         is_short: whether it finishes quickly and never blocks.
+        is_index_read: whether it reads one index range and never blocks.
     """
 
     kind: str
@@ -115,6 +116,7 @@ class PreparedStatement:
     write: Lazy[WriteFastPath] = field(repr=False, default_factory=Lazy)
     first_write: Lazy[FirstWrite] = field(repr=False, default_factory=Lazy)
     bulk: Lazy[BulkChange] = field(repr=False, default_factory=Lazy)
+    is_index_read: Lazy[bool] = field(repr=False, default_factory=Lazy)
     is_short: Lazy[bool] = field(repr=False, default_factory=Lazy)
 
     def run(self, txn: Transaction, params: tuple[Any, ...]) -> list[tuple[Any, ...]] | int:
@@ -322,6 +324,7 @@ class _Plans:
                 count,
                 self.database,
             ),
+            is_index_read=Lazy(partial(is_index_read, bound)),
             is_short=Lazy(partial(is_short, bound, self.database.dictionary)),
         )
         return statement, {i for i in range(count) if context.slots[i].pinned}
