@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from exdbsql.session.transaction_block import TransactionBlock
 
 ATTEMPTS: Final = 100
+SHORT_REPLAY: Final = 50
 MAX_ROWS: Final = 1000
 """Rows of an answer that are kept for comparison."""
 
@@ -102,6 +103,13 @@ class StatementLog:
 
     def __len__(self) -> int:
         return len(self._entries)
+
+    @property
+    def is_short(self) -> bool:
+        """Whether a replay is brief enough for an event loop."""
+        return len(self._entries) <= SHORT_REPLAY and all(
+            entry is not None and entry.call is entry.planned.run and entry.planned.is_short for entry in self._entries
+        )
 
     def give_up(self) -> None:
         """Something has run that cannot be repeated."""
