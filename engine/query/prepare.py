@@ -45,6 +45,7 @@ from exdbsql.engine.query.semantics.parameters import Converter, Parameters, bin
 from exdbsql.engine.query.short_statements import is_index_read, is_short
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import DataError, Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.model.access import Requirement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.types.sql_types import JSON, TEXT, SqlType
@@ -82,6 +83,7 @@ class PreparedStatement:
         explanation: the plan as lines of text.
         writes: whether it changes a table.
         tables: names of the tables it touches.
+        requirements: the privileges that it needs.
         dictionary: the definitions that it was planned for.
         kinds: the kinds of these tables.
         written_table: the table that it changes, or None.
@@ -103,6 +105,7 @@ class PreparedStatement:
     explanation: Lazy[list[str]] = field(repr=False)
     writes: bool
     tables: tuple[str, ...]
+    requirements: tuple[Requirement, ...]
     dictionary: Dictionary = field(repr=False)
     kinds: frozenset[TableKind]
     written_table: str | None
@@ -304,6 +307,7 @@ class _Plans:
             explanation=Lazy(partial(plan_lines, bound, self.database.dictionary)),
             writes=bool(bound.changes),
             tables=tuple(context.tables),
+            requirements=tuple(context.requirements),
             dictionary=self.database.dictionary,
             kinds=frozenset(t.kind for t in context.tables.values()),
             written_table=_written(bound),
@@ -416,6 +420,7 @@ class _Plans:
             explanation=inner.statement.explanation,
             writes=analyze and inner.statement.writes,
             tables=inner.statement.tables,
+            requirements=inner.statement.requirements,
             dictionary=inner.statement.dictionary,
             kinds=inner.statement.kinds,
             written_table=inner.statement.written_table if analyze else None,

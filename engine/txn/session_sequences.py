@@ -11,6 +11,7 @@ from exdbsql.engine.txn.sequences import SequenceValues, after_value
 from exdbsql.schema.base.identifiers import did_you_mean, fold
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
 from exdbsql.schema.errors import OperationalError, ProgrammingError
+from exdbsql.schema.model.access import SUPERUSER, ObjectKey
 from exdbsql.schema.model.table import Sequence
 from exdbsql.schema.sqlstate import (
     OBJECT_NOT_IN_PREREQUISITE_STATE,
@@ -48,16 +49,18 @@ class SessionValues:
 
     Attributes:
         by_id: the last value of each sequence.
+        current_user, session_user: the roles of the session.
         last: the id of the sequence used last.
         former: by sequence, earlier values that a re-executed statement has yet to reuse.
         settings: the session's settings, if any. A re-executed statement sees the original ones.
         statement: by sequence, the current statement's values if it may be re-executed; otherwise None.
     """
 
-    __slots__ = ("_copy", "by_id", "former", "last", "settings", "statement")
+    __slots__ = ("_copy", "by_id", "current_user", "former", "last", "session_user", "settings", "statement")
 
     def __init__(self) -> None:
         self.by_id: dict[int, int] = {}
+        self.current_user = self.session_user = SUPERUSER
         self.last: int | None = None
         self.settings: SessionSettings | None = None
         self.statement: dict[int, list[Any]] | None = None
@@ -77,6 +80,7 @@ class SessionValues:
         given = SessionValues()
         given.by_id.update(self.by_id)
         given.last = self.last
+        given.current_user, given.session_user = self.current_user, self.session_user
         given.settings = None if self.settings is None else self.settings.copy()
         given.former = {one: iter(values) for one, values in statement.items()}
         return given
@@ -124,8 +128,8 @@ class Sequences:
         self._database = database
         self._transaction = transaction
 
-    def next(self, name: str) -> int:
-        """nextval.
+    def next(self, name: str, *, identity: bool = False) -> int:
+        """nextval. The value of an `identity` column needs no privilege on the sequence.
 
         Raises:
             ProgrammingError: 42P01, no such sequence.
@@ -138,6 +142,8 @@ class Sequences:
         database = self._database
         values, log = (database.sequences, database.sequences_through) if own is None else (own, None)
         given = self._transaction.given_values
+        if given.current_user != SUPERUSER and not identity:
+            self._require(sequence, "USAGE", "UPDATE")
         value = next(given.former[sequence.id], None) if sequence.id in given.former else None
         if value is None:
             value = values.next(sequence, log)
@@ -147,6 +153,7 @@ class Sequences:
     def current(self, name: str) -> int:
         """currval; OperationalError 55000 if nextval was not called in the session."""
         sequence = self._find(name)
+        self._require(sequence, "USAGE", "SELECT")
         value = self._transaction.given_values.by_id.get(sequence.id)
         if value is None:
             raise OperationalError(
@@ -162,12 +169,17 @@ class Sequences:
             raise OperationalError(
                 "lastval is not yet defined in this session", sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE
             )
+        if given.current_user != SUPERUSER:
+            for sequence in self._transaction.below.sequences.values():
+                if sequence.id == given.last:
+                    self._require(sequence, "USAGE", "SELECT")
         return given.by_id[given.last]
 
     def set(self, name: str, value: int, is_called: bool = True) -> int:
         """setval; DataError 22003 for a value outside of the sequence's bounds."""
         sequence = self._find(name)
         self._check_writable("setval", sequence)
+        self._require(sequence, "UPDATE")
         upcoming = after_value(sequence, value, is_called=is_called)
         own = self._own(sequence)
         if own is None:
@@ -177,6 +189,11 @@ class Sequences:
         if is_called:
             self._transaction.given_values.set(sequence.id, value)
         return value
+
+    def _require(self, sequence: Sequence, *privileges: str) -> None:
+        if sequence.id > 0:
+            user = self._transaction.given_values.current_user
+            self._transaction.below.access.require_use(user, ObjectKey("sequence", sequence.name), *privileges)
 
     def _own(self, sequence: Sequence) -> SequenceValues | None:
         """The values of a sequence that the transaction itself has made or restarted."""

@@ -15,6 +15,7 @@ from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.replication.replicator import Replication
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import BusyError, NotClusterError, OperationalError
+from exdbsql.schema.model.table import TableKind
 
 
 class NodeCalls:
@@ -56,6 +57,7 @@ class NodeCalls:
         Raises:
             BusyError: a transaction of this node has changes that are not committed.
         """
+        self._session.require_superuser("stop the cluster")
         node = self._node
         busy = self._database.sessions_with_writes(other_than=self._session)
         if busy:
@@ -66,6 +68,7 @@ class NodeCalls:
 
     def barrier(self) -> None:
         """Wait until this node is a member and all nodes have entered the barrier."""
+        self._session.require_superuser("enter a barrier")
         self._node.refuse_in_callback("barrier()")
         with self._cancellable() as wait:
             self.replication.wait_member()
@@ -73,6 +76,7 @@ class NodeCalls:
 
     def attach(self, params: ClusterParams | None, on_local_changes: str) -> list[str]:
         """Rejoin the cluster and return the names of the files that hold discarded changes."""
+        self._session.require_superuser("attach a node")
         if on_local_changes not in ("error", "discard"):
             raise wrong("on_local_changes", f"{on_local_changes!r} is unknown", '"error" or "discard"')
         if params is not None and not isinstance(params, ClusterParams):
@@ -88,6 +92,7 @@ class NodeCalls:
 
     def detach(self) -> None:
         """Leave without waiting for the others."""
+        self._session.require_superuser("detach a node")
         replication = self.replication
         replication.node.refuse_in_callback("detach()")
         self._leave_transaction("detach")
@@ -102,14 +107,17 @@ class NodeCalls:
 
     def force_recovery(self) -> str:
         """Start a new cluster from this node's data and describe the possible data loss."""
+        self._session.require_superuser("force recovery")
         return str(self._node.operator.force_go_on())
 
     def remove_node(self, node_id: int) -> None:
         """Remove a permanently unavailable member."""
+        self._session.require_superuser("remove a node")
         self._node.operator.remove_node(node_id)
 
     def set_rank(self, node_id: int, rank: int) -> None:
         """Give a member another rank."""
+        self._session.require_superuser("change a rank")
         self._node.operator.set_rank(node_id, rank)
 
     def cluster_state(self) -> ClusterState:
@@ -138,6 +146,7 @@ class NodeCalls:
 
     def set_window(self, window: ClusterWindow) -> None:
         """Replace the window's parameters."""
+        self._session.require_superuser("change the commit window")
         self._node.window = window
 
     def scatter(
@@ -159,8 +168,22 @@ class NodeCalls:
         self._leave_transaction_for(call.__name__.upper())
         with self._cancellable() as wait:
             self.replication.wait_ready()
+            tables = self._authorized(tables)
             report: ExchangeReport = call(tables, nodes, keep=_kept_side(on_conflict), wait=wait)
         return report
+
+    def _authorized(self, names: Sequence[str] | None) -> Sequence[str] | None:
+        """Check the privileges for an exchange, which reads rows on one node and changes them on another."""
+        dictionary = self._database.engine.dictionary
+        if dictionary.access.is_superuser(self._session.settings.current_user):
+            self._session.require_superuser("exchange rows")  # fails if the session's role was dropped
+            return names
+        if names is None:
+            names = [name for name, table in dictionary.tables.items() if table.kind is TableKind.DISTRIBUTED]
+        for name in names:
+            for privilege in ("SELECT", "INSERT", "UPDATE", "DELETE"):
+                self._session.require_privilege(dictionary.table(name), privilege)
+        return names
 
     def _leave_transaction_for(self, what: str) -> None:
         """Let go of the snapshot, which does not see what comes; what the transaction has changed would not be shipped.

@@ -1,4 +1,4 @@
-"""ALTER CLUSTER: cluster operations as SQL statements, available to any client.
+"""ALTER CLUSTER: cluster operations as SQL statements, available to superusers.
 
 ::
 

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
     from exdbsql.replication.replicator import Replication
     from exdbsql.schema.model.dictionary import Dictionary
+    from exdbsql.schema.model.table import Table
 
 
 class CommandModes(Protocol):
@@ -104,6 +105,10 @@ class CommandSession(Protocol):
         """The definitions that the session sees."""
 
     @property
+    def permanent_dictionary(self) -> Dictionary:
+        """The same without temporary relations."""
+
+    @property
     def catalog(self) -> Catalog:
         """The catalog that the session plans against."""
 
@@ -116,6 +121,15 @@ class CommandSession(Protocol):
 
     def notice(self, text: str, level: str = "") -> None:
         """Queue a notice for the client."""
+
+    def require_superuser(self, what: str) -> None:
+        """Raise 42501 unless the current role is a superuser."""
+
+    def require_privilege(self, table: Table, *privileges: str) -> None:
+        """Raise 42501 unless the current role has one of the privileges."""
+
+    def require_create(self, *, temporary: bool) -> None:
+        """Raise 42501 unless the current role may create a relation."""
 
     def plan(self, sql: str) -> PlannedStatement:
         """Plan a query or a data-modifying statement."""

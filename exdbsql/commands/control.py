@@ -16,7 +16,8 @@ Transaction control follows https://www.postgresql.org/docs/current/sql-begin.ht
     COPY …                                   :mod:`exdbsql.commands.copy.statement`
     SCATTER [TABLE] {x, … | ALL} TO   {ALL | [NODE] 1, …} [ON CONFLICT KEEP {SOURCE | TARGET}]
     GATHER  [TABLE] {x, … | ALL} FROM {ALL | [NODE] 1, …} [ON CONFLICT KEEP {SOURCE | TARGET}]
-    GRANT, REVOKE, OWNER TO, VACUUM, …       :mod:`exdbsql.commands.no_effect`
+    CREATE ROLE, GRANT, OWNER TO, …          :mod:`exdbsql.commands.roles`
+    VACUUM, ANALYZE, REINDEX                 :mod:`exdbsql.commands.no_effect`
     ALTER CLUSTER …                          :mod:`exdbsql.commands.cluster_statements`
 
 A mode is ``ISOLATION LEVEL …``, ``READ ONLY``, ``READ WRITE`` or ``[NOT] DEFERRABLE``. DEFERRABLE has no effect,
@@ -32,14 +33,12 @@ from exdbsql.commands.copy.statement import Copy, read_copy
 from exdbsql.commands.declared_cursors import Close, Declare, Fetch, read_close, read_declare, read_fetch, read_move
 from exdbsql.commands.no_effect import (
     NoEffect,
-    read_alter,
     read_analyze,
-    read_grant,
     read_reindex,
-    read_revoke,
     read_vacuum,
 )
 from exdbsql.commands.prepared import Deallocate, Execute, Prepare, read_deallocate, read_execute, read_prepare
+from exdbsql.commands.roles import AccessText, access_text
 from exdbsql.schema.base.tokens import TokenKind, scan, tokenize
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
 from exdbsql.schema.ddl.table import accept_temporary, read_on_commit
@@ -210,6 +209,7 @@ Control = (
     | Exchange
     | AlterCluster
     | NoEffect
+    | AccessText
 )
 
 
@@ -299,8 +299,7 @@ def _set(reader: TokenReader) -> Control:
     if clause := _role_clause(reader):
         if not reader.accept_symbol("="):
             reader.accept("to")
-        _value(reader)
-        return NoEffect("SET", f"SET {clause}")
+        return SetVariable(clause, None if reader.accept("default") else _value(reader), local)
     name = _setting_name(reader)
     if name in _SHORT_FORMS:
         name = _SHORT_FORMS[name]
@@ -324,10 +323,10 @@ def _setting_name(reader: TokenReader) -> str:
 
 def _role_clause(reader: TokenReader) -> str:
     if reader.accept("session", "authorization") or reader.accept("authorization"):
-        return "SESSION AUTHORIZATION"
+        return "session_authorization"
     if (second := reader.peek(1)) is not None and second.is_symbol("."):
         return ""
-    return "ROLE" if reader.accept("role") else ""
+    return "role" if reader.accept("role") else ""
 
 
 def _reset(reader: TokenReader) -> Control:
@@ -335,8 +334,8 @@ def _reset(reader: TokenReader) -> Control:
         return SetVariable("all", None, tag="RESET")
     if reader.accept("time", "zone"):
         return SetVariable("timezone", None, tag="RESET")
-    if _role_clause(reader):
-        return NoEffect("RESET")
+    if clause := _role_clause(reader):
+        return SetVariable(clause, None, tag="RESET")
     return SetVariable(_setting_name(reader), None, tag="RESET")
 
 
@@ -453,7 +452,7 @@ def _show(reader: TokenReader) -> Control:
 
 
 def _alter(reader: TokenReader) -> Control | None:
-    return read_alter_cluster(reader) if reader.accept("cluster") else read_alter(reader)
+    return read_alter_cluster(reader) if reader.accept("cluster") else None
 
 
 def _scatter(reader: TokenReader) -> Control:
@@ -531,8 +530,6 @@ _READERS: dict[str, Callable[[TokenReader], Control | None]] = {
     "deallocate": read_deallocate,
     "scatter": _scatter,
     "gather": _gather,
-    "grant": read_grant,
-    "revoke": read_revoke,
     "vacuum": read_vacuum,
     "analyze": read_analyze,
     "analyse": read_analyze,
@@ -548,6 +545,8 @@ def parse_control(text: str) -> Control | None:
         NotSupportedError: a form that is left out.
     """
     first = next(scan(text), None)
+    if first is not None and (access := access_text(text, first)) is not None:
+        return access
     read = _READERS.get(first.value) if first is not None and first.kind is TokenKind.WORD else None
     if first is None or read is None:
         return None

@@ -6,7 +6,7 @@ statement and the rows.
 
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.control import CreateTableAs
-from exdbsql.commands.statement_cache import PlannedStatement
+from exdbsql.commands.statement_cache import DdlText, PlannedStatement
 from exdbsql.common.result import ColumnInfo
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.identifiers import quote_name
@@ -36,7 +36,10 @@ def create_table_as(
         kind, ending = "TEMPORARY ", f" ON COMMIT {statement.on_commit.value}"
     text = f"CREATE {kind}TABLE {quote_name(statement.name)} ({', '.join(parts)}){ending}"
     (made,) = parse_ddl(text, transaction.dictionary.types)
-    transaction.execute_ddl(made, text)
+    ddl = DdlText(text, made)
+    if statement.on_commit is None:
+        ddl = ddl.executed_by(session.settings.current_user)
+    transaction.execute_ddl(ddl.statement, ddl.text)
     # Not what the name means now: that may be a temporary table, which hides the new one.
     catalog = transaction.catalog if statement.on_commit is None else transaction.temporary
     if rows and catalog is not None:

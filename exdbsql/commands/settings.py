@@ -7,9 +7,17 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from exdbsql.commands.setting_definitions import CUSTOM, MESSAGE_LEVELS, SETTINGS, find_setting, unknown_setting
+from exdbsql.commands.setting_definitions import (
+    CUSTOM,
+    MESSAGE_LEVELS,
+    SETTINGS,
+    Setting,
+    find_setting,
+    unknown_setting,
+)
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.values.date_style import parse_date_style
 
 
@@ -22,6 +30,7 @@ class Values:
 
 
 _NOTHING_SET: Final = Values({}, {})
+_IDENTITY: Final = ("role", "session_authorization")
 
 
 class Settings:
@@ -31,15 +40,41 @@ class Settings:
         values: the current values.
         before: the values before the transaction's first change, or None.
         changed: called after every change.
+        current_user, session_user: the roles that the settings "role" and "session_authorization" select.
+        check_identity: called with the name and value before one of those two is set.
+        identity_changed: called when one of those roles has changed.
     """
 
-    __slots__ = ("_custom", "before", "changed", "values")
+    __slots__ = (
+        "_custom",
+        "_defaults",
+        "before",
+        "changed",
+        "check_identity",
+        "current_user",
+        "identity_changed",
+        "session_user",
+        "values",
+    )
 
     def __init__(self) -> None:
         self._custom: frozenset[str] = frozenset()  # a custom setting exists once it was set, even after a rollback
         self.values = _NOTHING_SET
         self.before: Values | None = None
         self.changed: Callable[[], None] = lambda: None
+        self._defaults = {"role": "none", "session_authorization": SUPERUSER}
+        self.current_user = self.session_user = SUPERUSER
+        self.check_identity: Callable[[str, str], None] = lambda name, value: None
+        self.identity_changed: Callable[[], None] = lambda: None
+
+    def set_defaults(self, defaults: Mapping[str, str]) -> None:
+        """Add defaults of the server or of a role, to which RESET returns. Errors are those of `set`."""
+        checked = Settings()
+        for name, value in defaults.items():
+            checked.set(name, value)
+        self._defaults = {**self._defaults, **checked.values.session}
+        self._custom |= checked._custom
+        self.go_back(Values(self.values.session, self.values.local))
 
     def get(self, name: str) -> str:
         """The value as text.
@@ -47,15 +82,22 @@ class Settings:
         Raises:
             ProgrammingError: no such setting (42704).
         """
-        setting = find_setting(name)
+        setting = self._find(name)
         if setting is CUSTOM and name not in self._custom:
             raise unknown_setting(name)
-        return self.values.local.get(name, self.values.session.get(name, setting.default))
+        return self.values.local.get(name, self.values.session.get(name, self._defaults.get(name, setting.default)))
+
+    def _find(self, name: str) -> Setting:
+        return Setting("", self._identity) if name in _IDENTITY else find_setting(name)
+
+    def _identity(self, name: str, value: str) -> str:
+        self.check_identity(name, value)
+        return value
 
     def copy(self) -> "Settings":
         """The current values, independent of the session."""
         other = Settings()
-        other.values, other._custom = self.values, self._custom
+        other.values, other._custom, other._defaults = self.values, self._custom, self._defaults
         return other
 
     def reports(self, level: str) -> bool:
@@ -75,7 +117,7 @@ class Settings:
             ProgrammingError: no such setting (42704), a value that it does not take (22023), one that cannot be changed
                 (55000).
         """
-        setting = find_setting(name)
+        setting = self._find(name)
         if setting.check is None:
             raise ProgrammingError(
                 f'parameter "{name}" cannot be changed', sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE
@@ -85,8 +127,11 @@ class Settings:
             new = str(parse_date_style(new, parse_date_style(self.get(name))))
         if setting is CUSTOM and name not in self._custom:
             self._custom |= {name}
+        if name == "session_authorization":
+            self.set("role", None if new is None else "none", local=local, in_transaction=in_transaction)
         if local:
-            made = Values(self.values.session, _with(self.values.local, name, setting.default if new is None else new))
+            default = self._defaults.get(name, setting.default)
+            made = Values(self.values.session, _with(self.values.local, name, default if new is None else new))
         else:
             made = Values(_with(self.values.session, name, new), _with(self.values.local, name, None))
         if self.before is not None and not (in_transaction or local):  # what else was set is undone, and this is not
@@ -94,8 +139,10 @@ class Settings:
         self._replace(made, in_transaction)
 
     def reset_all(self, *, in_transaction: bool = False) -> None:
-        """Every setting has its default."""
-        self._replace(_NOTHING_SET, in_transaction)
+        """Restore the default of every setting except the roles."""
+        parts = (self.values.session, self.values.local)
+        session, local = ({name: part[name] for name in _IDENTITY if name in part} for part in parts)
+        self._replace(Values(session, local), in_transaction)
 
     def _replace(self, made: Values, in_transaction: bool) -> None:
         if in_transaction and self.before is None:
@@ -106,6 +153,11 @@ class Settings:
         """What is set is what was set once."""
         if values is not self.values:
             self.values = values
+            role, user = map(self.get, _IDENTITY)
+            identity = user if role == "none" else role, user
+            if identity != (self.current_user, self.session_user):
+                self.current_user, self.session_user = identity
+                self.identity_changed()
             self.changed()
 
     def end_transaction(self, *, undo: bool) -> None:

@@ -25,6 +25,7 @@ from exdbsql.commands.control import Show
 from exdbsql.common.result import Answer, ColumnInfo, Row, Shape
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, ProgrammingError
+from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.dictionary import Dictionary, Table
 from exdbsql.schema.model.printer import comment_sql, create_sequence_sql, create_table_sql, sequence_owner_sql
 
@@ -78,6 +79,8 @@ def _show(database: CommandDatabase, session: CommandSession, statement: Show) -
             return _answer(_ALL, session.settings.all())
         case ("transaction", "isolation", "level") | ("transaction_isolation",):
             return _setting("transaction_isolation", session.block.modes.isolation)
+        case ("session", "authorization"):
+            return _setting("session_authorization", session.settings.session_user)
         case ("time", "zone"):
             return _setting("timezone", session.settings.get("timezone"))
         case ("transaction_read_only",):
@@ -127,6 +130,9 @@ _ALL: Final = _shape("SHOW", "name", "setting")
 def _tables(database: CommandDatabase, session: CommandSession) -> Answer:
     counts = database.engine.stats()["rows"]
     tables = [table for _, table in sorted(session.dictionary.tables.items())]
+    access, user = session.dictionary.access, session.settings.current_user
+    hidden = [name for name in counts if not access.allows(user, ObjectKey("table", name), "SELECT")]
+    counts = {**counts, **dict.fromkeys(hidden)}
     return _answer(
         _TABLES,
         [

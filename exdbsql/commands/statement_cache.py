@@ -6,12 +6,13 @@ dictionary for which it was planned.
 """
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from exdbsql.commands.binding import fast_binder
 from exdbsql.commands.control import Control, parse_control
 from exdbsql.commands.executemany import run_inserts
+from exdbsql.commands.roles import AccessText
 from exdbsql.common.result import ColumnInfo, Parameters, Row, Shape
 from exdbsql.common.statement_arguments import check_text
 from exdbsql.engine.database import Database as Engine
@@ -30,8 +31,10 @@ from exdbsql.engine.txn.single_change import SingleChange
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.statements import first_keywords
+from exdbsql.schema.ddl.access import as_role
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.ddl_statements import DdlStatement, command_tag
 from exdbsql.schema.model.dictionary import Dictionary, TableKind
 
@@ -236,6 +239,10 @@ class DdlText:
         """PostgreSQL's command tag."""
         return command_tag(self.statement)
 
+    def executed_by(self, role: str) -> "DdlText":
+        """The statement with the role that executes it."""
+        return self if role == SUPERUSER else DdlText(as_role(role, self.text), replace(self.statement, role=role))
+
 
 class StatementCache:
     """The statement cache of one catalog. It is thread-safe because each step is one atomic dict operation."""
@@ -245,6 +252,7 @@ class StatementCache:
         self.user_functions = user_functions or UserFunctions()
         self._planner = Planner(catalog, self.user_functions)
         self.planned: dict[str, PlannedStatement] = {}
+        self._authorized: dict[object, dict[str, PlannedStatement]] = {}
         self._once: dict[str, bool] = {}
         self._bases: dict[int, PlannedStatement] = {}
         self._only_typed: dict[str, Placeholders] = {}
@@ -278,7 +286,8 @@ class StatementCache:
             return known
         control = parse_control(sql)
         if control is not None:
-            _remember(self._controls, sql, control)
+            if not isinstance(control, AccessText):  # which may contain a password
+                _remember(self._controls, sql, control)
             return control
         if is_ddl(first_keywords(sql)):
             return _read_ddl(sql, self._catalog.dictionary)
@@ -298,6 +307,15 @@ class StatementCache:
         if keep:
             _remember(self.planned, sql, planned)
         return planned
+
+    def authorized(self, identity: object) -> dict[str, PlannedStatement]:
+        """The entries of `planned` that sessions with this identity have been allowed to run."""
+        return self._authorized.setdefault(identity, {})
+
+    def note_authorized(self, identity: object, sql: str, planned: PlannedStatement) -> None:
+        """Add an entry to `authorized` if the statement is cached."""
+        if self.planned.get(sql) is planned:
+            _remember(self.authorized(identity), sql, planned)
 
     def _typed_plan(self, sql: str, placeholders: Placeholders, parameters: Parameters) -> PlannedStatement:
         types = tuple(map(own_type, in_order(placeholders, parameters)))
@@ -336,6 +354,8 @@ class StatementCache:
         """The dictionary is another: let go of statements that hold tables which are gone."""
         self._dictionary = self._catalog.dictionary
         self.planned.clear()
+        for authorized in list(self._authorized.values()):
+            authorized.clear()
         self._once.clear()
         self._only_typed.clear()
         self._bases.clear()

@@ -6,7 +6,9 @@ listed too, or included by CASCADE.
 
 from collections.abc import Mapping
 
+from exdbsql.commands.context import CommandSession
 from exdbsql.commands.control import Truncate
+from exdbsql.commands.statement_cache import DdlText
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
 from exdbsql.engine.txn.transaction import Transaction
@@ -18,7 +20,7 @@ from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.sqlstate import UNDEFINED_TABLE
 
 
-def truncate(transaction: Transaction, tables: Mapping[str, TableStore], statement: Truncate) -> None:
+def truncate(transaction: Transaction, session: CommandSession, statement: Truncate) -> None:
     """Delete all rows of the tables.
 
     Raises:
@@ -26,6 +28,7 @@ def truncate(transaction: Transaction, tables: Mapping[str, TableStore], stateme
         NotSupportedError: another table refers to one of them, and CASCADE was not said (PostgreSQL's code, too).
         ConflictError: another transaction has altered one of them since the snapshot.
     """
+    tables = session.tables
     stores: dict[TableStore, None] = {}
     for name in statement.tables:
         store = named_table(tables, name)
@@ -34,6 +37,8 @@ def truncate(transaction: Transaction, tables: Mapping[str, TableStore], stateme
             raise ProgrammingError(f'relation "{name}" does not exist', sqlstate=UNDEFINED_TABLE, hint=hint)
         stores[store] = None
     _add_referring(stores, transaction.links, cascade=statement.cascade)
+    for store in stores:
+        session.require_privilege(store.definition, "TRUNCATE")
     transaction.check_tables([store.name for store in stores])
     try:
         for store in stores:
@@ -44,7 +49,7 @@ def truncate(transaction: Transaction, tables: Mapping[str, TableStore], stateme
         transaction.abort_statement()
         raise
     if statement.restart:
-        _restart(transaction, {store.name for store in stores})
+        _restart(transaction, {store.name for store in stores}, session.settings.current_user)
 
 
 def has_replicated(tables: Mapping[str, TableStore], statement: Truncate) -> bool:
@@ -86,8 +91,11 @@ def _add_referring(stores: dict[TableStore, None], links: ForeignKeyGraph, *, ca
             waiting.append(reference.child)
 
 
-def _restart(transaction: Transaction, names: set[str]) -> None:
+def _restart(transaction: Transaction, names: set[str], user: str) -> None:
     for name, sequence in sorted(transaction.dictionary.sequences.items()):
         if sequence.owned_by is not None and sequence.owned_by[0] in names:
             statement = AlterSequence(name, SequenceOptions(restart=True))
-            transaction.execute_ddl(statement, f"ALTER SEQUENCE {quote_name(name)} RESTART")
+            ddl = DdlText(f"ALTER SEQUENCE {quote_name(name)} RESTART", statement)
+            if sequence.id > 0:
+                ddl = ddl.executed_by(user)
+            transaction.execute_ddl(ddl.statement, ddl.text)

@@ -33,6 +33,8 @@ from exdbsql.commands.create_table_as import create_table_as
 from exdbsql.commands.declared_cursors import Close, Declare, Fetch, run_cursor
 from exdbsql.commands.no_effect import NoEffect
 from exdbsql.commands.prepared import Deallocate, Execute, Prepare, run_prepared
+from exdbsql.commands.roles import AccessText, has_effect, parse_access, skips_unknown_role
+from exdbsql.commands.settings import Settings
 from exdbsql.commands.show import exchange_answer, show
 from exdbsql.commands.statement_cache import DdlText
 from exdbsql.commands.truncate import has_replicated, truncate
@@ -40,6 +42,7 @@ from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import InternalError, OperationalError, ProgrammingError
+from exdbsql.schema.model.access_actions import ConfigureRole
 
 
 def run_utility(session: CommandSession, database: CommandDatabase, statement: Control | DdlText) -> Answer:
@@ -76,7 +79,7 @@ def run_utility(session: CommandSession, database: CommandDatabase, statement: C
             block.check_writable("TRUNCATE")
             is_replicated = has_replicated(session.tables, statement)
             session.change_atomically(
-                lambda transaction: truncate(transaction, session.tables, statement), replicated=is_replicated
+                lambda transaction: truncate(transaction, session, statement), replicated=is_replicated
             )
             return _done("TRUNCATE TABLE")
         case Copy():
@@ -96,7 +99,10 @@ def run_utility(session: CommandSession, database: CommandDatabase, statement: C
         case AlterCluster():
             return alter_cluster(session, statement)
         case NoEffect():
-            return _no_effect(session, statement)
+            statement.check(session.dictionary)
+            return _done(statement.tag)
+        case AccessText():
+            return _change_access(session, database, statement)
         case DdlText():
             block.check_writable(statement.tag)
             session.execute_ddl(statement)
@@ -104,12 +110,15 @@ def run_utility(session: CommandSession, database: CommandDatabase, statement: C
     raise InternalError(f"unhandled utility statement {statement}")
 
 
-def _no_effect(session: CommandSession, statement: NoEffect) -> Answer:
-    statement.check(session.dictionary)
-    if statement.needs_roles:
-        # Every dump sets client_min_messages to warning, and its user must still learn that nothing is protected.
-        session.notice(f"NOTICE: {statement.needs_roles} has no effect: there are no roles or privileges", "warning")
-    return _done(statement.tag)
+def _change_access(session: CommandSession, database: CommandDatabase, statement: AccessText) -> Answer:
+    change, text = parse_access(session, statement)
+    session.block.check_writable(change.tag)
+    action = change.action
+    if isinstance(action, ConfigureRole) and action.setting is not None:
+        Settings().set(action.setting, action.value)
+    if has_effect(session, database, change):
+        session.execute_ddl(DdlText(text, change))
+    return _done(change.tag)
 
 
 def _begin(session: CommandSession, modes: Modes, tag: str) -> Answer:
@@ -180,6 +189,7 @@ def _create_table_as(session: CommandSession, database: CommandDatabase, stateme
         return _done("CREATE TABLE AS")
     if not is_temporary:
         database.require_quorum()
+    session.require_create(temporary=is_temporary)
     count = 0
 
     def make(transaction: Transaction) -> None:
@@ -209,7 +219,7 @@ def _set(session: CommandSession, statement: SetVariable) -> Answer:
         session.settings.reset_all(in_transaction=in_transaction)
     elif statement.local and not in_transaction:
         session.notice("WARNING: SET LOCAL can only be used in transaction blocks")
-    else:
+    elif not skips_unknown_role(session, name, statement.value):
         undone = statement.local or _is_undone(session, name)
         session.settings.set(name, statement.value, local=statement.local, in_transaction=undone)
         if name == "client_encoding" and session.settings.get(name) not in ("UTF8", "SQL_ASCII"):
@@ -230,6 +240,7 @@ def _discard(session: CommandSession, what: str) -> Answer:
             raise OperationalError(
                 "DISCARD ALL cannot run inside a transaction block", sqlstate=states.ACTIVE_SQL_TRANSACTION
             )
+        session.settings.set("session_authorization", None)
         session.settings.reset_all()
         session.prepared.clear()
         block.cursors.clear()

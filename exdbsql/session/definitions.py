@@ -22,10 +22,15 @@ from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.txn.catalogs import SessionCatalog
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.changes.ownership import authorize_ddl
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.errors import DataError, NoQuorumError, NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import DataError, Error, NoQuorumError, NotSupportedError, ProgrammingError
+from exdbsql.schema.model.access import DATABASE, SCHEMA, ObjectKey, denied
+from exdbsql.schema.model.ddl_statements import AccessChange
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import Table
 from exdbsql.schema.values.date_style import DEFAULT
+from exdbsql.session.authorization import Authorization, redact_values
 from exdbsql.session.commits import SessionCommits
 from exdbsql.session.owner import SessionOwner
 
@@ -47,11 +52,52 @@ class SessionDefinitions(SessionCommits):
         super().__init__(database)
         self.block.definitions_changed = self._choose_catalog
         self.block.dictionary = lambda: self.dictionary
+        self._authorization = Authorization(self.engine, self.settings, self.block)
+        self.settings.identity_changed = self._follow_identity
+
+    def log_in(self, name: str) -> None:
+        """Make a new session run as an authenticated role. This method does not block.
+
+        Raises:
+            OperationalError: the role cannot log in (28000) or lacks the CONNECT privilege (42501).
+        """
+        self._authorization.log_in(name)
+
+    def require_superuser(self, what: str) -> None:
+        """Raise 42501 unless the current role is a superuser. `what` completes "must be superuser to"."""
+        if not self._authorization.access().is_superuser(self.settings.current_user):
+            raise denied(f"must be superuser to {what}")
+
+    def require_privilege(self, table: Table, *privileges: str) -> None:
+        """Raise 42501 unless the current role has one of the privileges."""
+        if not table.is_temporary:
+            key = ObjectKey("table", table.name)
+            self._authorization.access().require_use(self.settings.current_user, key, *privileges)
+
+    def require_create(self, *, temporary: bool) -> None:
+        """Raise 42501 unless the current role may create a relation."""
+        key, privilege = (DATABASE, "TEMPORARY") if temporary else (SCHEMA, "CREATE")
+        self._authorization.access().require(self.settings.current_user, key, privilege)
+
+    def redact(self, error: Error) -> None:
+        """Remove from an error the row values that the current role may not read."""
+        redact_values(error, self.dictionary, self.settings.current_user)
+
+    def _follow_identity(self) -> None:
+        values = self.block.given_values
+        values.current_user, values.session_user = self.settings.current_user, self.settings.session_user
+        self._choose_catalog()
 
     @property
     def dictionary(self) -> Dictionary:
         """The definitions that this session sees: its transaction's own, where that has executed DDL."""
         return self._catalog.dictionary
+
+    @property
+    def permanent_dictionary(self) -> Dictionary:
+        """The same without temporary relations."""
+        transaction = self.block.transaction
+        return self.engine.dictionary if transaction is None else transaction.below
 
     @property
     def catalog(self) -> Catalog:
@@ -82,10 +128,16 @@ class SessionDefinitions(SessionCommits):
     def _execute_ddl(self, ddl: DdlText) -> None:
         block = self.block
         if self._is_about_temporary(ddl):
+            if ddl.tag.startswith("CREATE"):
+                self.require_create(temporary=True)
             self.change_atomically(
                 lambda transaction: transaction.execute_ddl(ddl.statement, ddl.text), replicated=False
             )
             return
+        self._authorization.access()
+        if not isinstance(ddl.statement, AccessChange):  # which has its role already
+            ddl = ddl.executed_by(self.settings.current_user)
+            authorize_ddl(self.dictionary, ddl.statement)  # before any row is read or anything is logged
         if block.autocommitting:
             if needs_transaction(ddl.statement, self.dictionary):
                 self._database.require_ddl_level(ddl, self.dictionary)
@@ -109,8 +161,7 @@ class SessionDefinitions(SessionCommits):
         """
         transaction = self.block.transaction
         temporary = self.block.temporary.catalog if transaction is None else transaction.temporary
-        below = self.engine.dictionary if transaction is None else transaction.below
-        found = for_temporary(ddl.statement, temporary, below)
+        found = for_temporary(ddl.statement, temporary, self.permanent_dictionary)
         if found is not None and self.dictionary.hidden and _NAMES_PUBLIC.search(ddl.text):
             raise NotSupportedError(
                 "the schema public in a definition, while a temporary table hides a permanent one, is not supported"
@@ -232,7 +283,12 @@ class SessionDefinitions(SessionCommits):
             self._catalog = below if temporary is None else SessionCatalog(below, temporary)
             self._statements = StatementCache(self._catalog, self._database.statements.user_functions)
         # Fast paths run outside `run_guarded`, where only the default DateStyle is in force.
-        self._planned = self._statements.planned if self.date_style is DEFAULT else {}
+        # A private catalog does not follow a concurrent REVOKE, so each of its statements is authorized anew.
+        identity = self._authorization.identity
+        if self.date_style is not DEFAULT or (identity is not None and private is not None):
+            self._planned = {}
+        else:
+            self._planned = self._statements.planned if identity is None else self._statements.authorized(identity)
 
     def _prepare(self, sql: str, parameters: Any = None) -> PlannedStatement | Control | DdlText:
         """Look up or plan; an error here fails the transaction just as one of the running statement does."""
@@ -262,6 +318,11 @@ class SessionDefinitions(SessionCommits):
             return self._look_up(sql, parameters, has_waited=True)
         if isinstance(found, PlannedStatement) and found.uses_replicated:
             self._database.wait_ready()
+        identity = self._authorization.identity
+        if identity is not None and isinstance(found, PlannedStatement):
+            self.block.check_not_failed()
+            self._authorization.authorize(found)
+            self._statements.note_authorized(identity, sql, found)
         return found
 
     def _missing_table(self, found: PlannedStatement | Control | DdlText) -> str:

@@ -18,8 +18,12 @@ from exdbsql.schema.changes.object_changes import (
     no_effect,
 )
 from exdbsql.schema.changes.object_renames import rename_index, rename_view
+from exdbsql.schema.changes.ownership import authorize_ddl, with_owners
+from exdbsql.schema.changes.privilege_changes import change_access
 from exdbsql.schema.changes.table_changes import create_table, drop_tables
+from exdbsql.schema.model.access import INITIAL_ACCESS
 from exdbsql.schema.model.ddl_statements import (
+    AccessChange,
     AlterIndex,
     AlterSequence,
     AlterTable,
@@ -66,4 +70,8 @@ _CHANGES: Final[dict[type[DdlStatement], Callable[["Dictionary", Any], "Dictiona
 
 def apply_ddl(dictionary: "Dictionary", stmt: DdlStatement) -> "Dictionary":
     """The dictionary after `stmt`."""
-    return _CHANGES[type(stmt)](dictionary, stmt)
+    if isinstance(stmt, AccessChange):
+        return change_access(dictionary, stmt)[0]
+    authorize_ddl(dictionary, stmt)
+    made = _CHANGES[type(stmt)](dictionary, stmt)
+    return made if made is dictionary or dictionary.access is INITIAL_ACCESS else with_owners(dictionary, made, stmt)

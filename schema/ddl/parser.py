@@ -9,12 +9,14 @@ Each kind of statement has its own module in this package. Other PostgreSQL DDL 
 
 from collections.abc import Mapping
 from contextlib import suppress
+from dataclasses import replace
 from types import MappingProxyType
 from typing import Final
 
 from exdbsql.schema.base.statements import split_tokens
 from exdbsql.schema.base.tokens import Token, tokenize
 from exdbsql.schema.changes.enum_changes import altered_type
+from exdbsql.schema.ddl.access import AccessParser, is_access_statement
 from exdbsql.schema.ddl.alter import read_alter_table
 from exdbsql.schema.ddl.comments import read_comment
 from exdbsql.schema.ddl.indexes import read_create_index
@@ -124,6 +126,12 @@ def is_ddl(keywords: tuple[str, ...]) -> bool:
 
 def read_ddl(reader: TokenReader) -> DdlStatement:
     """One statement, consumed up to its end or to the first token that it cannot have."""
+    if reader.accept("as", "role"):
+        reader.uses("the use of roles and privileges")
+        role = reader.name()
+        if is_access_statement(reader):
+            return AccessParser(reader, role, role).statement()
+        return replace(read_ddl(reader), role=role)
     start = reader.peek()
     if start is None or not start.is_word(*(word.lower() for word in _DDL_WORDS)):
         raise _not_ddl(reader)

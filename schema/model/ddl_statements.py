@@ -8,14 +8,23 @@ import re
 from dataclasses import dataclass
 from typing import TypeAlias
 
+from exdbsql.schema.model.access import SUPERUSER
+from exdbsql.schema.model.access_actions import AccessAction
 from exdbsql.schema.model.ddl_actions import AlterAction
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import CommentKey, IndexDef, Table, View
 from exdbsql.schema.types.sql_types import SqlType
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Statement:
+    """The base of all statements. `role` executes the statement and owns what it creates."""
+
+    role: str = SUPERUSER
+
+
 @dataclass(frozen=True, slots=True)
-class CreateTable:
+class CreateTable(Statement):
     """``CREATE TABLE``. `table.id` is 0; constraints that were not named have the name "".
 
     `sequences`: the options of the sequences of serial and identity columns, by column.
@@ -27,7 +36,7 @@ class CreateTable:
 
 
 @dataclass(frozen=True, slots=True)
-class DropTable:
+class DropTable(Statement):
     """``DROP TABLE a, b``: the tables and their indexes; with `cascade`, foreign keys and views that refer to them."""
 
     names: tuple[str, ...]
@@ -36,7 +45,7 @@ class DropTable:
 
 
 @dataclass(frozen=True, slots=True)
-class CreateIndex:
+class CreateIndex(Statement):
     """``CREATE INDEX``. An index that was not named has the name ""."""
 
     index: IndexDef
@@ -44,7 +53,7 @@ class CreateIndex:
 
 
 @dataclass(frozen=True, slots=True)
-class DropIndex:
+class DropIndex(Statement):
     """``DROP INDEX a, b``; with `cascade`, also the foreign keys that need them."""
 
     names: tuple[str, ...]
@@ -53,7 +62,7 @@ class DropIndex:
 
 
 @dataclass(frozen=True, slots=True)
-class CreateType:
+class CreateType(Statement):
     """``CREATE TYPE name AS ENUM (labels)``."""
 
     type: SqlType
@@ -85,7 +94,7 @@ class RenameType:
 
 
 @dataclass(frozen=True, slots=True)
-class AlterType:
+class AlterType(Statement):
     """``ALTER TYPE``, of an enum type."""
 
     name: str
@@ -93,7 +102,7 @@ class AlterType:
 
 
 @dataclass(frozen=True, slots=True)
-class DropType:
+class DropType(Statement):
     """``DROP TYPE a, b``; with `cascade`, also the columns, defaults, constraints and views that use them."""
 
     names: tuple[str, ...]
@@ -102,7 +111,7 @@ class DropType:
 
 
 @dataclass(frozen=True, slots=True)
-class AlterTable:
+class AlterTable(Statement):
     """``ALTER TABLE``: the actions, in order."""
 
     name: str
@@ -111,7 +120,7 @@ class AlterTable:
 
 
 @dataclass(frozen=True, slots=True)
-class CreateSequence:
+class CreateSequence(Statement):
     """``CREATE SEQUENCE``."""
 
     name: str
@@ -121,7 +130,7 @@ class CreateSequence:
 
 
 @dataclass(frozen=True, slots=True)
-class AlterIndex:
+class AlterIndex(Statement):
     """``ALTER INDEX ... RENAME TO``."""
 
     name: str
@@ -130,7 +139,7 @@ class AlterIndex:
 
 
 @dataclass(frozen=True, slots=True)
-class AlterSequence:
+class AlterSequence(Statement):
     """``ALTER SEQUENCE``: the changed options or the new name. ``options.restart`` does not affect the dictionary."""
 
     name: str
@@ -140,7 +149,7 @@ class AlterSequence:
 
 
 @dataclass(frozen=True, slots=True)
-class DropSequence:
+class DropSequence(Statement):
     """``DROP SEQUENCE a, b``; with `cascade`, also the defaults that take values from them."""
 
     names: tuple[str, ...]
@@ -149,7 +158,7 @@ class DropSequence:
 
 
 @dataclass(frozen=True, slots=True)
-class CreateView:
+class CreateView(Statement):
     """``CREATE VIEW`` and ``CREATE OR REPLACE VIEW``."""
 
     view: View
@@ -157,7 +166,7 @@ class CreateView:
 
 
 @dataclass(frozen=True, slots=True)
-class AlterView:
+class AlterView(Statement):
     """``ALTER VIEW ... RENAME TO``."""
 
     name: str
@@ -166,7 +175,7 @@ class AlterView:
 
 
 @dataclass(frozen=True, slots=True)
-class DropView:
+class DropView(Statement):
     """``DROP VIEW a, b``; with `cascade`, also the views that read them."""
 
     names: tuple[str, ...]
@@ -175,7 +184,7 @@ class DropView:
 
 
 @dataclass(frozen=True, slots=True)
-class CommentOn:
+class CommentOn(Statement):
     """``COMMENT ON ... IS 'text'``. None removes the comment."""
 
     key: CommentKey
@@ -183,11 +192,19 @@ class CommentOn:
 
 
 @dataclass(frozen=True, slots=True)
-class NoEffect:
+class NoEffect(Statement):
     """A statement that changes nothing, such as ``ALTER INDEX ... SET (fillfactor = 70)``. `relation` must exist."""
 
     tag: str
     relation: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class AccessChange(Statement):
+    """A statement on roles, owners or privileges."""
+
+    tag: str
+    action: AccessAction
 
 
 DdlStatement: TypeAlias = (
@@ -208,12 +225,13 @@ DdlStatement: TypeAlias = (
     | DropView
     | CommentOn
     | NoEffect
+    | AccessChange
 )
 
 
 def command_tag(stmt: DdlStatement) -> str:
     """PostgreSQL's command tag: ``CREATE TABLE``, ``ALTER SEQUENCE``, ``COMMENT`` ..."""
-    if isinstance(stmt, NoEffect):
+    if isinstance(stmt, (NoEffect, AccessChange)):
         return stmt.tag
     words = " ".join(re.findall("[A-Z][a-z]+", type(stmt).__name__)).upper()
     return "COMMENT" if isinstance(stmt, CommentOn) else words

@@ -15,6 +15,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.changes.apply import apply_ddl
 from exdbsql.schema.errors import ProgrammingError, ProtocolError
+from exdbsql.schema.model.access import INITIAL_ACCESS, Access, access_from_wire, access_to_wire
 from exdbsql.schema.model.ddl_statements import (
     DdlStatement,
 )
@@ -82,6 +83,7 @@ class Dictionary:
         views: by name.
         comments: comment texts by object.
         hidden: the permanent tables that a session's temporary tables hide.
+        access: roles, owners and privileges.
     """
 
     tables: Mapping[str, Table] = field(default_factory=_empty)
@@ -93,6 +95,7 @@ class Dictionary:
     views: Mapping[str, View] = field(default_factory=_empty)
     comments: Mapping[CommentKey, str] = field(default_factory=_empty)
     hidden: frozenset[str] = frozenset()
+    access: Access = INITIAL_ACCESS
 
     def with_ddl(self, stmt: DdlStatement) -> "Dictionary":
         """The dictionary after `stmt`; `self` itself where IF [NOT] EXISTS makes the statement do nothing.
@@ -193,9 +196,14 @@ class Dictionary:
         return replace(made, comments=MappingProxyType(kept))
 
 
-def dictionary_to_wire(dictionary: Dictionary) -> dict[str, Any]:
-    """The dictionary, ids and version included, as lists and dicts that the codec packs."""
+def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> dict[str, Any]:
+    """The dictionary, ids and version included, as lists and dicts that the codec packs.
+
+    `for_client` omits roles and privileges, which include password verifiers.
+    """
+    has_access = not for_client and dictionary.access != INITIAL_ACCESS
     return {
+        **({"access": access_to_wire(dictionary.access)} if has_access else {}),
         "version": dictionary.version,
         "next_table_id": dictionary.next_table_id,
         "types": [type_to_wire(made) for _, made in sorted(dictionary.types.items())],
@@ -224,6 +232,7 @@ def dictionary_from_wire(packed: Any) -> Dictionary:
             sequences=MappingProxyType({made.name: made for made in sequences}),
             views=MappingProxyType({view.name: view for view in views}),
             comments=MappingProxyType({CommentKey(*map(str, key)): str(text) for *key, text in packed["comments"]}),
+            access=access_from_wire(packed["access"]) if "access" in packed else INITIAL_ACCESS,
         )
     except (KeyError, TypeError, ValueError, ProgrammingError) as problem:
         raise ProtocolError(f"malformed dictionary data: {problem}") from problem

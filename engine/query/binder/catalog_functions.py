@@ -11,6 +11,13 @@ from typing import TYPE_CHECKING, Any, Final
 
 from sqlglot import exp
 
+from exdbsql.engine.query.binder.role_functions import (
+    CURRENT_USER,
+    INQUIRIES,
+    INQUIRY_ARGUMENTS,
+    PrivilegeInquiry,
+    role_name,
+)
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.relations import all_indexes
 from exdbsql.engine.query.functions.signatures import Function, resolve
@@ -279,6 +286,8 @@ _OF_THE_DICTIONARY: Final[dict[str, tuple[tuple[tuple[SqlType, ...], ...], SqlTy
     "obj_description": (((BIGINT,), (BIGINT, TEXT)), TEXT, _descriptions, True),
     "col_description": (((BIGINT, INTEGER),), TEXT, _column_descriptions, True),
     "pg_get_serial_sequence": (((TEXT, TEXT),), TEXT, _serial_sequences, True),
+    "pg_get_userbyid": (((BIGINT,),), TEXT, lambda d: partial(role_name, d.access), True),
+    **{name: (INQUIRY_ARGUMENTS, BOOLEAN, partial(PrivilegeInquiry, kind), True) for name, kind in INQUIRIES.items()},
     "to_regclass": (((TEXT,),), BIGINT, lambda d: partial(_relation_number, d), True),
     "to_regtype": (((TEXT,),), BIGINT, lambda d: partial(_type_numbers, d), True),
 }
@@ -290,6 +299,8 @@ def of_the_dictionary(binder: ExpressionBinder, node: exp.Anonymous) -> Expr:
     name = name_of(node.this)
     overloads, result, make, strict = _OF_THE_DICTIONARY[name]
     args = [binder.bind(a) for a in node.expressions]
+    if name in INQUIRIES and len(args) == 2:
+        args.insert(0, CURRENT_USER)
     candidates = [
         Function(name, types, result, f"{name}({', '.join(f'{{{i}}}' for i in range(len(types)))})", strict=strict)
         for types in overloads

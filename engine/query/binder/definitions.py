@@ -10,7 +10,6 @@ from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.query import QueryBinder, settle
 from exdbsql.engine.query.functions.catalog_functions import preset_option
 from exdbsql.engine.query.functions.conversions import convert
-from exdbsql.engine.query.functions.scalar import FUNCTIONS, find_overload
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, null
 from exdbsql.engine.query.ir.plan import output_columns, rewrite, walk
 from exdbsql.engine.query.parser.parse import parse_statement
@@ -76,9 +75,7 @@ def bound_default(dictionary: Dictionary, table: Table, position: int) -> Expr:
     if column.identity is not None:
         name = next(s.name for s in dictionary.sequences.values() if s.owned_by == (table.name, column.name))
         argument = Const(TEXT, False, '"' + name.replace('"', '""') + '"')
-        found = find_overload(FUNCTIONS["nextval"], [TEXT])
-        assert found is not None
-        number = Call(BIGINT, False, "nextval", found.function.template, (argument,))
+        number = Call(BIGINT, False, "nextval", "txn.sequences.next({0}, identity=True)", (argument,))
         return number if column.type == BIGINT else convert(number, column.type)
     if column.default is None:
         return null(column.type)

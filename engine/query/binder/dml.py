@@ -31,7 +31,7 @@ from exdbsql.engine.query.parser.tokens import SUBSCRIPT
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext, name_of
 from exdbsql.engine.query.semantics.outputs import output_name
-from exdbsql.engine.query.semantics.scope import Scope, Source, table_source
+from exdbsql.engine.query.semantics.scope import Scope, Source, target_source
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.model.table import Identity, Table
@@ -65,7 +65,7 @@ class ChangeBinder:
         self.context.only(node, ("this", "expression", "default", "conflict", "returning", "with_"), "INSERT")
         target = node.this.this if isinstance(node.this, exp.Schema) else node.this
         self.context.only(target, ("this", "db", "alias"), "INSERT")
-        table = self.context.table(target)
+        table = self.context.table(target, "INSERT")
         alias = name_of(target.args["alias"].this) if target.args.get("alias") else table.name
         names = node.this.expressions if isinstance(node.this, exp.Schema) else None
         positions = self.positions(table, names)
@@ -185,14 +185,17 @@ class ChangeBinder:
             node, ("expressions", "action", "conflict_keys", "constraint", "index_predicate", "where"), "ON CONFLICT"
         )
         keys = arbiters(self.context, node, table)
+        if keys:
+            self.context.require(table, "SELECT")
         if str(node.args["action"].this).upper() == "DO NOTHING":
             return OnConflict(keys)
         if not keys:
             raise self.context.error(
                 node, "ON CONFLICT DO UPDATE requires inference specification or constraint name", sqlstate.SYNTAX_ERROR
             )
-        old = table_source(table, alias, self.context.new_rel())
-        excluded = table_source(table, "excluded", self.context.new_rel())
+        self.context.require(table, "UPDATE")
+        old = target_source(self.context, table, alias, self.context.new_rel())
+        excluded = target_source(self.context, table, "excluded", self.context.new_rel())
         excluded.nullable = [True] * len(table.columns)
         scope = Scope(self.context)
         scope.add(old, None)
@@ -238,10 +241,10 @@ class ChangeBinder:
 
     def _target(self, node: exp.Expr, from_: exp.From | None) -> tuple[Table, Source, Scope, Plan]:
         self.context.only(node.this, ("this", "db", "alias"), type(node).__name__.upper())
-        table = self.context.table(node.this)
+        table = self.context.table(node.this, "UPDATE" if isinstance(node, exp.Update) else "DELETE")
         alias = name_of(node.this.args["alias"].this) if node.this.args.get("alias") else table.name
         scope = Scope(self.context)
-        target = table_source(table, alias, self.context.new_rel())
+        target = target_source(self.context, table, alias, self.context.new_rel())
         scope.add(target, node.this)
         width = len(table.columns) + (0 if table.primary_key else 1)
         plan: Plan = Scan(target.rel, table.name, alias, width, keyed=table.primary_key is None)
@@ -260,14 +263,14 @@ class ChangeBinder:
     def key(self, table: Table, target: Source) -> tuple[Expr, ...]:
         if table.primary_key is None:
             return (Column(BIGINT, False, target.rel, len(table.columns), "key"),)
-        return tuple(target.column(i) for i in table.key_positions)
+        return tuple(target.implicit_column(i) for i in table.key_positions)
 
     def new_row(self, sets: Sequence[exp.Expr], table: Table, target: Source, binder: ExpressionBinder) -> list[Expr]:
         """The column values after SET.
 
         The last assignment to a column wins, as the SQL logic tests expect. PostgreSQL rejects repeated assignments.
         """
-        new: list[Expr] = [target.column(i) for i in range(len(table.columns))]
+        new: list[Expr] = [target.implicit_column(i) for i in range(len(table.columns))]
         for item in sets:
             for name, value in self._assignments(item, binder):
                 if isinstance(name, exp.Bracket):
@@ -366,7 +369,7 @@ class ChangeBinder:
             return None
         self.context.only(clause, ("expressions",), "RETURNING")
         scope = Scope(self.context)
-        source = table_source(table, alias, rel)
+        source = target_source(self.context, table, alias, rel)
         scope.add(source, None)
         for other in around.sources[1:] if around is not None else ():
             scope.add(other, None)

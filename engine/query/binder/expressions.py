@@ -17,6 +17,7 @@ from exdbsql.engine.query.binder import (
     chains,
     conditional,
     datetimes,
+    role_functions,
     row_locks,
     rows,
     structures,
@@ -139,6 +140,8 @@ class ExpressionBinder:
         name = node.name.lower()
         if node.args.get("table") is None and name in _NILADIC and not node.this.args.get("quoted"):
             raise self.context.unsupported(node, name)
+        if node.args.get("table") is None and name in ("user", "current_role") and not node.this.args.get("quoted"):
+            return role_functions.user(self, node)
         if whole_rows.source_of(self, node) is not None:
             raise self.context.unsupported(node, "a row as a value")
         return self.scope.resolve(node)
@@ -540,11 +543,13 @@ def _flattened(node: exp.Expr, kind: type[exp.Expr]) -> list[exp.Expr]:
     return out
 
 
-_NILADIC: Final = frozenset({"user", "current_catalog", "current_schema"})
+_NILADIC: Final = frozenset({"current_catalog", "current_schema"})
 _TYPES: Final[dict[str, SqlType]] = {"BYTEA": BYTEA}
 _B: Final = ExpressionBinder
 _METHODS: Final[dict[type[exp.Expr], Callable[[ExpressionBinder, Any], Expr]]] = {
     exp.Column: _B.column,
+    exp.CurrentUser: role_functions.user,
+    exp.SessionUser: role_functions.user,
     exp.Literal: _B.literal,
     exp.Parameter: _B.parameter,
     exp.Boolean: _B.boolean,

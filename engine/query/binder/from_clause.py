@@ -147,7 +147,7 @@ class FromBinder:
         """A view is its query, bound for itself: it sees neither the statement's literals nor its common tables."""
         inner, plan = self.queries.bind_text(view.query, rel)
         plan = convert_outputs(inner, plan, [c.type or TEXT for c in output_columns(plan)])
-        self.context.take_over(inner)
+        self.context.take_over(inner, view)
         columns = output_columns(plan)
         source = self.source(alias, rel, columns, view.columns, node)
         source.names = self._renamed(source.names, names, node)

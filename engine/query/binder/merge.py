@@ -13,7 +13,7 @@ from exdbsql.engine.query.ir.expressions import Expr, conjuncts
 from exdbsql.engine.query.ir.plan import Join, Scan
 from exdbsql.engine.query.ir.statements import Merge, MergeWhen
 from exdbsql.engine.query.semantics.context import name_of
-from exdbsql.engine.query.semantics.scope import Scope, Source, table_source
+from exdbsql.engine.query.semantics.scope import Scope, Source, target_source
 from exdbsql.schema import sqlstate
 from exdbsql.schema.model.table import Table
 
@@ -29,14 +29,14 @@ class MergeBinder:
         context = self.changes.context
         context.only(node, ("this", "using", "on", "whens", "with_"), "MERGE")
         context.only(node.this, ("this", "db", "alias"), "MERGE")
-        table = context.table(node.this)
+        table = context.table(node.this, None)
         alias = name_of(node.this.args["alias"].this) if node.this.args.get("alias") else table.name
         source_scope = Scope(context)
         source = FromBinder(context, source_scope, self.changes.queries).bind(
             exp.Select(from_=exp.From(this=node.args["using"]))
         )
         scope = Scope(context)
-        target = table_source(table, alias, context.new_rel())
+        target = target_source(context, table, alias, context.new_rel())
         for part in (target, *source_scope.sources):
             scope.add(part, node.this)
         binder = ExpressionBinder(context, scope, self.changes.queries, "MERGE/ON")
@@ -48,6 +48,8 @@ class MergeBinder:
             self._when(when, table, target, scope if when.args.get("matched") else source_scope)
             for when in node.args["whens"].expressions
         ]
+        for when in whens:
+            context.require(table, "SELECT" if when.action == "nothing" else when.action.upper())
         plan = Join("left", source, scan, condition)
         return Merge(row, plan, target.rel, self.changes.key(table, target), tuple(whens))
 

@@ -9,7 +9,8 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.engine.query.catalog import oids
+from exdbsql.engine.query.catalog import oids, roles
+from exdbsql.schema.model.access import Access, ObjectKey
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import (
     Column,
@@ -21,7 +22,17 @@ from exdbsql.schema.model.table import (
     Table,
     UniqueKey,
 )
-from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, REAL, SMALLINT, TEXT, SqlType, array_of
+from exdbsql.schema.types.sql_types import (
+    BIGINT,
+    BOOLEAN,
+    INTEGER,
+    REAL,
+    SMALLINT,
+    TEXT,
+    TIMESTAMPTZ,
+    SqlType,
+    array_of,
+)
 from exdbsql.schema.values.array import Array
 
 ViewColumns = Mapping[str, list[tuple[str, SqlType | None]]]
@@ -34,11 +45,11 @@ _KINDS: Final = {
     "s": SMALLINT,
     "b": BOOLEAN,
     "f": REAL,
+    "t": TIMESTAMPTZ,
     "S": array_of(SMALLINT),
     "O": array_of(BIGINT),
     "T": array_of(TEXT),
 }
-OWNER_NAME: Final = "exdbsql"
 
 
 def columns_of(text: str) -> tuple[tuple[str, SqlType], ...]:
@@ -76,6 +87,8 @@ _CLASS: Final = (
 
 
 def _class_row(
+    access: Access,
+    key: ObjectKey,
     name: str,
     kind: str,
     columns: int,
@@ -89,25 +102,56 @@ def _class_row(
     method = {"r": 2, "i": oids.BTREE}.get(kind, 0)
     oid = oids.oid_of("class", name)
     return (
-        *(oid, name, namespace, 0, 0, oids.OWNER, method, oid, 0, 0, -1.0, 0, 0, indexed, False),
+        *(oid, name, namespace, 0, 0, roles.owner_id(access, key), method, oid, 0, 0, -1.0, 0, 0, indexed, False),
         *("t" if temporary else "p", kind, columns, checks, kind == "v", triggers, False, False, False, True),
-        *("d" if kind == "r" else "n", False, 0, 0, 0, None, None, None),
+        *(
+            "d" if kind == "r" else "n",
+            False,
+            0,
+            0,
+            0,
+            None if kind == "i" or temporary else roles.acl_items(access, key),
+            None,
+            None,
+        ),
     )
 
 
 def _class(dictionary: Dictionary, views: ViewColumns) -> Iterator[Row]:
     for table in _tables(dictionary):
         indexes = all_indexes(dictionary, table)
-        row = partial(_class_row, namespace=namespace_of(table), temporary=table.is_temporary)
+        row = partial(
+            _class_row,
+            dictionary.access,
+            ObjectKey("table", table.name),
+            namespace=namespace_of(table),
+            temporary=table.is_temporary,
+        )
         yield row(table.name, "r", len(table.columns), indexed=bool(indexes), checks=len(table.checks))
         for index in indexes:
             yield row(index.name, "i", len(index.columns) + len(index.include))
     for name in sorted(dictionary.views):
         is_temporary = dictionary.views[name].is_temporary
-        yield _class_row(name, "v", len(views[name]), namespace=_namespace(is_temporary), temporary=is_temporary)
+        yield _class_row(
+            dictionary.access,
+            ObjectKey("view", name),
+            name,
+            "v",
+            len(views[name]),
+            namespace=_namespace(is_temporary),
+            temporary=is_temporary,
+        )
     for name, sequence in sorted(dictionary.sequences.items()):
         is_temporary = sequence.id < 0
-        yield _class_row(name, "S", 3, namespace=_namespace(is_temporary), temporary=is_temporary)
+        yield _class_row(
+            dictionary.access,
+            ObjectKey("sequence", name),
+            name,
+            "S",
+            3,
+            namespace=_namespace(is_temporary),
+            temporary=is_temporary,
+        )
 
 
 _ATTRIBUTE: Final = (
@@ -322,7 +366,23 @@ def _sequence(dictionary: Dictionary, views: ViewColumns) -> Iterator[Row]:
 def _sequences(dictionary: Dictionary, views: ViewColumns) -> Iterator[Row]:
     for name, s in sorted(dictionary.sequences.items()):
         bounds = (s.start, s.minimum, s.maximum, s.increment)
-        yield "public", name, OWNER_NAME, s.type.name, *bounds, s.cycle, s.cache, None
+        yield (
+            "public",
+            name,
+            dictionary.access.acl(ObjectKey("sequence", name)).owner,
+            s.type.name,
+            *bounds,
+            s.cycle,
+            s.cache,
+            None,
+        )
+
+
+def _namespaces(dictionary: Dictionary, views: ViewColumns) -> Iterator[Row]:
+    for name, oid in oids.NAMESPACES.items():
+        if name != "pg_temp":
+            key = ObjectKey("schema", name)
+            yield oid, name, roles.owner_id(dictionary.access, key), roles.acl_items(dictionary.access, key)
 
 
 def _fixed(*rows: Row) -> Rows:
@@ -344,7 +404,6 @@ _EMPTY: Final = {
     "pg_rewrite": "oid:o rulename ev_class:o ev_type ev_enabled is_instead:b ev_qual ev_action",
     "pg_range": "rngtypid:o rngsubtype:o rngmultitypid:o rngcollation:o rngsubopc:o",
     "pg_tablespace": "oid:o spcname spcowner:o spcacl:T spcoptions:T",
-    "pg_auth_members": "roleid:o member:o grantor:o admin_option:b",
     "pg_depend": "classid:o objid:o objsubid:i refclassid:o refobjid:o refobjsubid:i deptype",
 }
 
@@ -352,11 +411,6 @@ _SEQUENCES: Final = (
     "schemaname sequencename sequenceowner data_type start_value:o min_value:o max_value:o increment_by:o cycle:b "
     "cache_size:o last_value:o"
 )
-_ROLES: Final = (
-    "oid:o rolname rolsuper:b rolinherit:b rolcreaterole:b rolcreatedb:b rolcanlogin:b rolreplication:b rolconnlimit:i "
-    "rolvaliduntil rolbypassrls:b"
-)
-_ROLE: Final = (oids.OWNER, OWNER_NAME, True, True, True, True, True, False, -1, None, True)
 _SETTINGS: Final = (
     ("server_version", "15.0"),
     ("server_version_num", "150000"),
@@ -396,7 +450,7 @@ RELATIONS: Final[dict[str, tuple[tuple[tuple[str, SqlType], ...], Rows]]] = {
         (
             "pg_namespace",
             "oid:o nspname nspowner:o nspacl:T",
-            _fixed(*((oid, name, oids.OWNER, None) for name, oid in oids.NAMESPACES.items() if name != "pg_temp")),
+            _namespaces,
         ),
         ("pg_am", "oid:o amname amhandler:o amtype", _fixed((2, "heap", 0, "t"), (oids.BTREE, "btree", 0, "i"))),
         ("pg_opclass", "oid:o opcmethod:o opcname opcnamespace:o opcdefault:b", _fixed()),
@@ -405,11 +459,7 @@ RELATIONS: Final[dict[str, tuple[tuple[tuple[str, SqlType], ...], Rows]]] = {
             "oid:o collname collnamespace:o collprovider collisdeterministic:b",
             _fixed((100, "default", 11, "d", True), (950, "C", 11, "c", True)),
         ),
-        (
-            "pg_roles",
-            _ROLES,
-            _fixed(_ROLE),
-        ),
+        *roles.RELATIONS,
         (
             "pg_settings",
             "name setting unit category short_desc",

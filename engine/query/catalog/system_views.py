@@ -10,9 +10,12 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from exdbsql.engine.query.catalog.oids import DATABASE, OWNER
+from exdbsql.engine.query.catalog.oids import DATABASE
 from exdbsql.engine.query.catalog.relations import RELATIONS
+from exdbsql.engine.query.catalog.roles import acl_items, owner_id
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
+from exdbsql.schema.model.access import DATABASE as DATABASE_KEY
+from exdbsql.schema.model.access import PUBLIC, ObjectKey
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.printer import create_index_sql
 from exdbsql.schema.model.table import Column, ForeignKey, IndexColumn, IndexDef, Table, TableKind, UniqueKey
@@ -22,7 +25,6 @@ CATALOG: Final = object()
 """Stands for the name of the database, which only the running statement knows."""
 
 SCHEMA: Final = "public"
-_OWNER: Final = "exdbsql"
 
 ViewColumns = Mapping[str, list[tuple[str, SqlType | None]]]
 """By the name of a view, its columns and their types."""
@@ -168,7 +170,7 @@ def _sequences(dictionary: Dictionary, views: ViewColumns) -> Rows:
 
 def _schemata(dictionary: Dictionary, views: ViewColumns) -> Rows:
     for name in ("information_schema", "pg_catalog", SCHEMA):
-        yield CATALOG, name, _OWNER
+        yield CATALOG, name, dictionary.access.acl(ObjectKey("schema", name)).owner
 
 
 def _all_indexes(dictionary: Dictionary, table: Table) -> list[IndexDef]:
@@ -178,14 +180,37 @@ def _all_indexes(dictionary: Dictionary, table: Table) -> list[IndexDef]:
     return keys + dictionary.indexes_of(table.name)
 
 
+def _table_privileges(dictionary: Dictionary, views: ViewColumns) -> Rows:
+    for kind, relations in (("table", dictionary.tables), ("view", dictionary.views)):
+        for name in sorted(name for name in relations if not relations[name].is_temporary):
+            owner, grants = dictionary.access.acl(ObjectKey(kind, name))
+            for grantee, privilege, grantor, grantable in sorted(grants):
+                flags = _yes(grantable or grantee == owner), _yes(privilege == "SELECT")
+                yield grantor, "PUBLIC" if grantee == PUBLIC else grantee, CATALOG, SCHEMA, name, privilege, *flags
+
+
+def _pg_database(dictionary: Dictionary, views: ViewColumns) -> Rows:
+    owner, acl = owner_id(dictionary.access, DATABASE_KEY), acl_items(dictionary.access, DATABASE_KEY)
+    yield DATABASE, CATALOG, owner, 6, True, "C", "C", "c", None, acl
+
+
 def _pg_tables(dictionary: Dictionary, views: ViewColumns) -> Rows:
     for table in _sorted_tables(dictionary):
-        yield SCHEMA, table.name, _OWNER, None, bool(_all_indexes(dictionary, table)), False, False, False
+        yield (
+            SCHEMA,
+            table.name,
+            dictionary.access.acl(ObjectKey("table", table.name)).owner,
+            None,
+            bool(_all_indexes(dictionary, table)),
+            False,
+            False,
+            False,
+        )
 
 
 def _pg_views(dictionary: Dictionary, views: ViewColumns) -> Rows:
     for name, view in sorted(dictionary.views.items()):
-        yield _schema_of(view.is_temporary), name, _OWNER, view.query
+        yield _schema_of(view.is_temporary), name, dictionary.access.acl(ObjectKey("view", name)).owner, view.query
 
 
 def _pg_indexes(dictionary: Dictionary, views: ViewColumns) -> Rows:
@@ -230,6 +255,10 @@ _INFORMATION_SCHEMA: Final[dict[str, SystemView]] = {
         ),
         _sequences,
     ),
+    **dict.fromkeys(
+        ("table_privileges", "role_table_grants"),
+        SystemView(_columns(f"grantor grantee {_TABLE} privilege_type is_grantable with_hierarchy"), _table_privileges),
+    ),
     "schemata": SystemView(_columns("catalog_name schema_name schema_owner"), _schemata),
 }
 
@@ -243,7 +272,7 @@ _PG_CATALOG: Final[dict[str, SystemView]] = {
             ),
             ("datacl", array_of(TEXT)),
         ),
-        lambda dictionary, views: [(DATABASE, CATALOG, OWNER, 6, True, "C", "C", "c", None, None)],
+        _pg_database,
     ),
     "pg_tables": SystemView(
         _columns(

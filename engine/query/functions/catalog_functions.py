@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final
 
-from exdbsql.engine.query.catalog.relations import OWNER_NAME, SETTINGS
+from exdbsql.engine.query.catalog.relations import SETTINGS
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.ir.plan import rewrite
@@ -69,9 +69,6 @@ def _functions() -> list[Function]:
             "pg_opclass_is_visible",
         )
     ]
-    for name in ("has_table_privilege", "has_schema_privilege", "has_database_privilege", "has_sequence_privilege"):
-        for args in ((TEXT, TEXT), (BIGINT, TEXT), (TEXT, TEXT, TEXT)):
-            made.append(_function(name, args, BOOLEAN, "({0} is not None)"))
     for more in ((), (BOOLEAN,)):
         made.append(_function("pg_get_expr", (TEXT, BIGINT, *more), TEXT, "{0}"))
         made.append(
@@ -96,7 +93,6 @@ def _functions() -> list[Function]:
             strict=False,
             names=(("set_config", _set_config),),
         ),
-        _function("pg_get_userbyid", (BIGINT,), TEXT, f"({{0}} and {OWNER_NAME!r})"),
         _function("pg_encoding_to_char", (INTEGER,), TEXT, "({0} is not None and 'UTF8')"),
         _function("pg_is_in_recovery", (), BOOLEAN, "False"),
         _function("pg_backend_pid", (), INTEGER, "getpid()", names=(("getpid", os.getpid),)),

@@ -20,6 +20,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
 from exdbsql.schema.errors import DatabaseError, NotSupportedError, ProgrammingError
+from exdbsql.schema.model.access import ObjectKey, Requirement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.table import Table, View
@@ -74,6 +75,7 @@ class StatementContext:
     slots: list[Slot] = field(default_factory=list)
     slot_of_offset: dict[int, int] = field(default_factory=dict)
     tables: dict[str, Table] = field(default_factory=dict)
+    requirements: list[Requirement] = field(default_factory=list)
     functions: Mapping[str, Sequence["Function"]] = field(default_factory=dict)
     aggregates: Mapping[str, Any] = field(default_factory=dict)
     next_rel: int = 0
@@ -163,10 +165,19 @@ class StatementContext:
         slot.type = target
         return Param(target, False, expr.slot)
 
-    def take_over(self, inner: "StatementContext") -> None:
-        """Adopt the counters and tables of a view's context."""
+    def take_over(self, inner: "StatementContext", view: View) -> None:
+        """Adopt the counters, tables and requirements of a view's context. A view reads with its owner's privileges."""
         self.next_rel, self.next_cte = inner.next_rel, inner.next_cte
         self.tables.update(inner.tables)
+        self.require(view, "SELECT")
+        owner = None if view.is_temporary else self.dictionary.access.acl(ObjectKey("view", view.name)).owner
+        self.requirements += [needed._replace(role=needed.role or owner) for needed in inner.requirements]
+
+    def require(self, relation: Table | View, privilege: str) -> None:
+        """Record a privilege that the statement needs. Temporary relations need none."""
+        needed = Requirement(ObjectKey("view" if isinstance(relation, View) else "table", relation.name), privilege)
+        if not relation.is_temporary and needed not in self.requirements:
+            self.requirements.append(needed)
 
     # names and errors
 
@@ -185,8 +196,8 @@ class StatementContext:
                 raise self.unsupported(node.this, what)
         return view
 
-    def table(self, node: exp.Table) -> Table:
-        """Resolve a table name."""
+    def table(self, node: exp.Table, privilege: str | None = "SELECT") -> Table:
+        """Resolve a table name, and require a privilege on the table."""
         name = name_of(node.this)
         schema = node.args.get("db")
         table = self.dictionary.tables.get(name)
@@ -214,6 +225,8 @@ class StatementContext:
                 did_you_mean(name, self.dictionary.tables),
             )
         self.tables[name] = table
+        if privilege is not None:
+            self.require(table, privilege)
         return table
 
     def error(self, node: exp.Expr | None, message: str, state: str, hint: str | None = None) -> ProgrammingError:

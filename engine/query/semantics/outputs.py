@@ -43,6 +43,8 @@ class Output:
 
 
 _NAMES: dict[type[exp.Expr], str] = {
+    exp.CurrentUser: "current_user",
+    exp.SessionUser: "session_user",
     exp.Count: "count",
     exp.Sum: "sum",
     exp.Avg: "avg",

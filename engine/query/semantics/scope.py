@@ -6,6 +6,7 @@ enclosing scope, which makes the subquery correlated.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from sqlglot import exp
@@ -31,9 +32,16 @@ class Source:
     table: Table | None = None
     optional: bool = False
     schemas: tuple[str, ...] = ("public", TEMPORARY_SCHEMA)
+    on_read: Callable[[], None] | None = None
 
     def column(self, index: int) -> Column:
-        """The expression for one column."""
+        """The expression for a column that the statement refers to."""
+        if self.on_read is not None:
+            self.on_read()
+        return self.implicit_column(index)
+
+    def implicit_column(self, index: int) -> Column:
+        """The expression for a column that only the executor reads, which needs no privilege."""
         return Column(self.types[index], self.nullable[index], self.rel, index, self.names[index])
 
 
@@ -178,6 +186,13 @@ def table_source(table: Table, alias: str, rel: int) -> Source:
         [not (c.not_null or c.name in key) for c in table.columns],
         table,
     )
+
+
+def target_source(context: StatementContext, table: Table, alias: str, rel: int) -> Source:
+    """The source for the target of a change. A reference to one of its columns requires SELECT."""
+    source = table_source(table, alias, rel)
+    source.on_read = lambda: context.require(table, "SELECT")
+    return source
 
 
 def expression_type(t: SqlType) -> SqlType:

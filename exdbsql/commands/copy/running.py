@@ -37,6 +37,7 @@ def run_copy(session: CommandSession, copy: Copy) -> Answer:
             sqlstate=states.SYNTAX_ERROR,
             hint="with cursor.copy(sql) as copy: ...",
         )
+    session.require_superuser("COPY to or from a file")
     if not session.may_use_files:
         raise ProgrammingError(
             "permission denied to COPY to or from a file",

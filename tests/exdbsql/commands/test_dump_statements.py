@@ -109,20 +109,22 @@ def test_read_committed_repeats_a_statement_with_its_own_settings(auto, connect)
     assert one(auto, "SELECT owner FROM cup") == "xab"
 
 
-def test_roles_give_a_notice(auto):
+def test_unknown_roles_give_a_notice(auto):
     auto.execute("SET client_min_messages = warning")
-    for sql, clause in [
-        ('ALTER TABLE ONLY public.cup OWNER TO "App"', "OWNER TO"),
-        ("ALTER TABLE cup_id_seq OWNER TO CURRENT_USER", "OWNER TO"),
-        ("ALTER SCHEMA public OWNER TO app", "OWNER TO"),
-        ("GRANT SELECT(id),UPDATE(id) ON TABLE public.cup TO app, PUBLIC WITH GRANT OPTION", "GRANT"),
-        ("GRANT ALL ON ALL TABLES IN SCHEMA public TO app", "GRANT"),
-        ("REVOKE ALL ON SCHEMA public FROM PUBLIC", "REVOKE"),
-        ("ALTER DEFAULT PRIVILEGES FOR ROLE a GRANT SELECT ON TABLES TO b", "ALTER DEFAULT PRIVILEGES"),
-        ("SET SESSION AUTHORIZATION 'app'", "SET SESSION AUTHORIZATION"),
+    for sql in [
+        "ALTER TABLE ONLY public.cup OWNER TO app",
+        "ALTER TABLE cup_id_seq OWNER TO app",
+        "ALTER SCHEMA public OWNER TO app",
+        "GRANT ALL ON ALL TABLES IN SCHEMA public TO app",
+        "REVOKE ALL ON SCHEMA public FROM app",
+        "ALTER DEFAULT PRIVILEGES FOR ROLE app GRANT SELECT ON TABLES TO PUBLIC",
+        "SET SESSION AUTHORIZATION 'app'",
+        "SET ROLE app",
     ]:
         auto.execute(sql)
-        assert auto.take_notices() == [f"NOTICE: {clause} has no effect: there are no roles or privileges"]
+        assert auto.take_notices() == ['NOTICE: role "app" does not exist, skipping']
+    auto.execute("GRANT SELECT(id),UPDATE(id) ON TABLE public.cup TO PUBLIC")
+    assert auto.take_notices() == ["NOTICE: privileges on columns are not supported, skipping"]
     auto.execute("SET client_min_messages = error")
     auto.execute("GRANT a TO b")
     auto.execute("COMMIT")

@@ -137,11 +137,11 @@ WHERE c.relkind IN ('r','p','v','m','S','f','')
   AND pg_catalog.pg_table_is_visible(c.oid)
 ORDER BY 1,2
 -- PostgreSQL names its own roles.
--- = ('public', 'p', 'table', 'exdbsql')
--- = ('public', 'q', 'table', 'exdbsql')
--- = ('public', 'q_id_seq', 'sequence', 'exdbsql')
--- = ('public', 's', 'sequence', 'exdbsql')
--- = ('public', 'v', 'view', 'exdbsql')
+-- = ('public', 'p', 'table', 'exdb')
+-- = ('public', 'q', 'table', 'exdb')
+-- = ('public', 'q_id_seq', 'sequence', 'exdb')
+-- = ('public', 's', 'sequence', 'exdb')
+-- = ('public', 'v', 'view', 'exdb')
 ;
 SELECT c.oid,
   n.nspname,
@@ -305,8 +305,8 @@ WHERE c.relkind IN ('r','p','')
   AND pg_catalog.pg_table_is_visible(c.oid)
 ORDER BY 1,2
 -- PostgreSQL names its own roles.
--- = ('public', 'p', 'table', 'exdbsql')
--- = ('public', 'q', 'table', 'exdbsql')
+-- = ('public', 'p', 'table', 'exdb')
+-- = ('public', 'q', 'table', 'exdb')
 ;
 SELECT n.nspname as "Schema",
   c.relname as "Name",
@@ -325,10 +325,10 @@ WHERE c.relkind IN ('i','I','')
   AND pg_catalog.pg_table_is_visible(c.oid)
 ORDER BY 1,2
 -- PostgreSQL names its own roles.
--- = ('public', 'p_name_key', 'index', 'exdbsql', 'p')
--- = ('public', 'p_pkey', 'index', 'exdbsql', 'p')
--- = ('public', 'q_p', 'index', 'exdbsql', 'q')
--- = ('public', 'q_pkey', 'index', 'exdbsql', 'q')
+-- = ('public', 'p_name_key', 'index', 'exdb', 'p')
+-- = ('public', 'p_pkey', 'index', 'exdb', 'p')
+-- = ('public', 'q_p', 'index', 'exdb', 'q')
+-- = ('public', 'q_pkey', 'index', 'exdb', 'q')
 ;
 SELECT n.nspname as "Schema",
   c.relname as "Name",
@@ -343,7 +343,7 @@ WHERE c.relkind IN ('v','')
   AND pg_catalog.pg_table_is_visible(c.oid)
 ORDER BY 1,2
 -- PostgreSQL names its own roles.
--- = ('public', 'v', 'view', 'exdbsql')
+-- = ('public', 'v', 'view', 'exdb')
 ;
 SELECT n.nspname as "Schema",
   c.relname as "Name",
@@ -358,8 +358,8 @@ WHERE c.relkind IN ('S','')
   AND pg_catalog.pg_table_is_visible(c.oid)
 ORDER BY 1,2
 -- PostgreSQL names its own roles.
--- = ('public', 'q_id_seq', 'sequence', 'exdbsql')
--- = ('public', 's', 'sequence', 'exdbsql')
+-- = ('public', 'q_id_seq', 'sequence', 'exdb')
+-- = ('public', 's', 'sequence', 'exdb')
 ;
 SELECT n.nspname as "Schema",
   pg_catalog.format_type(t.oid, NULL) AS "Name",
@@ -385,7 +385,7 @@ SELECT d.datname as "Name",
 FROM pg_catalog.pg_database d
 ORDER BY 1
 -- PostgreSQL lists its own databases.
--- = ('memory', 'exdbsql', 'UTF8', 'C', 'C', None, 'libc', None)
+-- = ('memory', 'exdb', 'UTF8', 'C', 'C', None, 'libc', None)
 ;
 SELECT n.nspname AS "Name",
   pg_catalog.pg_get_userbyid(n.nspowner) AS "Owner"
@@ -393,7 +393,7 @@ FROM pg_catalog.pg_namespace n
 WHERE n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'
 ORDER BY 1
 -- PostgreSQL names its own roles.
--- = ('public', 'exdbsql')
+-- = ('public', 'exdb')
 ;
 SELECT n.nspname as "Schema",
   p.proname as "Name",
@@ -424,5 +424,5 @@ FROM pg_catalog.pg_roles r
 WHERE r.rolname !~ '^pg_'
 ORDER BY 1
 -- PostgreSQL names its own roles.
--- = ('exdbsql', True, True, True, True, True, -1, None, Array([]), False, True)
+-- = ('exdb', True, True, True, True, True, -1, None, Array([]), True, True)
 ;

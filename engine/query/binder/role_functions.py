@@ -1,0 +1,100 @@
+"""Binds ``current_user`` and ``session_user``, and implements the privilege inquiry functions."""
+
+from itertools import product
+from typing import TYPE_CHECKING, Final
+
+from sqlglot import exp
+
+from exdbsql.engine.query.catalog import oids
+from exdbsql.engine.query.catalog.system_views import find_system_view
+from exdbsql.engine.query.ir.expressions import Call, Expr
+from exdbsql.engine.txn.session_sequences import plain_name
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import uses_old_rules
+from exdbsql.schema.changes.ownership import relation_key
+from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.model.access import DATABASE, PRIVILEGES, PUBLIC, Access, ObjectKey
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.types.sql_types import BIGINT, TEXT
+
+if TYPE_CHECKING:
+    from exdbsql.engine.query.binder.expressions import ExpressionBinder
+
+CURRENT_USER: Final = Call(TEXT, False, "current_user", "txn.given_values.current_user", ())
+_SESSION_USER: Final = Call(TEXT, False, "session_user", "txn.given_values.session_user", ())
+
+INQUIRIES: Final = {f"has_{kind}_privilege": kind for kind in ("table", "sequence", "schema", "database")} | {
+    "pg_has_role": "role"
+}
+INQUIRY_ARGUMENTS: Final = tuple(product((TEXT, BIGINT), (TEXT, BIGINT), (TEXT,)))
+
+
+def user(binder: "ExpressionBinder", node: exp.Expr) -> Expr:
+    """Bind ``current_user``, one of its synonyms, or ``session_user``."""
+    if uses_old_rules():  # Logged DDL that the first release rejected must fail again.
+        raise binder.context.unsupported(node, "current_user")
+    return _SESSION_USER if isinstance(node, exp.SessionUser) else CURRENT_USER
+
+
+def role_name(access: Access, oid: int) -> str:
+    """``pg_get_userbyid``."""
+    return next((role.name for role in access.roles.values() if role.id == oid), f"unknown (OID={oid})")
+
+
+class PrivilegeInquiry:
+    """One of the functions in INQUIRIES. Roles and objects are given by name or OID."""
+
+    def __init__(self, kind: str, dictionary: Dictionary) -> None:
+        self._kind = kind
+        self._dictionary = dictionary
+        self._access = dictionary.access
+        self._relations = {oids.oid_of("class", name): name for name in dictionary.relation_names()}
+
+    def __call__(self, role: str | int, target: str | int, privileges: str) -> bool | None:
+        """Whether the role has any of the comma-separated privileges, or None for an unknown object OID."""
+        access, name = self._access, self._role(role)
+        wanted = [self._privilege(text) for text in privileges.split(",")]
+        if self._kind == "role":
+            of = self._role(target)
+            return any(
+                access.is_admin(name, of) if option else access.is_member(name, of, inherited=privilege == "USAGE")
+                for privilege, option in wanted
+            )
+        if self._kind == "table" and self._is_catalog(target):
+            return access.is_superuser(name) or ("SELECT", False) in wanted
+        key = self._object(target)
+        return None if key is None else any(access.allows(name, key, one, grantable=option) for one, option in wanted)
+
+    def _role(self, role: str | int) -> str:
+        if isinstance(role, int):
+            return role_name(self._access, role)
+        return role if role == PUBLIC else self._access.role(role).name
+
+    def _privilege(self, text: str) -> tuple[str, bool]:
+        word, _, option = text.strip().upper().partition(" ")
+        word = "TEMPORARY" if word == "TEMP" else word
+        known = PRIVILEGES.get(self._kind, ("MEMBER", "USAGE"))
+        if word not in known or option not in ("", "WITH GRANT OPTION", "WITH ADMIN OPTION"):
+            raise DataError(f'unrecognized privilege type: "{text.strip()}"', sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        return word, bool(option)
+
+    def _is_catalog(self, target: str | int) -> bool:
+        if isinstance(target, int):
+            return target in oids.CATALOGS.values()
+        schema, _, name = target.rpartition(".")
+        return find_system_view(schema or None, name) is not None
+
+    def _object(self, target: str | int) -> ObjectKey | None:
+        if self._kind == "database":
+            return DATABASE
+        if self._kind == "schema":
+            name = next((name for name, oid in oids.NAMESPACES.items() if target in (name, oid)), None)
+            if name is None and isinstance(target, str):
+                raise ProgrammingError(f'schema "{target}" does not exist', sqlstate=sqlstate.INVALID_SCHEMA_NAME)
+            return None if name is None else ObjectKey("schema", name)
+        if isinstance(target, int):
+            return relation_key(self._dictionary, self._relations.get(target, ""))
+        key = relation_key(self._dictionary, plain_name(target.removeprefix("pg_temp.")))
+        if key is None:
+            raise ProgrammingError(f'relation "{target}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)
+        return key

@@ -1,0 +1,101 @@
+"""Prepares statements on roles, owners and privileges for execution as DDL.
+
+The client's text may contain a password. It is not cached, logged or attached to an error.
+"""
+
+from dataclasses import dataclass, field
+from itertools import islice
+
+from exdbsql.commands.context import CommandDatabase, CommandSession
+from exdbsql.schema.base.passwords import redact
+from exdbsql.schema.base.tokens import Token, scan, tokenize
+from exdbsql.schema.changes.privilege_changes import change_access
+from exdbsql.schema.ddl.access import LOOKAHEAD, AccessParser, is_access_statement
+from exdbsql.schema.errors import Error, NotSupportedError
+from exdbsql.schema.model.access_actions import GrantPrivileges, SetOwner
+from exdbsql.schema.model.ddl_statements import AccessChange
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.sqlstate import SYNTAX_ERROR
+from exdbsql.schema.types.token_reader import TokenReader
+
+
+@dataclass(frozen=True, slots=True)
+class AccessText:
+    """An unparsed statement. Its meaning depends on the session's roles."""
+
+    text: str = field(repr=False)
+
+
+def access_text(text: str, first: Token) -> AccessText | None:
+    """The statement that begins with `first`, if it is about roles, owners or privileges."""
+    if not first.is_word("create", "alter", "drop", "grant", "revoke", "reassign"):
+        return None
+    return AccessText(text) if is_access_statement(TokenReader(text, list(islice(scan(text), LOOKAHEAD)))) else None
+
+
+def parse_access(session: CommandSession, statement: AccessText) -> tuple[AccessChange, str]:
+    """The parsed statement and its logged text."""
+    text = statement.text
+    try:
+        tokens = tokenize(text)
+        while tokens[-1].is_symbol(";"):
+            tokens.pop()
+        reader = TokenReader(text, tokens)
+        parser = AccessParser(reader, session.settings.current_user, session.settings.session_user)
+        change = parser.statement()
+        reader.expect_end()
+    except Error as error:
+        error.statement, at = redact(text), error.position
+        if error.sqlstate == SYNTAX_ERROR and at is not None and error.statement[at : at + 1] == "*":
+            error.message = "syntax error at or after the password"
+            error.args = (error.message,)
+        raise
+    return change, parser.logged_text(tokens)
+
+
+def has_effect(session: CommandSession, database: CommandDatabase, change: AccessChange) -> bool:
+    """Check a statement and send its notices. One without effect is not logged, so it needs no feature level."""
+    action = change.action
+    if isinstance(action, (GrantPrivileges, SetOwner)):
+        for name in (action.name,) if isinstance(action, SetOwner) else action.names or ():
+            if action.kind == "database" and name != database.name:
+                _notice(session, f'NOTICE: database "{name}" does not exist, skipping')
+                return False
+            if action.kind in ("table", "view", "sequence") and _is_temporary(session.dictionary, name):
+                raise NotSupportedError(
+                    f'changing the owner or privileges of temporary relation "{name}" is not supported'
+                )
+    if database.replication is not None:
+        database.replication.read_mark()  # a REVOKE must see the GRANT that another node has committed
+    before = session.permanent_dictionary
+    after, notices = change_access(before, change)
+    for notice in dict.fromkeys(notices):
+        _notice(session, notice)
+    return after is not before or before.access != session.engine.dictionary.access
+
+
+def _is_temporary(dictionary: Dictionary, name: str) -> bool:
+    relation = dictionary.tables.get(name) or dictionary.views.get(name)
+    if relation is not None:
+        return relation.is_temporary
+    return name in dictionary.sequences and dictionary.sequences[name].id < 0
+
+
+def skips_unknown_role(session: CommandSession, setting: str, name: str | None) -> bool:
+    """Whether a superuser's SET names a role of another server, as in a dump, and gives only a notice.
+
+    Applications use SET ROLE to give up privileges, so it is skipped only in a database that has no other roles.
+    """
+    if name in (None, "none") or setting not in ("role", "session_authorization"):
+        return False
+    access = session.dictionary.access
+    if name in access.roles or not access.is_superuser(session.settings.current_user):
+        return False
+    if setting == "role" and len(access.roles) > 1:
+        return False
+    _notice(session, f'NOTICE: role "{name}" does not exist, skipping')
+    return True
+
+
+def _notice(session: CommandSession, text: str) -> None:
+    session.notice(text, "warning")  # Every dump sets client_min_messages to warning.

@@ -1,0 +1,115 @@
+"""The roles of a session, and the privilege checks of its planned statements.
+
+The binder records the privileges that a statement needs. A session checks them when it looks the plan up, and then adds
+the plan to a cache for its identity. GRANT and REVOKE replace the dictionary, which invalidates every plan. A cached
+statement therefore needs no check. The built-in superuser uses the cache of all plans.
+"""
+
+from exdbsql.commands.settings import Settings
+from exdbsql.commands.statement_cache import PlannedStatement
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.ddl.ddl_commits import definitions_conflict
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError, ProgrammingError
+from exdbsql.schema.model.access import DATABASE, INITIAL_ACCESS, SUPERUSER, Access, ObjectKey, denied
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.session.transaction_block import TransactionBlock
+
+
+class Authorization:
+    """Decides what one session may do."""
+
+    def __init__(self, engine: Engine, settings: Settings, block: TransactionBlock) -> None:
+        self._engine = engine
+        self._settings = settings
+        self._block = block
+        self._login = INITIAL_ACCESS.role(SUPERUSER)
+        settings.check_identity = self._check_identity
+
+    @property
+    def identity(self) -> tuple[int, str, str] | None:
+        """A value that sessions with equal rights share, or None for the built-in superuser."""
+        settings = self._settings
+        if self._login.name == settings.session_user == settings.current_user == SUPERUSER:
+            return None
+        return self._login.id, settings.session_user, settings.current_user
+
+    def log_in(self, name: str) -> None:
+        """Adopt an authenticated role and its settings."""
+        access = self._engine.dictionary.access
+        role = access.roles.get(name)
+        if role is None or not role.login:
+            raise OperationalError(f'role "{name}" is not permitted to log in', sqlstate=states.INVALID_AUTHORIZATION)
+        if not access.allows(name, DATABASE, "CONNECT"):
+            raise OperationalError(
+                f'permission denied for database "{self._engine.name}"',
+                sqlstate=states.INSUFFICIENT_PRIVILEGE,
+                detail="The role does not have the CONNECT privilege.",
+            )
+        defaults = dict(role.settings)
+        if "role" in defaults and not (defaults["role"] in access.roles and access.is_member(name, defaults["role"])):
+            del defaults["role"]
+        self._login = role
+        defaults.pop("session_authorization", None)
+        self._settings.set_defaults({"session_authorization": name, **defaults})
+
+    def access(self) -> Access:
+        """The privileges in force, once it is verified that the session still has its roles.
+
+        Raises:
+            OperationalError: 28000, the role of the login was dropped or renamed.
+            ProgrammingError: 42501, a membership that SET ROLE used was revoked.
+            ConflictError: privileges have changed since the transaction's first DDL statement.
+        """
+        access, settings = self._block.dictionary().access, self._settings
+        if self.identity is None:
+            return access
+        private = None if self._block.transaction is None else self._block.transaction.catalog
+        if private is not None and private.base.access != self._engine.dictionary.access:
+            raise definitions_conflict()
+        login = access.roles.get(self._login.name)
+        if login is None or login.id != self._login.id:
+            raise OperationalError(f'role "{self._login.name}" no longer exists', sqlstate=states.INVALID_AUTHORIZATION)
+        self._check_identity("session_authorization", settings.session_user)
+        self._check_identity("role", settings.current_user)
+        return access
+
+    def _check_identity(self, setting: str, name: str) -> None:
+        access = self._block.dictionary().access
+        if (setting, name) == ("role", "none"):
+            return
+        if name not in access.roles:
+            raise ProgrammingError(f'role "{name}" does not exist', sqlstate=states.INVALID_PARAMETER_VALUE)
+        if setting == "role":
+            if not access.is_member(self._settings.session_user, name):
+                raise denied(f'permission denied to set role "{name}"')
+        elif name != self._login.name and not access.is_superuser(self._login.name):
+            raise denied(f'permission denied to set session authorization "{name}"')
+
+    def authorize(self, planned: PlannedStatement) -> None:
+        """Raise 42501 unless the session may run the statement under the dictionary that it was planned for."""
+        self.access()
+        access = planned.dictionary.access
+        for key, privilege, view_owner in planned.statement.requirements:
+            if view_owner is None:
+                access.require_use(self._settings.current_user, key, privilege)
+            else:
+                access.require(view_owner, key, privilege)
+
+
+def redact_values(error: Error, dictionary: Dictionary, user: str) -> None:
+    """Remove keys and rows from an error about a table on which `user` lacks SELECT."""
+    if not isinstance(error, (IntegrityError, ConflictError)) or error.table is None:
+        return
+    name = error.table
+    table = dictionary.tables.get(name)
+    if table is not None and table.is_temporary and name not in dictionary.hidden:
+        return
+    if isinstance(error, IntegrityError) and table is not None and error.message.startswith("update or delete"):
+        name = next((key.parent for key in table.foreign_keys if key.name == error.constraint), name)
+    if dictionary.access.allows(user, ObjectKey("table", name), "SELECT"):
+        return
+    error.detail = None
+    if isinstance(error, ConflictError) and error.key is not None:
+        error.message = f"a concurrent transaction changed a row of table {name}"
+        error.args, error.key = (error.message,), None

@@ -1,0 +1,129 @@
+"""Checks the privileges that DDL needs, and keeps owners and privileges in step with the definitions.
+
+The checks are part of applying a statement. They run again at commit and on every node, so a concurrent REVOKE or change
+of owner takes effect in log order.
+"""
+
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.access import DATABASE, INITIAL_ACCESS, SCHEMA, Acl, DefaultsKey, ObjectKey
+from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, RenameTable
+from exdbsql.schema.model.table import ForeignKey
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+
+def relation_key(dictionary: "Dictionary", name: str) -> ObjectKey | None:
+    """The object that determines a relation's owner. For an index that is its table."""
+    kind = dictionary.kind_of_relation(name).lower()
+    if kind == "index":
+        return ObjectKey("table", dictionary.indexes[name].table)
+    if kind != "constraint":
+        return ObjectKey(kind, name)
+    tables = dictionary.tables.values()
+    return next((ObjectKey("table", t.name) for t in tables for key in t.unique_keys if key.name == name), None)
+
+
+def owned_objects(dictionary: "Dictionary") -> dict[object, ObjectKey]:
+    """Tables and sequences by ID, then views and types by their keys."""
+    found: dict[object, ObjectKey] = {table.id: ObjectKey("table", name) for name, table in dictionary.tables.items()}
+    found.update((sequence.id, ObjectKey("sequence", name)) for name, sequence in dictionary.sequences.items())
+    for kind, names in (("view", dictionary.views), ("type", dictionary.types)):
+        found.update((ObjectKey(kind, name), ObjectKey(kind, name)) for name in names)
+    return found
+
+
+def authorize_ddl(dictionary: "Dictionary", statement: ddl.DdlStatement) -> None:
+    """Raise 42501 unless the statement's role may execute it. Objects that do not exist are left to the statement."""
+    access, user = dictionary.access, statement.role
+    if access.role(user).superuser:
+        return
+    access.require(user, SCHEMA, "USAGE")
+    is_drop = isinstance(statement, (ddl.DropTable, ddl.DropView, ddl.DropSequence, ddl.DropIndex, ddl.DropType))
+    if is_drop and access.owns(user, SCHEMA):
+        return
+    for key in _altered(dictionary, statement):
+        if key is not None:
+            access.require_owner(user, key)
+    if _adds_name(statement):
+        access.require(user, SCHEMA, "CREATE")
+    for parent in _referenced(statement):
+        if parent in dictionary.tables:
+            access.require(user, ObjectKey("table", parent), "REFERENCES")
+
+
+def _altered(dictionary: "Dictionary", statement: ddl.DdlStatement) -> list[ObjectKey | None]:
+    """The objects that the role must own. A kind of statement that is not listed needs the owner of the database."""
+    names: tuple[str, ...]
+    is_type = isinstance(statement, (ddl.AlterType, ddl.DropType))
+    match statement:
+        case ddl.CreateTable() | ddl.CreateSequence() | ddl.CreateType() | ddl.NoEffect():
+            names = ()
+        case ddl.DropTable() | ddl.DropView() | ddl.DropSequence() | ddl.DropIndex() | ddl.DropType():
+            names = statement.names
+        case ddl.AlterTable() | ddl.AlterView() | ddl.AlterSequence() | ddl.AlterIndex() | ddl.AlterType():
+            names = (statement.name,)
+        case ddl.CreateIndex(index):
+            names = (index.table,)
+        case ddl.CreateView(view, or_replace):
+            names = (view.name,) if or_replace else ()
+        case ddl.CommentOn(key):
+            names, is_type = (key.name,), key.kind == "TYPE"
+        case _:
+            return [DATABASE]
+    if is_type:
+        return [ObjectKey("type", name) for name in names if name in dictionary.types]
+    return [relation_key(dictionary, name) for name in names]
+
+
+def _adds_name(statement: ddl.DdlStatement) -> bool:
+    match statement:
+        case ddl.AlterTable():
+            return any(isinstance(action, RenameTable) for action in statement.actions)
+        case ddl.AlterView() | ddl.AlterIndex() | ddl.AlterSequence():
+            return statement.new_name is not None
+    return isinstance(statement, (ddl.CreateTable, ddl.CreateView, ddl.CreateSequence, ddl.CreateIndex, ddl.CreateType))
+
+
+def _referenced(statement: ddl.DdlStatement) -> list[str]:
+    if isinstance(statement, ddl.CreateTable):
+        return [key.parent for key in statement.table.foreign_keys]
+    return [
+        added.constraint.parent
+        for action in (statement.actions if isinstance(statement, ddl.AlterTable) else ())
+        for added in (action.constraints if isinstance(action, AddColumn) else (action,))
+        if isinstance(added, AddConstraint) and isinstance(added.constraint, ForeignKey)
+    ]
+
+
+def with_owners(before: "Dictionary", made: "Dictionary", statement: ddl.DdlStatement) -> "Dictionary":
+    """`made`, with lists for new objects, moved lists for renamed ones, and none for dropped ones."""
+    access, former = before.access, owned_objects(before)
+    match statement:
+        case ddl.AlterView(name, new_name):
+            former[ObjectKey("view", new_name)] = ObjectKey("view", name)
+        case ddl.AlterType(name, ddl.RenameType(new_name)):
+            former[ObjectKey("type", new_name)] = ObjectKey("type", name)
+    lists = {key: acl for key, acl in access.objects.items() if key.kind in ("schema", "database")}
+    for identity, key in owned_objects(made).items():
+        column = made.sequences[key.name].owned_by if key.kind == "sequence" else None
+        table_owner = None if column is None else lists[ObjectKey("table", column[0])].owner
+        if identity in former:
+            lists[key] = access.acl(former[identity])
+        else:
+            owner = statement.role if table_owner is None or isinstance(statement, ddl.CreateSequence) else table_owner
+            scope = DefaultsKey(owner, "table" if key.kind == "view" else key.kind, "")
+            grants = access.default_grants(scope) | access.default_grants(scope._replace(schema=SCHEMA.name))
+            lists[key] = Acl(owner, grants)
+        if table_owner not in (None, lists[key].owner):
+            raise OperationalError(
+                "sequence must have same owner as table it is linked to",
+                sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE,
+            )
+    objects = {key: acl for key, acl in lists.items() if acl != INITIAL_ACCESS.acl(key)}
+    return made if objects == access.objects else replace(made, access=replace(access, objects=objects))

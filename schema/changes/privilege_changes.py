@@ -1,0 +1,264 @@
+"""Applies GRANT, REVOKE, default privileges and changes of owner, with the rules of PostgreSQL 15."""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.changes.ownership import owned_objects, relation_key
+from exdbsql.schema.changes.role_changes import RoleChanges, with_role_replaced
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model import access_actions as actions
+from exdbsql.schema.model.access import (
+    DATABASE,
+    INITIAL_ACCESS,
+    PRIVILEGES,
+    PUBLIC,
+    SCHEMA,
+    SUPERUSER,
+    Access,
+    Acl,
+    DefaultsKey,
+    Grant,
+    ObjectKey,
+    denied,
+)
+from exdbsql.schema.model.ddl_statements import AccessChange, DropSequence, DropTable, DropType, DropView
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+
+def change_access(dictionary: "Dictionary", statement: AccessChange) -> "tuple[Dictionary, list[str]]":
+    """The dictionary after the statement, or the same one if nothing changes, and the notices for the client."""
+    changes = _Changes(dictionary, statement.role)
+    changes.apply(statement.action)
+    made = changes.dictionary
+    return made if changes.access == made.access else made.changed(access=changes.access), changes.notices
+
+
+def _invalid(message: str) -> ProgrammingError:
+    return ProgrammingError(message, sqlstate=sqlstate.INVALID_GRANT_OPERATION)
+
+
+class _Changes(RoleChanges):
+    def __init__(self, dictionary: "Dictionary", user: str) -> None:
+        super().__init__(dictionary.access, user)
+        self.dictionary = dictionary
+
+    def apply(self, action: actions.AccessAction) -> None:
+        self.access.role(self.user)
+        match action:
+            case actions.DefineRole():
+                self.define(action)
+            case actions.ConfigureRole():
+                self.configure(action)
+            case actions.RenameRole():
+                self.rename(action)
+            case actions.DropRoles():
+                self.drop(action)
+            case actions.GrantRoles():
+                self.grant_roles(action)
+            case actions.GrantPrivileges():
+                self._grant(action)
+            case actions.AlterDefaults():
+                self._alter_defaults(action)
+            case actions.SetOwner():
+                self._set_owner(action)
+            case actions.ReassignOwned():
+                self._reassign(action)
+            case actions.DropOwned():
+                self._drop_owned(action)
+            case Access():
+                self.access = action
+
+    def _set_acl(self, key: ObjectKey, acl: Acl) -> None:
+        objects = {**self.access.objects, key: acl}
+        if acl == INITIAL_ACCESS.acl(key):
+            del objects[key]
+        self.access = replace(self.access, objects=objects)
+
+    def _set_defaults(self, key: DefaultsKey, grants: frozenset[Grant]) -> None:
+        defaults = {**self.access.defaults, key: grants}
+        if grants == INITIAL_ACCESS.default_grants(key):
+            del defaults[key]
+        self.access = replace(self.access, defaults=defaults)
+
+    def _require_member(self, role: str, *, inherited: bool = False) -> None:
+        if not self.access.is_member(self.user, self.access.role(role).name, inherited=inherited):
+            raise denied(f'must be member of role "{role}"')
+
+    def _find(self, kind: str, name: str) -> ObjectKey:
+        if kind == "type" and name not in self.dictionary.types:
+            raise ProgrammingError(f'type "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT)
+        if kind in ("type", "schema", "database"):
+            return DATABASE if kind == "database" else ObjectKey(kind, name)
+        key = relation_key(self.dictionary, name)
+        if key is None:
+            hint = did_you_mean(name, self.dictionary.relation_names())
+            raise ProgrammingError(f'relation "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE, hint=hint)
+        if key.name != name or kind not in ("table", key.kind):
+            raise ProgrammingError(f'"{name}" is not of the kind {kind.upper()}', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+        return key
+
+    # privileges
+
+    def _is_supported(self, action: actions.GrantPrivileges, *kinds: str) -> bool:
+        if action.has_columns:
+            self.notices.append("NOTICE: privileges on columns are not supported, skipping")
+        if action.kind not in kinds:
+            self.notices.append(f"NOTICE: privileges on {action.kind.upper()} objects are not supported, skipping")
+        return action.kind in kinds
+
+    def _grant(self, action: actions.GrantPrivileges) -> None:
+        if not self._is_supported(action, "table", "sequence", "schema", "database"):
+            return
+        if action.names is None:
+            kinds = ("table", "view") if action.kind == "table" else (action.kind,)
+            keys = sorted(key for key in owned_objects(self.dictionary).values() if key.kind in kinds)
+        else:
+            keys = [self._find(action.kind, name) for name in action.names]
+        grantees = self.existing(action.grantees, public=True)
+        for key in keys:
+            wanted = _privileges(action, key.kind)
+            grantor, privileges = self._grantor(key, wanted)
+            if len(privileges) < (1 if action.privileges is None else len(wanted)):
+                amount, done = "not all" if privileges else "no", "revoked" if action.revoke else "granted"
+                self.notices.append(f"WARNING: {amount} privileges were {done} for {key}")
+            owner, grants = self.access.acl(key)
+            grants = _changed_grants(grants, action, grantor, grantees, privileges)
+            kept = _derived_from(owner, grants)
+            if kept != grants and not action.cascade:
+                raise ProgrammingError(
+                    "dependent privileges exist",
+                    sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
+                    hint="Use CASCADE to revoke them too.",
+                )
+            self._set_acl(key, Acl(owner, kept))
+
+    def _grantor(self, key: ObjectKey, wanted: Sequence[str]) -> tuple[str, Sequence[str]]:
+        """The user's role with the most of the wanted grant options, and those options."""
+        owner, grants = self.access.acl(key)
+        if self.access.owns(self.user, key):
+            return owner, wanted
+        self.access.require(self.user, key, *PRIVILEGES[key.kind])
+        options = {(grant.grantee, grant.privilege) for grant in grants if grant.grantable}
+        roles = self.access.memberships(self.user, inherited=True)
+        return max(((role, [p for p in wanted if (role, p) in options]) for role in roles), key=lambda c: len(c[1]))
+
+    def _alter_defaults(self, action: actions.AlterDefaults) -> None:
+        change = action.change
+        if not self._is_supported(change, "table", "sequence"):
+            return
+        grantees, privileges = self.existing(change.grantees, public=True), _privileges(change, change.kind)
+        for role in self.existing(action.roles):
+            self._require_member(role)
+            key = DefaultsKey(role, change.kind, action.schema)
+            self._set_defaults(
+                key, _changed_grants(self.access.default_grants(key), change, role, grantees, privileges)
+            )
+
+    # owners
+
+    def _set_owner(self, action: actions.SetOwner) -> None:
+        relation = relation_key(self.dictionary, action.name)
+        if action.if_exists and relation is None:
+            self.notices.append(f'NOTICE: relation "{action.name}" does not exist, skipping')
+            return
+        if action.kind in ("table", "index") and relation is not None and relation.name != action.name:
+            self.notices.append(f'WARNING: index "{action.name}" always has the owner of its table')
+            return
+        key = self._find(action.kind, action.name)
+        self.access.require_owner(self.user, key)
+        if not self.existing((action.owner,)) or action.owner == self.access.acl(key).owner:
+            return
+        if key.kind == "sequence" and self.dictionary.sequences[key.name].owned_by is not None:
+            raise NotSupportedError(
+                f'cannot change owner of sequence "{key.name}"', hint="Change the owner of its table."
+            )
+        self._require_member(action.owner)
+        self._transfer(key, action.owner)
+
+    def _transfer(self, key: ObjectKey, owner: str) -> None:
+        if not self.access.is_superuser(self.user):
+            self.access.require(owner, DATABASE if key in (SCHEMA, DATABASE) else SCHEMA, "CREATE")
+        keys = [key]
+        if key.kind == "table":
+            sequences = self.dictionary.sequences.values()
+            keys += [ObjectKey("sequence", s.name) for s in sequences if s.owned_by and s.owned_by[0] == key.name]
+        elif key == DATABASE and self.access.acl(SCHEMA).owner == self.access.acl(key).owner:
+            keys.append(SCHEMA)
+        for one in keys:
+            old, grants = self.access.acl(one)
+            self._set_acl(one, Acl(owner, _merged(with_role_replaced(grants, old, owner))))
+
+    def _owned_by(self, roles: tuple[str, ...]) -> list[ObjectKey]:
+        for role in roles:
+            self._require_member(role, inherited=True)
+        if SUPERUSER in roles:
+            raise ProgrammingError(
+                "cannot reassign or drop all objects of the built-in superuser",
+                sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
+            )
+        return sorted(key for key, acl in self.access.objects.items() if acl.owner in roles)
+
+    def _reassign(self, action: actions.ReassignOwned) -> None:
+        self._require_member(action.owner, inherited=True)
+        for key in self._owned_by(action.roles):
+            self._transfer(key, action.owner)
+
+    def _drop_owned(self, action: actions.DropOwned) -> None:
+        roles = action.roles
+        owned = self._owned_by(roles)
+        for kind, drop in (("view", DropView), ("table", DropTable), ("sequence", DropSequence), ("type", DropType)):
+            if names := tuple(key.name for key in owned if key.kind == kind):
+                # Dropping a type's columns rewrites rows, which only DROP TYPE itself does.
+                self.dictionary = self.dictionary.with_ddl(drop(names, True, action.cascade and kind != "type"))
+        self.access = self.dictionary.access
+        for key, (owner, grants) in self.access.objects.items():
+            if owner not in roles and self.access.owns(self.user, key):
+                kept = frozenset(grant for grant in grants if grant.grantee not in roles)
+                self._set_acl(key, Acl(owner, _derived_from(owner, kept)))
+        for scope, grants in self.access.defaults.items():
+            kept = frozenset(grant for grant in grants if grant.grantee not in roles)
+            self._set_defaults(scope, INITIAL_ACCESS.default_grants(scope) if scope.role in roles else kept)
+
+
+def _privileges(action: actions.GrantPrivileges, kind: str) -> tuple[str, ...]:
+    for privilege in action.privileges or ():
+        if privilege not in PRIVILEGES[kind]:
+            raise _invalid(f"invalid privilege type {privilege} for {kind}")
+    return PRIVILEGES[kind] if action.privileges is None else action.privileges
+
+
+def _changed_grants(
+    grants: frozenset[Grant],
+    action: actions.GrantPrivileges,
+    grantor: str,
+    grantees: Sequence[str],
+    privileges: Sequence[str],
+) -> frozenset[Grant]:
+    if action.revoke:
+        revoked = {g for g in grants if g.grantor == grantor and g.grantee in grantees and g.privilege in privileges}
+        return (grants - revoked) | {grant._replace(grantable=False) for grant in revoked if action.option}
+    if action.option and PUBLIC in grantees:
+        raise _invalid("grant options can only be granted to roles")
+    return _merged(
+        grants | {Grant(to, privilege, grantor, action.option) for to in grantees for privilege in privileges}
+    )
+
+
+def _merged(grants: frozenset[Grant]) -> frozenset[Grant]:
+    return grants - {grant._replace(grantable=False) for grant in grants if grant.grantable}
+
+
+def _derived_from(owner: str, grants: frozenset[Grant]) -> frozenset[Grant]:
+    """The grants that a chain of grant options connects to the owner."""
+    kept: frozenset[Grant] = frozenset()
+    while True:
+        options = {(grant.grantee, grant.privilege) for grant in kept if grant.grantable}
+        reached = frozenset(g for g in grants if g.grantor == owner or (g.grantor, g.privilege) in options)
+        if reached == kept:
+            return kept
+        kept = reached

@@ -1,0 +1,170 @@
+"""Applies statements on roles and membership, with the rules of PostgreSQL 15."""
+
+from dataclasses import replace
+from itertools import product
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import OperationalError, ProgrammingError
+from exdbsql.schema.model.access import ATTRIBUTES, PUBLIC, SUPERUSER, Access, Acl, Grant, Role, denied
+from exdbsql.schema.model.access_actions import ConfigureRole, DefineRole, DropRoles, GrantRoles, RenameRole
+
+
+def with_role_replaced(grants: frozenset[Grant], old: str, new: str) -> frozenset[Grant]:
+    """The grants with another role as grantee and grantor."""
+    names = {old: new}
+    return frozenset(
+        g._replace(grantee=names.get(g.grantee, g.grantee), grantor=names.get(g.grantor, g.grantor)) for g in grants
+    )
+
+
+class RoleChanges:
+    """The state of one statement that `user` executes.
+
+    Attributes:
+        access: the result so far.
+        notices: messages for the client.
+    """
+
+    def __init__(self, access: Access, user: str) -> None:
+        self.access = access
+        self.user = user
+        self.notices: list[str] = []
+
+    def existing(self, names: tuple[str, ...], *, public: bool = False) -> list[str]:
+        """The roles that exist. For a superuser the others give a notice instead of an error, so that dumps load."""
+        found = []
+        for name in names:
+            if public and name == PUBLIC:
+                found.append(name)
+            elif name in self.access.roles or name == PUBLIC or not self.access.is_superuser(self.user):
+                found.append(self.access.role(name).name)
+            else:
+                self.notices.append(f'NOTICE: role "{name}" does not exist, skipping')
+        return found
+
+    def _put(self, role: Role) -> None:
+        self.access = replace(self.access, roles={**self.access.roles, role.name: role})
+
+    def _require_manager(self, what: str, *, superuser: bool) -> None:
+        own = self.access.role(self.user)
+        if not own.superuser and (superuser or "createrole" not in own.attributes):
+            raise denied(f"permission denied to {what}")
+
+    def _require_new(self, name: str) -> None:
+        if name in (PUBLIC, "none") or name.startswith("pg_"):
+            raise ProgrammingError(f'role name "{name}" is reserved', sqlstate=sqlstate.RESERVED_NAME)
+        if name in self.access.roles:
+            raise ProgrammingError(f'role "{name}" already exists', sqlstate=sqlstate.DUPLICATE_OBJECT)
+
+    def _require_removable(self, name: str, verb: str) -> None:
+        self._require_manager(f"{verb} role", superuser=self.access.role(name).superuser)
+        if name in (self.user, SUPERUSER):
+            what = "the current user" if name == self.user else "the built-in superuser"
+            raise OperationalError(f"cannot {verb} {what}", sqlstate=sqlstate.OBJECT_IN_USE)
+
+    def define(self, action: DefineRole) -> None:
+        """CREATE ROLE and ALTER ROLE."""
+        access, options = self.access, action.options
+        role = Role(action.name, access.next_role_id) if action.create else access.role(action.name)
+        attributes = frozenset(one for one in ATTRIBUTES if options.get(one, one in role.attributes))
+        restricted = not (attributes | role.attributes).isdisjoint({"superuser", "replication", "bypassrls"})
+        if action.create:
+            self._require_manager("create role", superuser=restricted)
+            self._require_new(role.name)
+            self.access = replace(access, next_role_id=role.id + 1)
+        elif role.name != self.user or options.keys() != {"verifier"}:
+            self._require_manager("alter role", superuser=restricted)
+        if role.name == SUPERUSER and not attributes >= {"superuser", "login"}:
+            raise denied("the built-in superuser must keep the attributes SUPERUSER and LOGIN")
+        self._put(replace(role, attributes=attributes, **{k: v for k, v in options.items() if k not in ATTRIBUTES}))
+        for membership in action.memberships:
+            for name in (*membership.roles, *membership.members):
+                self.access.role(name)
+            self.grant_roles(membership)
+
+    def configure(self, action: ConfigureRole) -> None:
+        """ALTER ROLE ... SET and RESET."""
+        role = self.access.role(action.name)
+        if role.name != self.user:
+            self._require_manager("alter role", superuser=role.superuser)
+        settings = {name: value for name, value in role.settings.items() if action.setting not in (None, name)}
+        if action.setting is not None and action.value is not None:
+            settings[action.setting] = action.value
+        self._put(replace(role, settings=settings))
+
+    def rename(self, action: RenameRole) -> None:
+        """ALTER ROLE ... RENAME TO."""
+        access, old, new = self.access, action.name, action.new_name
+        self._require_removable(old, "rename")
+        self._require_new(new)
+
+        def named(name: str) -> str:
+            return new if name == old else name
+
+        roles = [
+            replace(role, name=named(role.name), member_of={named(of): admin for of, admin in role.member_of.items()})
+            for role in access.roles.values()
+        ]
+        self.access = Access(
+            {role.name: role for role in roles},
+            {key: Acl(named(a.owner), with_role_replaced(a.grants, old, new)) for key, a in access.objects.items()},
+            {key._replace(role=named(key.role)): with_role_replaced(g, old, new) for key, g in access.defaults.items()},
+            access.next_role_id,
+        )
+
+    def drop(self, action: DropRoles) -> None:
+        """DROP ROLE."""
+        self._require_manager("drop role", superuser=False)
+        for name in action.names:
+            if action.if_exists and name not in self.access.roles:
+                self.notices.append(f'NOTICE: role "{name}" does not exist, skipping')
+                continue
+            self._require_removable(name, "drop")
+            if dependents := self._dependents(name):
+                raise ProgrammingError(
+                    f'role "{name}" cannot be dropped because some objects depend on it',
+                    sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
+                    detail="\n".join(dependents[:100]),
+                    hint="Use REASSIGN OWNED and DROP OWNED first.",
+                )
+            roles = {
+                role.name: replace(role, member_of={of: admin for of, admin in role.member_of.items() if of != name})
+                for role in self.access.roles.values()
+                if role.name != name
+            }
+            self.access = replace(self.access, roles=roles)
+
+    def _dependents(self, name: str) -> list[str]:
+        found = [
+            f"owner of {key}" if acl.owner == name else f"privileges for {key}"
+            for key, acl in self.access.objects.items()
+            if acl.owner == name or any(name in (grant.grantee, grant.grantor) for grant in acl.grants)
+        ]
+        found += [
+            f"default privileges on new {key.kind}s of role {key.role}"
+            for key, grants in self.access.defaults.items()
+            if key.role == name or any(grant.grantee == name for grant in grants)
+        ]
+        return sorted(found)
+
+    def grant_roles(self, action: GrantRoles) -> None:
+        """GRANT and REVOKE of membership."""
+        for name, member in product(self.existing(action.roles), self.existing(action.members)):
+            access = self.access
+            reaches_superuser = any(map(access.is_superuser, access.memberships(name)))
+            if reaches_superuser or not access.is_admin(self.user, name):
+                self._require_manager(f'change the members of role "{name}"', superuser=reaches_superuser)
+            member_of = dict(access.roles[member].member_of)
+            if not action.revoke:
+                if member in access.memberships(name):
+                    raise ProgrammingError(
+                        f'role "{name}" is a member of role "{member}"', sqlstate=sqlstate.INVALID_GRANT_OPERATION
+                    )
+                member_of[name] = action.admin or member_of.get(name, False)
+            elif name not in member_of:
+                self.notices.append(f'WARNING: role "{member}" is not a member of role "{name}"')
+            elif action.admin:
+                member_of[name] = False
+            else:
+                del member_of[name]
+            self._put(replace(access.roles[member], member_of=member_of))

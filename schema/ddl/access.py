@@ -1,0 +1,333 @@
+"""Parses statements on roles, owners and privileges.
+
+In a log, these statements and all DDL of roles other than the built-in superuser begin with ``AS ROLE name``. Every
+node can thus check the privileges and record the owner. Sessions do not accept that prefix from a client.
+"""
+
+import json
+import re
+from collections.abc import Callable
+from datetime import UTC, datetime
+from typing import Any, Final
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.passwords import make_verifier, parse_verifier
+from exdbsql.schema.base.tokens import Token, TokenKind
+from exdbsql.schema.ddl.names import read_column_names, read_if_exists, read_relation_name
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model import access_actions as actions
+from exdbsql.schema.model.access import ATTRIBUTES, SCHEMA, SUPERUSER, Access, access_from_wire, access_to_wire
+from exdbsql.schema.model.ddl_statements import AccessChange
+from exdbsql.schema.types.sql_types import TIMESTAMPTZ
+from exdbsql.schema.types.token_reader import TokenReader
+
+LOOKAHEAD: Final = 10
+"""The number of tokens that `is_access_statement` needs."""
+
+_OWNED_KINDS: Final = ("table", "view", "sequence", "index", "type", "schema", "database")
+_OTHER_KINDS: Final = (
+    *("domain", "foreign", "function", "language", "large", "parameter", "procedure", "routine", "tablespace", "type"),
+)
+_PLURALS: Final = ("tables", "sequences", "functions", "procedures", "routines", "types", "schemas")
+_PRIVILEGES: Final = (
+    *("select", "insert", "update", "delete", "truncate", "references", "trigger", "maintain", "usage", "create"),
+    *("connect", "temporary", "temp", "execute", "set"),
+)
+
+
+def as_role(role: str, text: str) -> str:
+    """The logged form of a statement that `role` executes."""
+    return f"AS ROLE {quote_name(role)} {text}"
+
+
+def restore_sql(access: Access) -> str:
+    """The logged statement that replaces all roles and privileges."""
+    data = json.dumps(access_to_wire(access)).replace("'", "''")
+    return as_role(SUPERUSER, f"RESTORE PRIVILEGES '{data}'")
+
+
+def is_access_statement(reader: TokenReader) -> bool:
+    """Whether the next statement is one for AccessParser. Nothing is consumed."""
+    words = [
+        t.value if (t := reader.peek(i)) is not None and t.kind is TokenKind.WORD else "" for i in range(LOOKAHEAD)
+    ]
+    match words:
+        case [_, "user", "mapping", "for" | "if", *_]:
+            return False
+        case ["grant" | "revoke" | "reassign" | "restore", *_] | ["drop", "owned", *_] | ["alter", "default", *_]:
+            return True
+        case ["create" | "alter" | "drop", "role" | "user" | "group", *_]:
+            return True
+        case ["alter", kind, *_] if kind in _OWNED_KINDS:
+            at = 4 if words[2:4] == ["if", "exists"] else 2
+            at += 2 if words[at] == "only" else 1
+            at += 2 if (dot := reader.peek(at)) is not None and dot.is_symbol(".") else 0
+            return words[at : at + 2] == ["owner", "to"]
+    return False
+
+
+class AccessParser:
+    """Parses one statement and derives its logged form."""
+
+    def __init__(self, reader: TokenReader, current_user: str, session_user: str) -> None:
+        self._reader = reader
+        self._user = current_user
+        self._session_user = session_user
+        self._replacements: dict[Token, str] = {}
+
+    def logged_text(self, tokens: list[Token]) -> str:
+        """The parsed statement without comments, plain passwords and values that depend on the session."""
+        words = [self._replacements.get(token) or self._reader.slice(token.start, token.end) for token in tokens]
+        return as_role(self._user, " ".join(words))
+
+    def statement(self) -> AccessChange:
+        """Consume a statement for which `is_access_statement` is true."""
+        tag, action = self._action()
+        return AccessChange(tag.upper(), action, role=self._user)
+
+    def _action(self) -> tuple[str, actions.AccessAction]:
+        reader = self._reader
+        verb = reader.take().value
+        if verb in ("grant", "revoke"):
+            if self._has_objects():
+                return verb, self._grant_privileges(self._objects, revoke=verb == "revoke")
+            return f"{verb} role", self._grant_roles(revoke=verb == "revoke")
+        if verb == "restore":
+            reader.expect("privileges")
+            return verb, access_from_wire(json.loads(self._string().value))
+        if verb == "reassign":
+            reader.expect("owned", "by")
+            roles = self._roles()
+            reader.expect("to")
+            return "reassign owned", actions.ReassignOwned(roles, self._role())
+        kind = reader.take().value
+        if kind == "owned":
+            reader.expect("by")
+            return "drop owned", actions.DropOwned(self._roles(), self._cascade())
+        if kind == "default":
+            return "alter default privileges", self._defaults()
+        if kind in _OWNED_KINDS:
+            return f"alter {kind}", self._owner(kind)
+        if verb == "drop":
+            if_exists = read_if_exists(reader)
+            return "drop role", actions.DropRoles(self._list(reader.name), if_exists)
+        if verb == "create":
+            return "create role", self._define(reader.name("a role name"), {"login": kind == "user"}, create=True)
+        return "alter role", self._alter_role()
+
+    def _list(self, read: Callable[[], str]) -> tuple[str, ...]:
+        found = [read()]
+        while self._reader.accept_symbol(","):
+            found.append(read())
+        return tuple(found)
+
+    def _word(self, expected: str, *words: str) -> str:
+        token = self._reader.accept_one_of(*words)
+        if token is None:
+            raise self._reader.syntax_error(expected=expected)
+        return token.value
+
+    def _string(self) -> Token:
+        token = self._reader.peek()
+        if token is None or token.kind is not TokenKind.STRING:
+            raise self._reader.syntax_error(expected="a string constant")
+        return self._reader.take()
+
+    def _role(self) -> str:
+        self._reader.accept("group")
+        token = self._reader.accept_one_of("current_user", "current_role", "session_user")
+        if token is None:
+            return self._reader.name("a role name")
+        name = self._session_user if token.value == "session_user" else self._user
+        self._replacements[token] = quote_name(name)
+        return name
+
+    def _roles(self) -> tuple[str, ...]:
+        return self._list(self._role)
+
+    def _cascade(self) -> bool:
+        return not self._reader.accept("restrict") and self._reader.accept("cascade")
+
+    def _schema(self) -> str:
+        name = self._reader.name("a schema name")
+        if name != SCHEMA.name:
+            raise ProgrammingError(f'schema "{name}" does not exist', sqlstate=sqlstate.INVALID_SCHEMA_NAME)
+        return name
+
+    # roles
+
+    def _alter_role(self) -> actions.AccessAction:
+        reader = self._reader
+        name = self._role()
+        if reader.accept("rename", "to"):
+            return actions.RenameRole(name, reader.name("a role name"))
+        if verb := reader.accept_one_of("add", "drop"):
+            reader.expect("user")
+            return actions.GrantRoles((name,), self._roles(), revoke=verb.value == "drop")
+        if reader.next_is("in", "database"):
+            raise reader.not_supported("ALTER ROLE ... IN DATABASE", hint="Omit the clause.")
+        if reader.accept("reset"):
+            return actions.ConfigureRole(name, None if reader.accept("all") else self._setting(), None)
+        if reader.accept("set"):
+            setting = self._setting()
+            if not reader.accept_symbol("="):
+                reader.expect("to")
+            value = None if reader.accept("default") else ", ".join(self._list(lambda: reader.take().value))
+            return actions.ConfigureRole(name, setting, value)
+        return self._define(name, {}, create=False)
+
+    def _setting(self) -> str:
+        name = self._reader.name("the name of a setting").lower()
+        return f"{name}.{self._setting()}" if self._reader.accept_symbol(".") else name
+
+    def _define(self, name: str, defaults: dict[str, Any], *, create: bool) -> actions.DefineRole:
+        reader = self._reader
+        reader.accept("with")
+        options: dict[str, Any] = {}
+        memberships = []
+        while reader.peek() is not None:
+            if create and (reader.accept("in", "role") or reader.accept("in", "group")):
+                memberships.append(actions.GrantRoles(self._roles(), (name,)))
+            elif create and (word := reader.accept_one_of("role", "user", "admin")):
+                memberships.append(actions.GrantRoles((name,), self._roles(), admin=word.value == "admin"))
+            elif reader.accept("connection", "limit"):
+                if reader.integer("a number") != -1:
+                    raise reader.not_supported("a connection limit for a role")
+            else:
+                option, value = self._option()
+                if option in options:
+                    raise ProgrammingError("conflicting or redundant options", sqlstate=sqlstate.SYNTAX_ERROR)
+                options[option] = value
+        return actions.DefineRole(name, create, defaults | options, tuple(memberships))
+
+    def _option(self) -> tuple[str, Any]:
+        reader = self._reader
+        if reader.accept("password") or reader.accept("encrypted", "password"):
+            return "verifier", None if reader.accept("null") else self._verifier(self._string())
+        if reader.accept("valid", "until"):
+            return "valid_until", self._expiry(self._string())
+        word = self._word("a role option", *ATTRIBUTES, *(f"no{attribute}" for attribute in ATTRIBUTES))
+        return word.removeprefix("no"), word in ATTRIBUTES
+
+    def _verifier(self, token: Token) -> str | None:
+        if not token.value:
+            return None
+        if re.fullmatch("md5[0-9a-f]{32}", token.value):
+            raise self._reader.not_supported("an MD5 password hash", at=token, hint="Give the password itself.")
+        verifier = token.value if parse_verifier(token.value) else make_verifier(token.value)
+        self._replacements[token] = f"'{verifier}'"
+        return verifier
+
+    def _expiry(self, token: Token) -> datetime | None:
+        if token.value.lower() == "infinity":
+            return None
+        moment = datetime.min.replace(tzinfo=UTC) if token.value == "-infinity" else TIMESTAMPTZ.parse(token.value)
+        self._replacements[token] = f"'{moment.isoformat()}'"
+        return moment
+
+    def _grant_roles(self, *, revoke: bool) -> actions.GrantRoles:
+        reader = self._reader
+        admin = revoke and reader.accept("admin", "option", "for")
+        roles = self._roles()
+        reader.expect("from" if revoke else "to")
+        members = self._roles()
+        if not revoke and reader.accept("with"):
+            admin = "admin" in self._list(self._membership_option)
+        if reader.accept("granted", "by"):
+            self._role()
+        if revoke:
+            self._cascade()
+        return actions.GrantRoles(roles, members, admin, revoke)
+
+    def _membership_option(self) -> str:
+        option = self._word("ADMIN OPTION", "admin", "inherit", "set")
+        if self._word("OPTION", "option", "true", "false") != "false":
+            return option
+        if option != "admin":
+            raise self._reader.not_supported(f"WITH {option.upper()} FALSE")
+        return ""
+
+    # privileges and owners
+
+    def _has_objects(self) -> bool:
+        at = 0
+        while (token := self._reader.peek(at)) is not None and not token.is_word("on"):
+            at += 1
+        return token is not None
+
+    def _grant_privileges(
+        self, read_objects: Callable[[], tuple[str, tuple[str, ...] | None]], *, revoke: bool
+    ) -> actions.GrantPrivileges:
+        reader = self._reader
+        option = revoke and reader.accept("grant", "option", "for")
+        words = self._list(self._privilege)
+        # MAINTAIN, in dumps of PostgreSQL 17, covers only statements that have no effect.
+        privileges = None if words == ("ALL",) else tuple(word for word in words if word not in ("", "MAINTAIN"))
+        reader.expect("on")
+        kind, names = read_objects()
+        reader.expect("from" if revoke else "to")
+        grantees = self._roles()
+        option = option or (not revoke and reader.accept("with", "grant", "option"))
+        if reader.accept("granted", "by") and self._role() != self._user:
+            raise reader.not_supported("a grantor other than the current user")
+        cascade = revoke and self._cascade()
+        return actions.GrantPrivileges(kind, names, privileges, grantees, option, revoke, cascade, "" in words)
+
+    def _privilege(self) -> str:
+        """A privilege in upper case, or "" for one on columns."""
+        word = self._word("a privilege", "all", *_PRIVILEGES)
+        if word == "all":
+            self._reader.accept("privileges")
+        if self._reader.next_is_symbol("("):
+            read_column_names(self._reader)
+            return ""
+        return "TEMPORARY" if word == "temp" else word.upper()
+
+    def _objects(self) -> tuple[str, tuple[str, ...] | None]:
+        reader = self._reader
+        if reader.accept("all"):
+            found = self._all_objects()
+            reader.expect("in", "schema")
+            self._list(self._schema)
+            return found
+        second = reader.peek(1)
+        is_name = second is None or second.is_word("to", "from") or second.is_symbol(",", ".")
+        word = None if is_name else reader.accept_one_of("table", "sequence", "schema", "database", *_OTHER_KINDS)
+        kind = "table" if word is None else word.value
+        if kind not in _OTHER_KINDS:
+            return kind, self._list(lambda: self._name(kind))
+        while not (reader.next_is("to") or reader.next_is("from")):
+            reader.take()
+        return kind, ()
+
+    def _name(self, kind: str) -> str:
+        return self._schema() if kind == "schema" else read_relation_name(self._reader)
+
+    def _all_objects(self) -> tuple[str, None]:
+        return self._word("TABLES or SEQUENCES", *_PLURALS).removesuffix("s"), None
+
+    def _defaults(self) -> actions.AlterDefaults:
+        reader = self._reader
+        reader.expect("privileges")
+        roles: tuple[str, ...] = (self._user,)
+        schema = ""
+        while (word := self._word("GRANT or REVOKE", "for", "in", "grant", "revoke")) in ("for", "in"):
+            if word == "for":
+                self._word("ROLE", "role", "user")
+                roles = self._roles()
+            else:
+                reader.expect("schema")
+                schema = self._schema()
+        return actions.AlterDefaults(roles, schema, self._grant_privileges(self._all_objects, revoke=word == "revoke"))
+
+    def _owner(self, kind: str) -> actions.SetOwner:
+        reader = self._reader
+        if_exists = read_if_exists(reader)
+        reader.accept("only")
+        name = self._name(kind)
+        reader.expect("owner", "to")
+        owner = self._role()
+        if reader.next_is_symbol(","):
+            raise reader.not_supported("OWNER TO together with other actions", hint="Use a separate statement.")
+        return actions.SetOwner(kind, name, owner, if_exists)

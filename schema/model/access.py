@@ -1,0 +1,245 @@
+"""Roles, owners and privileges, as one immutable part of the dictionary.
+
+This part is replicated and stored with the definitions. It is absent from their canonical DDL and digest, so it never
+makes a schema file differ from a database.
+"""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from typing import Any, Final, NamedTuple
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import ProgrammingError
+
+SUPERUSER: Final = "exdb"
+PUBLIC: Final = "public"
+"""The grantee that stands for every role. No role can have this name."""
+
+_TABLE: Final = ("INSERT", "SELECT", "UPDATE", "DELETE", "TRUNCATE", "REFERENCES", "TRIGGER")
+PRIVILEGES: Final[Mapping[str, tuple[str, ...]]] = {
+    "table": _TABLE,
+    "view": _TABLE,
+    "sequence": ("SELECT", "UPDATE", "USAGE"),
+    "type": ("USAGE",),
+    "schema": ("USAGE", "CREATE"),
+    "database": ("CREATE", "TEMPORARY", "CONNECT"),
+}
+_PUBLIC_PRIVILEGES: Final = {"type": ("USAGE",), "schema": ("USAGE",), "database": ("TEMPORARY", "CONNECT")}
+ATTRIBUTES: Final = ("superuser", "inherit", "createrole", "createdb", "login", "replication", "bypassrls")
+
+
+class ObjectKey(NamedTuple):
+    """An object that has an owner. `kind` is a key of PRIVILEGES."""
+
+    kind: str
+    name: str
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.name}".rstrip()
+
+
+SCHEMA: Final = ObjectKey("schema", "public")
+DATABASE: Final = ObjectKey("database", "")
+"""The database that holds the dictionary, whatever its name."""
+
+
+class Grant(NamedTuple):
+    """One entry of an access control list."""
+
+    grantee: str
+    privilege: str
+    grantor: str
+    grantable: bool = False
+
+
+class Acl(NamedTuple):
+    """The owner and the access control list of an object."""
+
+    owner: str
+    grants: frozenset[Grant]
+
+
+class Requirement(NamedTuple):
+    """A privilege that a statement needs. `role` is the owner of the view that needs it, or None for the user."""
+
+    key: ObjectKey
+    privilege: str
+    role: str | None = None
+
+
+class DefaultsKey(NamedTuple):
+    """The scope of default privileges: the creating role, the kind of object, and a schema or "" for all."""
+
+    role: str
+    kind: str
+    schema: str
+
+
+@dataclass(frozen=True, slots=True)
+class Role:
+    """A role.
+
+    Attributes:
+        id: never reused.
+        attributes: a subset of ATTRIBUTES.
+        valid_until: the expiry of the password.
+        member_of: the roles granted to this one, each with its admin option.
+        settings: the values that a session starts with.
+    """
+
+    name: str
+    id: int
+    attributes: frozenset[str] = frozenset({"inherit"})
+    verifier: str | None = field(default=None, repr=False)
+    valid_until: datetime | None = None
+    member_of: Mapping[str, bool] = field(default_factory=dict)
+    settings: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def superuser(self) -> bool:
+        """Whether the role passes every privilege check."""
+        return "superuser" in self.attributes
+
+    @property
+    def login(self) -> bool:
+        """Whether a client can connect as this role."""
+        return "login" in self.attributes
+
+
+def initial_acl(kind: str, owner: str) -> Acl:
+    """The list of a new object if no default privileges apply."""
+    grants = [Grant(owner, privilege, owner) for privilege in PRIVILEGES[kind]]
+    grants += [Grant(PUBLIC, privilege, owner) for privilege in _PUBLIC_PRIVILEGES.get(kind, ())]
+    return Acl(owner, frozenset(grants))
+
+
+_INITIAL: Final = {kind: initial_acl(kind, SUPERUSER) for kind in PRIVILEGES}
+
+
+def denied(message: str) -> ProgrammingError:
+    """The error 42501."""
+    return ProgrammingError(message, sqlstate=sqlstate.INSUFFICIENT_PRIVILEGE)
+
+
+@dataclass(frozen=True, slots=True)
+class Access:
+    """The roles and privileges of a database.
+
+    Attributes:
+        objects: the lists by object. An absent object belongs to SUPERUSER and has the initial list.
+        defaults: the results of ALTER DEFAULT PRIVILEGES.
+    """
+
+    roles: Mapping[str, Role] = field(default_factory=lambda: {SUPERUSER: Role(SUPERUSER, 10, frozenset(ATTRIBUTES))})
+    objects: Mapping[ObjectKey, Acl] = field(default_factory=dict)
+    defaults: Mapping[DefaultsKey, frozenset[Grant]] = field(default_factory=dict)
+    next_role_id: int = 16384
+
+    def role(self, name: str) -> Role:
+        """The role called `name`. Raises ProgrammingError 42704 if it does not exist."""
+        if name not in self.roles:
+            raise ProgrammingError(f'role "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT)
+        return self.roles[name]
+
+    def verifier_for_login(self, name: str) -> str | None:
+        """The verifier of a role that can log in with a password now; otherwise None."""
+        role = self.roles.get(name)
+        if role is None or not role.login or (role.valid_until is not None and role.valid_until < datetime.now(UTC)):
+            return None
+        return role.verifier
+
+    def is_superuser(self, name: str) -> bool:
+        """Whether the role exists and is a superuser. Membership does not confer this attribute."""
+        return name in self.roles and self.roles[name].superuser
+
+    def memberships(self, name: str, *, inherited: bool = False) -> list[str]:
+        """The role and those that it belongs to, nearest first. With `inherited`, NOINHERIT ends a chain."""
+        found = [name] if name in self.roles else []
+        for member in found:
+            role = self.roles[member]
+            if not inherited or "inherit" in role.attributes:
+                found += sorted(role.member_of.keys() - found)
+        return found
+
+    def is_member(self, name: str, of: str, *, inherited: bool = False) -> bool:
+        """Whether a role can become another or, with `inherited`, has its privileges already."""
+        return self.is_superuser(name) or of in self.memberships(name, inherited=inherited)
+
+    def is_admin(self, name: str, of: str) -> bool:
+        """Whether a role has the admin option on another."""
+        return self.is_superuser(name) or any(self.roles[one].member_of.get(of) for one in self.memberships(name))
+
+    def acl(self, key: ObjectKey) -> Acl:
+        """The owner and list of an object."""
+        return self.objects.get(key) or _INITIAL[key.kind]
+
+    def default_grants(self, key: DefaultsKey) -> frozenset[Grant]:
+        """The default privileges of one scope. Those of a schema add to the global ones."""
+        return self.defaults.get(key, frozenset() if key.schema else initial_acl(key.kind, key.role).grants)
+
+    def owns(self, name: str, key: ObjectKey) -> bool:
+        """Whether a role has the rights of the object's owner."""
+        return self.is_member(name, self.acl(key).owner, inherited=True)
+
+    def allows(self, name: str, key: ObjectKey, *privileges: str, grantable: bool = False) -> bool:
+        """Whether a role has at least one of the privileges."""
+        if self.is_superuser(name) or (grantable and self.owns(name, key)):
+            return True
+        grantees = [PUBLIC, *self.memberships(name, inherited=True)]
+        grants = self.acl(key).grants
+        return any(g.privilege in privileges and g.grantee in grantees and g.grantable >= grantable for g in grants)
+
+    def require(self, name: str, key: ObjectKey, *privileges: str) -> None:
+        """Raise 42501 unless a role has at least one of the privileges."""
+        if not self.allows(name, key, *privileges):
+            raise denied(f"permission denied for {key}")
+
+    def require_use(self, name: str, key: ObjectKey, *privileges: str) -> None:
+        """Like `require`, for a relation that the role names. That also needs USAGE on its schema."""
+        self.require(name, SCHEMA, "USAGE")
+        self.require(name, key, *privileges)
+
+    def require_owner(self, name: str, key: ObjectKey) -> None:
+        """Raise 42501 unless a role has the rights of the object's owner."""
+        if not self.owns(name, key):
+            raise denied(f"must be owner of {key}")
+
+
+INITIAL_ACCESS: Final = Access()
+
+
+def access_to_wire(access: Access) -> list[Any]:
+    """Convert to plain lists. The result contains the verifiers and must not reach a client."""
+    roles = [
+        [
+            *(role.name, role.id, sorted(role.attributes), role.verifier),
+            None if role.valid_until is None else role.valid_until.isoformat(),
+            *(_lists(role.member_of.items()), _lists(role.settings.items())),
+        ]
+        for _, role in sorted(access.roles.items())
+    ]
+    objects = sorted([*key, acl.owner, _lists(acl.grants)] for key, acl in access.objects.items())
+    defaults = sorted([*key, _lists(grants)] for key, grants in access.defaults.items())
+    return [roles, objects, defaults, access.next_role_id]
+
+
+def _lists(entries: Iterable[tuple[Any, ...]]) -> list[list[Any]]:
+    return sorted(map(list, entries))
+
+
+def access_from_wire(packed: Any) -> Access:
+    """The inverse of `access_to_wire`. Malformed data raises TypeError or ValueError."""
+    roles, objects, defaults, next_role_id = packed
+    return Access(
+        {role.name: role for role in map(_role_from_wire, roles)},
+        {ObjectKey(*key): Acl(owner, frozenset(map(Grant._make, grants))) for *key, owner, grants in objects},
+        {DefaultsKey(*key): frozenset(map(Grant._make, grants)) for *key, grants in defaults},
+        int(next_role_id),
+    )
+
+
+def _role_from_wire(packed: Any) -> Role:
+    name, role_id, attributes, verifier, until, member_of, settings = packed
+    valid_until = None if until is None else datetime.fromisoformat(until)
+    return Role(name, role_id, frozenset(attributes), verifier, valid_until, dict(member_of), dict(settings))

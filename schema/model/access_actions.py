@@ -1,0 +1,123 @@
+"""The parsed statements on roles, owners and privileges."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, TypeAlias
+
+from exdbsql.schema.model.access import Access
+
+
+@dataclass(frozen=True, slots=True)
+class GrantRoles:
+    """GRANT or REVOKE of membership. With `admin`, REVOKE removes only the admin option."""
+
+    roles: tuple[str, ...]
+    members: tuple[str, ...]
+    admin: bool = False
+    revoke: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class DefineRole:
+    """CREATE ROLE or ALTER ROLE. `options` holds attributes, "verifier" and "valid_until"."""
+
+    name: str
+    create: bool
+    options: Mapping[str, Any]
+    memberships: tuple[GrantRoles, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class RenameRole:
+    """ALTER ROLE ... RENAME TO."""
+
+    name: str
+    new_name: str
+
+
+@dataclass(frozen=True, slots=True)
+class ConfigureRole:
+    """ALTER ROLE ... SET or RESET. None stands for all settings, or for the default value."""
+
+    name: str
+    setting: str | None
+    value: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class DropRoles:
+    """DROP ROLE."""
+
+    names: tuple[str, ...]
+    if_exists: bool
+
+
+@dataclass(frozen=True, slots=True)
+class GrantPrivileges:
+    """GRANT or REVOKE on objects.
+
+    Attributes:
+        names: the objects, or None for all of this kind in the schema.
+        privileges: None for ALL. Privileges on columns are omitted and set `has_columns`.
+        option: WITH GRANT OPTION, or GRANT OPTION FOR.
+    """
+
+    kind: str
+    names: tuple[str, ...] | None
+    privileges: tuple[str, ...] | None
+    grantees: tuple[str, ...]
+    option: bool = False
+    revoke: bool = False
+    cascade: bool = False
+    has_columns: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class AlterDefaults:
+    """ALTER DEFAULT PRIVILEGES. The schema "" stands for all schemas."""
+
+    roles: tuple[str, ...]
+    schema: str
+    change: GrantPrivileges
+
+
+@dataclass(frozen=True, slots=True)
+class SetOwner:
+    """ALTER ... OWNER TO."""
+
+    kind: str
+    name: str
+    owner: str
+    if_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ReassignOwned:
+    """REASSIGN OWNED."""
+
+    roles: tuple[str, ...]
+    owner: str
+
+
+@dataclass(frozen=True, slots=True)
+class DropOwned:
+    """DROP OWNED."""
+
+    roles: tuple[str, ...]
+    cascade: bool
+
+
+AccessAction: TypeAlias = (
+    GrantRoles
+    | DefineRole
+    | RenameRole
+    | ConfigureRole
+    | DropRoles
+    | GrantPrivileges
+    | AlterDefaults
+    | SetOwner
+    | ReassignOwned
+    | DropOwned
+    | Access
+)
+"""An Access value replaces all roles and privileges. A new cluster receives those of its start-up schema that way."""
