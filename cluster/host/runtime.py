@@ -23,6 +23,7 @@ from exdbsql.cluster.host.admission import Admission
 from exdbsql.cluster.host.apply_wait import ApplyWait
 from exdbsql.cluster.host.departure import Departure
 from exdbsql.cluster.host.leader_transfer import ContentionTransfer, ReachabilityTransfer
+from exdbsql.cluster.host.lock_host import NodeLockHost
 from exdbsql.cluster.host.proposal_timeout import ProposalTimeout
 from exdbsql.cluster.host.proposals import CLOSE, Proposals
 from exdbsql.cluster.host.ready_loop import TICK_S, ReadyLoop
@@ -47,6 +48,7 @@ from exdbsql.cluster.transport.frames import (
     CONSENSUS,
     EXCHANGE,
     GIL_CONTENTION,
+    LOCKS,
     MAX_BULK,
     MEMBERS,
     REACH,
@@ -170,6 +172,7 @@ class Runtime:
         self.levels = MemberLevels(self.node_id, levels_file)
         self.admission = Admission(self.replica, machine, schema_text, self.levels, self.finish, on_change)
         self.departure = Departure(self)
+        self.locks = NodeLockHost(self.ready_loop, self.levels)
         self.proposal_timeout = ProposalTimeout(self.ready_loop)
         self.contention_transfer = ContentionTransfer(self)
         self.reachability_transfer = ReachabilityTransfer(self)
@@ -286,6 +289,7 @@ class Runtime:
             )
             self.coordinator.close(leaves=self.departure.detached)
             self.apply_wait.close()
+            self.locks.close()
             await self._transport.close()
             self._close_disk()
             self._refresh()
@@ -391,6 +395,7 @@ class Runtime:
             self.ready_loop.is_far = self._transport is not None and self._transport.round_trip_s() > FAR_S
             self.coordinator.settle_orphans()
             self.apply_wait.ask_again()
+            self.locks.service.tick()
             self.departure.stop_without_quorum()
             self.proposal_timeout.look(self.status.leader, loop.time(), self._why_no_leader)
             self.reachability_transfer.look(loop.time())
@@ -408,6 +413,7 @@ class Runtime:
             self._take_event(event)
 
     def _refresh(self) -> None:
+        self.locks.follow()
         status = self.replica.status()
         if status.ready:
             self.admission.reasons.clear()
@@ -507,6 +513,7 @@ class Runtime:
         log.debug("node %d: node %d is connected", self.node_id, node_id)
         self.replica.peer_connected(node_id, incarnation)
         self.departure.tell(node_id)
+        self.locks.service.peer_lost(node_id)  # it gets a new channel
         self.ready_loop.schedule_run()
 
     def peer_down(self, node_id: int) -> None:
@@ -517,6 +524,7 @@ class Runtime:
         self.replica.peer_disconnected(node_id)
         self.coordinator.peer_lost(node_id)
         self.apply_wait.peer_lost(node_id)
+        self.locks.service.peer_lost(node_id)
         self.ready_loop.schedule_run()
 
     def bulk_down(self, node_id: int) -> None:
@@ -531,6 +539,8 @@ class Runtime:
         if kind == CONSENSUS and len(frame) == 2:
             self.replica.step(node_id, from_wire(frame[1]))
             self.ready_loop.schedule_run()
+        elif kind == LOCKS:
+            self.locks.service.receive(node_id, frame[1:])
         elif kind == STOP:
             self.departure.hear(node_id)
         elif kind == GIL_CONTENTION:
