@@ -42,6 +42,7 @@ from exdbsql.cluster.core.entries import Entry
 from exdbsql.cluster.core.message_codec import configuration_from_wire, configuration_to_wire, entries_to_wire
 from exdbsql.cluster.core.ready import Checkpoint, Save, Saved, SnapshotData
 from exdbsql.cluster.replica.disk import replay
+from exdbsql.cluster.threads.fibers import offload
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.checkpoints import Checkpoints, Content
 from exdbsql.engine.durability.image import ALL, OWN, image, load
@@ -153,6 +154,7 @@ class NodeStorage:
             if begins and seed is not None:
                 seed.load_rows(self.engine, OWN)
             self._redo = Redo(self.engine, self._log)
+            self._redo_synced = 0
             if is_new:
                 self._log.begin_first_segment()
             if begins:
@@ -369,6 +371,11 @@ class NodeStorage:
 
     def settle(self, *, wait: bool = True) -> None:
         """After a commit; as :meth:`exdbsql.engine.durability.storage.Storage.settle`."""
+        needs_sync = wait and self._redo.written != self._redo_synced
+        if needs_sync or self._is_replaced or self.is_alone or self._checkpoints.is_under_way:
+            offload(lambda: self._settle(wait))
+
+    def _settle(self, wait: bool) -> None:
         if self._is_replaced and self.engine.redo is None:
             self._wait_whole()
         if wait:
@@ -380,7 +387,9 @@ class NodeStorage:
 
     def sync(self) -> None:
         """Return when the disk has what the engine has written; errors as of `settle`."""
-        self._log.sync(self._redo.written)
+        written = self._redo.written
+        self._log.sync(written)
+        self._redo_synced = written
 
     def _wait_whole(self) -> None:
         """What this node holds is on no disk yet: return when it is."""
