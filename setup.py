@@ -23,7 +23,7 @@ COMPILED = {
     "exdbsql/cluster/transport": "channels link peer tcp wire",
     "exdbsql/engine": "database",
     "exdbsql/engine/mvcc": "reservations snapshots table versions",
-    "exdbsql/engine/txn": "certification commits foreign_keys single_row state write_set",
+    "exdbsql/engine/txn": "certification commits foreign_keys state write_set",
     "exdbsql/replication": "commit_ids detachment replicator state_machine",
     "exdbsql/schema/base": "gc_untracking packers",
     "exdbsql/schema/types": "codec",

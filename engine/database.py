@@ -11,11 +11,10 @@ from exdbsql.engine.ddl.ddl_commits import apply_with_ddl, commit_with_ddl, prep
 from exdbsql.engine.ddl.definitions import adopt, finish_definitions, install_schema_change, prepare_schema_change
 from exdbsql.engine.ddl.node_local_rows import node_local_writes
 from exdbsql.engine.ddl.transactional import drop_temporary, execute_in_transaction
-from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.replication import replicated_state
 from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.engine.txn import commits, constraints
-from exdbsql.engine.txn.certification import WINDOW, certify, resolve
+from exdbsql.engine.txn.certification import certify, resolve
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.serializable import (
     SerializableTransaction,
@@ -24,11 +23,9 @@ from exdbsql.engine.txn.serializable import (
     local_part,
 )
 from exdbsql.engine.txn.serialized_read_set import serialize_reads
-from exdbsql.engine.txn.single_change import SingleChange
-from exdbsql.engine.txn.single_row import apply_from_log, commit_transaction
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
-from exdbsql.engine.txn.write_set import TableWrites, WriteSet, write_set_of
+from exdbsql.engine.txn.write_set import WriteSet, write_set_of
 from exdbsql.schema.errors import Error, InternalError, ProgrammingError
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
@@ -87,27 +84,20 @@ class Database(EngineState):
         changes = commits.changes_of(transaction)
         if not changes:
             return
-        if (
-            len(changes) == 1
-            and not self.links.concern(changes[0][0])
-            and type(transaction) is Transaction
-            and commit_transaction(self, transaction, *changes[0])
-        ):
-            self._prune_if_wanted()
-            return
         with self.commit_lock:
             if self.in_cluster and any(store.kind is TableKind.REPLICATED for store, _ in changes):
                 raise InternalError("a commit to replicated tables in a cluster must use the replicated log")
             if self.recent.entries is not None and isinstance(transaction, SerializableTransaction):
                 check_reads(self, transaction)
                 check_pending(self.pending_reads.values(), changes, None, transaction)
-            commits.check_commit(changes, transaction.snapshot, transaction, self.links, transaction.isolation)
+            commits.check_commit(changes, transaction, transaction, self.links, self.code, self.head[0])
             if self.memory_limit is not None:
                 self.check_growth(changes, transaction.bytes_bound)
             self.publish(changes, self.head[1])
             self.snapshots.holders.pop(transaction, None)
             self.prune_locked()
-        self._prune_if_wanted()
+        if self.prune_wanted:
+            self.prune()
 
     def prepare_commit(
         self, transaction: Transaction, announce: Callable[[PreparedCommit], None] | None = None
@@ -125,8 +115,6 @@ class Database(EngineState):
             ConflictError, IntegrityError: as ``Transaction.commit``; nothing is pending then.
             OperationalError: 53200, the memory limit.
         """
-        if type(transaction) is SingleChange:
-            return self._prepare_one_row(transaction, announce)
         if transaction.catalog is not None:
             try:
                 return prepare_with_ddl(self, transaction, transaction.catalog, announce)
@@ -148,41 +136,14 @@ class Database(EngineState):
                 if isinstance(transaction, SerializableTransaction):
                     check_reads(self, transaction)
                     check_pending(self.pending_reads.values(), changes, prepared.local_reads, prepared)
-                commits.check_commit(changes, transaction.snapshot, prepared, self.links, transaction.isolation)
+                commits.check_commit(changes, transaction, prepared, self.links, self.code, self.head[0])
                 self.check_growth(changes, transaction.bytes_bound)
-                prepared.reserved_in = commits.reserve(local, prepared, self.links)
+                if local:
+                    prepared.reserved_in = commits.reserve(local, prepared, self.links)
                 if prepared.local_reads:
                     self.pending_reads[prepared] = prepared.local_reads
         finally:
             transaction.end()
-        return prepared
-
-    def _prepare_one_row(
-        self, transaction: SingleChange, announce: Callable[[PreparedCommit], None] | None
-    ) -> PreparedCommit:
-        """The same for a change of one row of a replicated table: it reserves nothing."""
-        change: tuple[Any, ...] = transaction.single
-        store: TableStore
-        _, _, store, key, _, after = change
-        writes, snapshot = {key: after}, transaction.snapshot
-        prepared = PreparedCommit(
-            WriteSet(transaction.position, (TableWrites(store.definition.id, store.shape, writes),))
-        )
-        if announce is not None:
-            announce(prepared)
-        try:
-            # Where nothing was committed since the statement looked, nothing is to be found; what comes later, certification finds.
-            has_moved = self.head[0] != snapshot or snapshot < self.state_replaced_at or store.dropped
-            if has_moved or store.deferrable_keys or self.links:
-                with self.commit_lock:
-                    if snapshot < self.state_replaced_at:
-                        raise constraints.replaced_state_conflict()
-                    commits.check_commit([(store, writes)], snapshot, prepared, self.links)
-        finally:
-            transaction.is_open = False
-            self.snapshots.holders.pop(transaction, None)
-            if self.unpruned:
-                self.prune()
         return prepared
 
     def abort_prepared(self, prepared: PreparedCommit) -> None:
@@ -219,39 +180,20 @@ class Database(EngineState):
         with self.commit_lock:
             self._require_later(position)
             self.certification.advance(position)
-            if self._apply_one_row(position, origin_node, write_set, prepared):
-                outcome = None
-            else:
-                outcome = self._apply_in_general(position, origin_node, write_set, prepared)
+            outcome = self._certify_and_publish(position, origin_node, write_set, prepared)
         if self.prune_wanted:
             self.prune()
         return outcome
 
-    def _apply_one_row(
-        self, position: int, origin_node: int, write_set: WriteSet, prepared: PreparedCommit | None
-    ) -> bool:
-        """Try the single-row fast path and return whether it applied."""
-        snapshot_position, tables = write_set.snapshot_position, write_set.tables
-        if len(tables) != 1 or write_set.read_set or not position - WINDOW <= snapshot_position < position:
-            return False
-        if prepared is None:
-            return apply_from_log(self, position, origin_node, snapshot_position, tables[0])
-        if prepared.local_changes or prepared.reserved_in or prepared.local_reads:
-            return False
-        if not apply_from_log(self, position, origin_node, snapshot_position, tables[0]):
-            return False
-        prepared.is_open = False
-        return True
-
-    def _apply_in_general(
+    def _certify_and_publish(
         self, position: int, origin_node: int, write_set: WriteSet, prepared: PreparedCommit | None
     ) -> Error | None:
-        outcome = certify(self, position, write_set)
+        outcome = certify(self, position, write_set, self.code)
         changes: Changes = []
         if outcome is None:
             changes = resolve(self, write_set)
             self.certification.remember(position, origin_node, changes)
-            if prepared is not None and prepared.is_open:
+            if prepared is not None and prepared.is_open and prepared.local_changes:
                 changes = changes + [change for change in prepared.local_changes if not change[0].dropped]
         if prepared is not None:
             self.close_prepared(prepared)

@@ -23,6 +23,7 @@ from exdbsql.engine.txn.foreign_key_checks import validate_rows
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, foreign_key_graph
 from exdbsql.engine.txn.rebuilds import RowChange, build_index, rebuilt, same_key, unique_definitions
 from exdbsql.engine.txn.sequences import SequenceValues, restarted_by
+from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.base.recursion import too_complex
 from exdbsql.schema.errors import DdlNotSupportedError
@@ -52,6 +53,7 @@ class SchemaOwner(Protocol):
     memory_used: int
     unpruned: dict[TableStore, None]
     links: ForeignKeyGraph
+    code: SchemaCode
     sequences: SequenceValues
     rebuilt_at: int
     origin: int
@@ -310,6 +312,7 @@ def _replace(database: SchemaOwner, schema_change: SchemaChange, *, advances: bo
     database.tables_by_id = {store.definition.id: store for store in tables.values()}
     database.tables = tables
     database.links = links
+    database.code = SchemaCode(tables, links)
     if advances:
         database.head = (version, database.head[1])
     database.sequences.follow(database.dictionary, made)

@@ -72,18 +72,16 @@ class Redo:
         self._log.append(record)
         self.written = self._log.end
 
-    def row(self, store: "TableStore", key: Key, row: Row | None, position: int) -> bool:
-        """Log one row change and return True. An interrupted call writes nothing."""
-        if self.keeps(store):
-            self._write(["row", position, store.definition.id, key, row])
-        return True
-
     def rows(
         self, changes: LoggedChanges, position: int, dots: Sequence[StoreDots], merges: Sequence[Merge] = ()
     ) -> bool:
-        """Log the changes of one version and return True, like `row`."""
+        """Log the changes of one version and return True. An interrupted call writes nothing."""
         kept = [change for change in changes if self.keeps(change[0])]
-        if kept or merges:
+        if len(kept) == 1 and len(kept[0][1]) == 1 and not (dots or merges):
+            store, writes = kept[0]
+            ((key, row),) = writes.items()
+            self._write(["row", position, store.definition.id, key, row])
+        elif kept or merges:
             more = [
                 [store.definition.id, _pairs(vector), _pairs(floor), list(gone)]
                 for store, vector, floor, gone in merges
@@ -94,7 +92,7 @@ class Redo:
     def definitions(
         self, texts: Sequence[str], sequences: Mapping[int, int], changes: LoggedChanges, dots: Sequence[StoreDots]
     ) -> bool:
-        """Log DDL and its rows, unless the replicated log stores them. Return True, like `row`."""
+        """Log DDL and its rows, unless the replicated log stores them. Return True, like `rows`."""
         if not self._database.in_cluster:
             kept = [(store, writes) for store, writes in changes if not store.definition.is_temporary]
             position = self._database.head[1]

@@ -18,14 +18,12 @@ from functools import partial
 from time import perf_counter
 from typing import Any, Final, NamedTuple, TypeVar
 
-from exdbsql.engine.database import Database
 from exdbsql.engine.mvcc.catalog import Catalog, definitions_in_force
 from exdbsql.engine.mvcc.definition_compiler import register_compiler
 from exdbsql.engine.query.bind_statement import bind_statement
 from exdbsql.engine.query.codegen.bulk import BulkChange, compile_bulk
 from exdbsql.engine.query.codegen.function import compile_statement
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath, compile_read
-from exdbsql.engine.query.codegen.write_fast_path import FirstWrite, WriteFastPath, compile_first_write, compile_write
 from exdbsql.engine.query.definitions.compiler import COMPILER
 from exdbsql.engine.query.explain import plan_lines
 from exdbsql.engine.query.functions.reals import with_shortest_reals
@@ -91,8 +89,6 @@ class PreparedStatement:
         generic_converters: the same, but raise NeedsTypedPlan; see `parameter_types`.
         prepare_typed: plans a text with given parameter types, for the same definitions.
         read: the fast path of a small query.
-        write: the fast path of a single-row change in autocommit mode.
-        first_write: the fast path of a single-row change that begins a transaction.
         bulk: the fast path of an INSERT, or an UPDATE by key, for many rows of parameters.
         is_short: whether it finishes quickly and never blocks.
         is_index_read: whether it reads one index range and never blocks.
@@ -116,8 +112,6 @@ class PreparedStatement:
     literal_types: tuple[SqlType | None, ...] = field(repr=False)
     call: Callable[[Any, tuple[Any, ...]], Any] = field(repr=False)
     read: Lazy[ReadFastPath] = field(repr=False, default_factory=Lazy)
-    write: Lazy[WriteFastPath] = field(repr=False, default_factory=Lazy)
-    first_write: Lazy[FirstWrite] = field(repr=False, default_factory=Lazy)
     bulk: Lazy[BulkChange] = field(repr=False, default_factory=Lazy)
     is_index_read: Lazy[bool] = field(repr=False, default_factory=Lazy)
     is_short: Lazy[bool] = field(repr=False, default_factory=Lazy)
@@ -127,13 +121,7 @@ class PreparedStatement:
 
         `params` comes from ``Bound.bind``. An error rolls back only this statement.
         """
-        if not self.writes:
-            return self.call(txn, params)  # type: ignore[no-any-return]  # generated code
-        try:
-            return self.call(txn, params)  # type: ignore[no-any-return]  # generated code
-        except BaseException:
-            txn.abort_statement()
-            raise
+        return self.call(txn, params)  # type: ignore[no-any-return]  # generated code
 
 
 class Bound(NamedTuple):
@@ -317,8 +305,6 @@ class _Plans:
             prepare_typed=self.prepare,
             literal_types=tuple(slot.type for slot in context.slots[:count]),
             call=self._watched(function.call, bound, context, sql, lifted, types),
-            write=self._write_fast_path(compile_write, bound, context, count),
-            first_write=self._write_fast_path(compile_first_write, bound, context, count),
             read=self._fast_path(_read_fast_path, bound, parsed.placeholders, context.slots, count, self.database),
             bulk=self._fast_path(
                 compile_bulk,
@@ -376,14 +362,6 @@ class _Plans:
             return compile_statement(self._bound(sql, lifted, types)[2], self.database).call
 
         return ReplanningFunction(call, context.tables, self.catalog, partial(deeply, compile_again))
-
-    def _write_fast_path(
-        self, compiled: Callable[..., T | None], bound: BoundStatement, context: StatementContext, literals: int
-    ) -> Lazy[T]:
-        if not isinstance(self.catalog, Database) or bound.tables:
-            return Lazy()
-        what = (bound.change, context.placeholders, context.slots, literals)
-        return self._fast_path(compiled, *what, self.catalog, context.dictionary)
 
     def _fast_path(self, compiled: Callable[..., T | None], *what: Any) -> Lazy[T]:
         """What `compiled` gives when it is first asked for; None if DDL came before that, or meanwhile."""

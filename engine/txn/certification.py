@@ -20,7 +20,7 @@ first-committer-wins replaces read sets.
 
 from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import islice, repeat
+from itertools import islice
 from operator import itemgetter
 from typing import Any, Final, Protocol
 
@@ -31,9 +31,10 @@ from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_key_checks import reference_violation
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
 from exdbsql.engine.txn.serialized_read_set import certify_reads
+from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.schema.errors import ConflictError, Error, ProtocolError
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.sqlstate import SNAPSHOT_TOO_OLD
 
 WINDOW: Final = 100_000
@@ -85,7 +86,9 @@ class CertificationHistory:
         """Record the keys that an applied entry changed."""
         mark = (position, origin)
         for store, writes in changes:
-            store.touched.update(zip(writes, repeat(mark)))
+            touched = store.touched
+            for key in writes:
+                touched[key] = mark
             self.note(position, origin, store, tuple(writes))
             if len(writes) >= BULK:
                 self._forget_repeated(len(writes))
@@ -158,7 +161,9 @@ class CertificationHistory:
             self._held, self._place = self._kept, -1
 
 
-def certify(database: CertifiedTables, position: int, write_set: WriteSet) -> Error | None:
+def certify(
+    database: CertifiedTables, position: int, write_set: WriteSet, code: SchemaCode | None = None
+) -> Error | None:
     """Certify `write_set` after all earlier entries. Return None to commit, or the error that aborts it."""
     if write_set.snapshot_position >= position:
         return ProtocolError(f"a transaction at log position {position} read position {write_set.snapshot_position}")
@@ -171,11 +176,13 @@ def certify(database: CertifiedTables, position: int, write_set: WriteSet) -> Er
         )
         if conflict is not None:
             return conflict
+    if code is not None and _is_proven(database, write_set, code):
+        return None
     for table in write_set.tables:
         store = database.tables_by_id.get(table.table_id)
         if store is None:
             return constraints.missing_table_conflict(f"number {table.table_id}")
-        if store.shape != table.shape or store.kind is not TableKind.REPLICATED:
+        if store.shape != table.shape or store.kind is not REPLICATED:
             return constraints.missing_table_conflict(store.name)
         if database.certification.may_have_changed(store, write_set.snapshot_position, len(table.rows)):
             conflict = _lost_against(store, table.rows, write_set.snapshot_position)
@@ -191,10 +198,22 @@ def certify(database: CertifiedTables, position: int, write_set: WriteSet) -> Er
     return None
 
 
+def _is_proven(database: CertifiedTables, write_set: WriteSet, code: SchemaCode) -> bool:
+    """Whether rules 1, 3, 4 and 5 certainly hold. Otherwise `certify` finds the first error in its fixed order."""
+    changes = []
+    for table in write_set.tables:
+        store = database.tables_by_id.get(table.table_id)
+        if store is None or store.shape != table.shape or store.kind is not REPLICATED or len(table.rows) >= BULK:
+            return False
+        if _lost_against(store, table.rows, write_set.snapshot_position) is not None:
+            return False
+        changes.append((store, table.rows))
+    return code.proves(changes)
+
+
 def _lost_against(store: TableStore, writes: Mapping[Key, Row | None], position: int) -> ConflictError | None:
-    """Rule 1. Where nothing is wrong, it is found out without a look at each key in Python."""
-    marks = list(filter(None, map(store.touched.get, writes)))
-    if not marks or max(map(_first, marks)) <= position:
+    """Rule 1."""
+    if len(writes) >= BULK and max(map(_first, filter(None, map(store.touched.get, writes))), default=0) <= position:
         return None
     for key in writes:
         mark = store.touched.get(key)

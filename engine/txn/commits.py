@@ -17,10 +17,11 @@ from exdbsql.engine.txn.foreign_key_checks import reference_violation, relied_on
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
 from exdbsql.engine.txn.read_set import ReadSet
 from exdbsql.engine.txn.rebuilds import RowChange, changed_rows
-from exdbsql.engine.txn.transaction import READ_COMMITTED, REPEATABLE_READ, Transaction
+from exdbsql.engine.txn.table_code import SchemaCode
+from exdbsql.engine.txn.transaction import READ_COMMITTED, Transaction
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.table import REPLICATED
 
 Changes = list[tuple[TableStore, Mapping[Key, Row | None]]]
 """Per table, the new row of each key, or None where it goes."""
@@ -99,30 +100,36 @@ class PreparedCommit:
 
 
 def check_commit(
-    changes: Changes, snapshot: int, holder: object, links: ForeignKeyGraph, isolation: str = REPEATABLE_READ
+    changes: Changes, transaction: Transaction, holder: object, links: ForeignKeyGraph, code: SchemaCode, version: int
 ) -> None:
-    """Validate a transaction that read `snapshot` against the newest rows.
+    """Validate a transaction against the newest rows, which have `version`.
 
-    Under READ COMMITTED, `snapshot` belongs to the last statement. Earlier writes were checked against earlier
+    Under READ COMMITTED, the snapshot belongs to the last statement. Earlier writes were checked against earlier
     snapshots.
 
     Raises:
         ConflictError: a key was changed since, is reserved by another holder, or its table is gone.
         IntegrityError: another row has one of the unique values; a foreign key would be broken.
     """
+    snapshot, has_one_snapshot = transaction.snapshot, transaction.isolation != READ_COMMITTED
+    is_proven = (snapshot == version and has_one_snapshot and not code.has_deferrable) or code.proves(changes)
+    has_node_local_rows = False
     for store, writes in changes:
         if store.dropped:
             raise constraints.missing_table_conflict(store.name)
         if store.changed_at > snapshot:
             check_first_committer(store, writes, snapshot)
-        if store.changed_at > snapshot or store.deferrable_keys:
+        if store.deferrable_keys or (not is_proven and store.changed_at > snapshot):
             violation = constraints.newest_violation(store, writes)
             if violation is not None:
                 raise violation
-        if store.reserved.keys:
-            constraints.check_reservations(store, writes, holder)
-    if links:  # after the conflicts, as in a certification: who runs again may meet no violation
-        check_references(links, changes, None if isolation == READ_COMMITTED else snapshot, holder)
+        if store.kind is not REPLICATED:
+            has_node_local_rows = True
+            if store.reserved.keys:
+                constraints.check_reservations(store, writes, holder)
+    # Conflicts come first, as in certification, because a retry may meet no violation.
+    if (has_node_local_rows or not is_proven) and links.outgoing:
+        check_references(links, changes, snapshot if has_one_snapshot else None, holder)
 
 
 def check_references(
@@ -157,10 +164,19 @@ def check_first_committer(store: TableStore, writes: Mapping[Key, Row | None], s
 
 def changes_of(transaction: Transaction) -> Changes:
     """What a transaction has written, by table; after DDL of its own, in the tables that it leaves behind."""
-    written: Changes = [(store, overlay.writes) for store, overlay in transaction.by_table.items() if overlay.writes]
-    catalog, temporary = transaction.catalog, transaction.temporary
-    if catalog is None and temporary is None:
+    written: Changes = []
+    by_table = transaction.by_table
+    for store in by_table:
+        writes = by_table[store].writes
+        if writes:
+            written.append((store, writes))
+    if transaction.catalog is None and transaction.temporary is None:
         return written
+    return _in_remaining_tables(written, transaction)
+
+
+def _in_remaining_tables(written: Changes, transaction: Transaction) -> Changes:
+    catalog, temporary = transaction.catalog, transaction.temporary
     own = set() if temporary is None else set(temporary.tables.values())
     kept = None if catalog is None else set(catalog.tables.values())
     return [
@@ -172,8 +188,11 @@ def changes_of(transaction: Transaction) -> Changes:
 
 def split_by_kind(changes: Changes) -> tuple[Changes, Changes]:
     """(changes of replicated tables, changes of LOCAL and DISTRIBUTED ones)."""
-    replicated = [change for change in changes if change[0].kind is TableKind.REPLICATED]
-    return replicated, [change for change in changes if change[0].kind is not TableKind.REPLICATED]
+    replicated: Changes = []
+    local: Changes = []
+    for change in changes:
+        (replicated if change[0].kind is REPLICATED else local).append(change)
+    return replicated, local
 
 
 def reserve(changes: Changes, holder: object, links: ForeignKeyGraph) -> list[TableStore]:

@@ -66,6 +66,11 @@ class Reference:
         """How many columns it has."""
         return len(self.child_positions)
 
+    @property
+    def is_to_key(self) -> bool:
+        """Whether its value is the key of the referenced row."""
+        return self.parents.index.is_primary and self.parents.reorder is None
+
     def is_null(self, value: Value) -> bool:
         """Whether the value contains NULL and so references no row. `check_match` handles MATCH FULL."""
         return has_null(value, self.width)
@@ -184,10 +189,6 @@ class ForeignKeyGraph:
 
     def __bool__(self) -> bool:
         return bool(self.outgoing)
-
-    def concern(self, store: TableStore) -> bool:
-        """Whether a table refers to another or is referred to."""
-        return store in self.outgoing or store in self.incoming
 
 
 NO_LINKS: Final = ForeignKeyGraph()

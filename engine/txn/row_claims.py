@@ -15,7 +15,6 @@ from typing import Final
 from exdbsql.engine.mvcc.snapshots import SnapshotRegistry
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key
-from exdbsql.engine.txn.single_change import SingleChange
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.locks import new_lock
 
@@ -59,8 +58,5 @@ class RowClaims:
 
 def _has_changed(other: Transaction, store: TableStore, key: Key) -> bool:
     """Whether a transaction, which another thread may be using, has changed a row."""
-    if isinstance(other, SingleChange):  # to ask it for more would make another of it
-        change = getattr(other, "single", None)
-        return change is not None and change[2] is store and bool(change[3] == key)
     overlay = other.by_table.get(store)
     return overlay is not None and key in overlay.writes

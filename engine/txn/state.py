@@ -29,6 +29,7 @@ from exdbsql.engine.txn.serializable import (
     RecentChanges,
     SerializableTransaction,
 )
+from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.engine.txn.transaction import READ_COMMITTED, REPEATABLE_READ, Transaction
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import InterfaceError, NotSupportedError
@@ -45,6 +46,7 @@ class EngineState:
         in_force: `dictionary` and `tables` as one value; None while DDL replaces them and the indexes.
         name: the result of current_database().
         links: the foreign keys, replaced together with `tables`.
+        code: the generated constraint checks, replaced together with `tables`.
         sequences: the sequence positions.
         sequence_log: replicates sequence changes in a cluster.
         head: the (version, log position) that a new snapshot sees.
@@ -71,6 +73,7 @@ class EngineState:
         self.tables_by_id: dict[int, TableStore] = {}
         self.name = ""
         self.links: ForeignKeyGraph = NO_LINKS
+        self.code = SchemaCode({}, NO_LINKS)
         self.sequences = SequenceValues()
         self.sequence_log: SequenceLog | None = None
         self.rebuilt_at = 0
@@ -106,7 +109,7 @@ class EngineState:
     def drop_temporary_in(self, transaction: Transaction) -> None:
         """Implement `Transaction.drop_temporary`."""
 
-    def begin(self, *, read_only: bool = False, isolation: str = REPEATABLE_READ) -> Transaction:
+    def begin(self, read_only: bool = False, isolation: str = REPEATABLE_READ) -> Transaction:
         """Open a transaction on the newest version.
 
         Raises:
@@ -169,13 +172,16 @@ class EngineState:
         if self.recent.entries is not None:
             self.recent.note(version, changes)
         if dots is None:
-            dots = new_dots(self.origin, changes)
+            dots = ()
+            for store, _ in changes:
+                if store.distributed is not None:
+                    dots = new_dots(self.origin, changes)
+                    break
         is_written = is_written or self.redo is None
         try:
             is_written = is_written or self.redo.rows(changes, position, dots, merges)  # type: ignore[union-attr]
-            for store, _ in changes:
-                store.changed_at = version
             for store, writes in changes:
+                store.changed_at = version
                 self.unpruned[store] = None
                 self.memory_used += store.apply(version, writes)
             for store, made in dots:
@@ -259,10 +265,11 @@ class EngineState:
 
     def prune_locked(self) -> None:
         """Drop what no open snapshot needs; the caller holds the commit lock."""
-        if not self.unpruned:
-            return
-        floor = self.snapshots.oldest_floor()
-        kept = {store: None for store in self.unpruned if not store.prune(floor)}
+        floor = self.snapshots.oldest_floor() if self.snapshots.holders else None
+        kept: dict[TableStore, None] = {}
+        for store in self.unpruned:
+            if not store.prune(floor):
+                kept[store] = None
         self.unpruned = kept
 
     def set_sequence(self, sequence_id: int, upcoming: int) -> None:

@@ -1,8 +1,8 @@
 """Transactions: a snapshot, buffered writes and savepoints. The read methods are in :mod:`exdbsql.engine.txn.reads`.
 
 Writes go into per-table overlays. An undo log records the previous contents, and a savepoint is a position in that log.
-Uniqueness is checked by `end_statement`, so ``UPDATE t SET k = k + 1`` may create transient duplicates. A failed check
-undoes only the statement.
+Generated code checks each row as it is written (:mod:`exdbsql.engine.txn.table_code`). What it cannot prove is checked
+by `end_statement`, so ``UPDATE t SET k = k + 1`` may create transient duplicates. A failed check undoes only the statement.
 
 One thread at a time may use a transaction; any number of transactions may run on any number of threads.
 """
@@ -40,6 +40,11 @@ if TYPE_CHECKING:
 READ_COMMITTED: Final = "read committed"
 REPEATABLE_READ: Final = "repeatable read"
 
+_FEW: Final = 8
+"""Up to this number of rows, separate checks are faster than the check of a batch."""
+
+_NO_ARBITERS: Final[frozenset[tuple[str, tuple[str, ...]]]] = frozenset()
+
 
 class Savepoint(NamedTuple):
     """The undo log length, deferred constraints and catalogs that a rollback restores."""
@@ -65,10 +70,7 @@ class Transaction(Reads):
         given_values: the session's sequence values and settings.
         arbiters: the tables and unique constraints that ON CONFLICT consulted. No names means all constraints.
         began_at: the value of now(); None until first use.
-        single: the change of a :class:`~exdbsql.engine.txn.single_change.SingleChange`.
     """
-
-    single: Any
 
     __slots__ = (
         "_checks_wanted",
@@ -86,7 +88,6 @@ class Transaction(Reads):
         "is_open",
         "is_read_only",
         "isolation",
-        "single",
         "temporary",
         "temporary_before",
     )
@@ -102,7 +103,7 @@ class Transaction(Reads):
         self.temporary: PrivateCatalog | None = None
         self.temporary_before: PrivateCatalog | None = None
         self.given_values: SessionValues = NO_SESSION_VALUES
-        self.arbiters: frozenset[tuple[str, tuple[str, ...]]] = frozenset()
+        self.arbiters: frozenset[tuple[str, tuple[str, ...]]] = _NO_ARBITERS
         self.by_table: dict[TableStore, Overlay] = {}
         self._undo: list[tuple[Overlay, Any, Any]] = []
         self._moves: list[tuple[TableStore, Key, Row]] = []
@@ -125,15 +126,16 @@ class Transaction(Reads):
             IntegrityError: 23505, the primary key is taken in the transaction's view.
             OperationalError: 25006, the transaction is read-only.
         """
-        overlay = self._writable(store)
-        if store.key_of is None:
+        key_of = store.key_of
+        if key_of is None:
             key: Key = self._database.row_ids.take(1)
         else:
-            key = store.key_of(row)
+            key = key_of(row)
             if self.get(store, key) is not None:
                 assert store.primary is not None
                 raise constraints.unique_violation(store, store.primary, key)
-        self._put(overlay, key, row)
+        write = self._database.code[store].write
+        write(self, store, key, None, row)
         return key
 
     def insert_many(self, store: TableStore, rows: Sequence[Row]) -> None:
@@ -150,9 +152,8 @@ class Transaction(Reads):
                 for row in rows:
                     self.insert(store, row)
                 return
-        self._undo.append((overlay, fresh, ABSENT))
-        overlay.put_many(fresh)
-        self._checks_wanted |= bool(store.checked_indexes)
+        self._put_many(overlay, fresh)
+        self._checks_wanted = True
 
     def _all_free(self, store: TableStore, overlay: Overlay, fresh: dict[Key, Row]) -> bool:
         free = not store.rows or store.rows.keys().isdisjoint(fresh)
@@ -161,58 +162,71 @@ class Transaction(Reads):
 
     def update(self, store: TableStore, key: Key, new_row: Row) -> None:
         """Replace the visible row of `key`, which may change its key: that takes effect at the end of the statement."""
-        overlay = self._writable(store)
         new_key = key if store.key_of is None else store.key_of(new_row)
         if new_key is key or same(new_key, key):
-            self._put(overlay, key, new_row)
+            self._database.code[store].write(self, store, key, Reads.get(self, store, key), new_row)
         else:
-            self._put(overlay, key, None)
+            self.put(store, key, None)
             self._moves.append((store, new_key, new_row))
             self._moved[store, key] = new_key
 
-    def update_many(self, store: TableStore, rows: dict[Key, Row]) -> None:
-        """Replace the visible rows of these keys; as `update`, but at bulk speed. The dictionary is the
-        transaction's from now on.
+    def update_many(self, store: TableStore, rows: dict[Key, Row], assigned: frozenset[int] | None = None) -> None:
+        """Replace the visible rows of these keys, like `update`. The transaction takes ownership of the dictionary.
+
+        `assigned` has the positions of the columns that may change, if they are known.
         """
         overlay = self._writable(store)
-        stay = store.key_of is None or list(map(store.key_of, rows.values())) == list(rows)
-        if not stay or (overlay.writes and not overlay.writes.keys().isdisjoint(rows)):
+        is_free = bool(assigned and self.catalog is None and assigned <= self._database.code[store].free_columns)
+        is_batch = is_free or (
+            len(rows) > _FEW and (store.key_of is None or list(map(store.key_of, rows.values())) == list(rows))
+        )
+        if not (is_batch and rows and overlay.writes.keys().isdisjoint(rows.keys())):
             for key, row in rows.items():
                 self.update(store, key, row)
             return
-        if not rows:
-            return
         if len(rows) >= BULK:
             untrack_rows(rows.values())
-        self._undo.append((overlay, rows, ABSENT))
-        overlay.put_many(rows)
-        self._checks_wanted |= bool(store.checked_indexes)
+        self._put_many(overlay, rows)
+        self._checks_wanted |= not is_free
 
     def delete(self, store: TableStore, key: Key) -> None:
         """Delete the visible row of `key`."""
-        self._put(self._writable(store), key, None)
+        self._database.code[store].write(self, store, key, Reads.get(self, store, key), None)
 
-    def _put(self, overlay: Overlay, key: Key, row: Row | None) -> None:
-        # One entry per write: the key, alone in a tuple so that no kind of key is mistaken for a batch.
+    def delete_many(self, store: TableStore, keys: Sequence[Key]) -> None:
+        """Delete the visible rows of these keys."""
+        if len(keys) > _FEW:
+            overlay = self._writable(store)
+            if not overlay.writes or overlay.writes.keys().isdisjoint(keys):
+                self._put_many(overlay, dict.fromkeys(keys))
+                self._checks_wanted |= store in self.links.incoming
+                return
+        for key in keys:
+            self.delete(store, key)
+
+    def put(self, store: TableStore, key: Key, row: Row | None) -> None:
+        """Buffer a row, or None for a deletion, and leave all checks to the end of the statement."""
+        overlay = self._writable(store)
         previous = overlay.writes.get(key, ABSENT)
         self._undo.append((overlay, (key,), previous))
         if previous is not ABSENT:
             overlay.rewritten += 1
         overlay.put(key, row)
-        if overlay.store.checked_indexes:
-            self._checks_wanted = True
+        self._checks_wanted = True
+
+    def _put_many(self, overlay: Overlay, rows: dict[Key, Any]) -> None:
+        self._undo.append((overlay, rows, ABSENT))
+        overlay.put_many(rows)
+
+    def request_checks(self) -> None:
+        """Make `end_statement` run the complete checks and the referential actions."""
+        self._checks_wanted = True
 
     def claim(self, store: TableStore, key: Key) -> bool:
         """Claim a row that is going to be changed; False if another transaction has it
         (:mod:`exdbsql.engine.txn.row_claims`).
         """
         return self._database.claims.take(self, store, key)
-
-    def keep_change(self, store: TableStore, key: Key, row: Row | None) -> None:
-        """Take over a statement that has changed one row, and passed all checks."""
-        self._put(self._writable(store), key, row)
-        self._checks_wanted = False
-        self._statement_start = len(self._undo)
 
     def _writable(self, store: TableStore) -> Overlay:
         if not self.is_open:
@@ -249,8 +263,11 @@ class Transaction(Reads):
             DataError: the expression of an index fails for a row.
             OperationalError: 53200, the transaction would pass the database's memory limit.
         """
-        if len(self._undo) == self._statement_start:
-            return
+        if self._checks_wanted:
+            self._check_statement()
+        self._statement_start = len(self._undo)
+
+    def _check_statement(self) -> None:
         try:
             if self._moves:
                 self.place_moved_rows()
@@ -258,7 +275,7 @@ class Transaction(Reads):
             if links:
                 settle_statement(self, links, self._undo, self._statement_start)
                 self._moved.clear()
-            if self._checks_wanted:
+            if any(overlay.store.checked_indexes for overlay, _, _ in self._undo[self._statement_start :]):
                 for overlay, keys in self._statement_keys().items():
                     if overlay.store.checked_indexes:
                         deferred = self.deferral.deferred_of(overlay.store) if overlay.store.deferrable_keys else ()
@@ -269,7 +286,6 @@ class Transaction(Reads):
             self.abort_statement()
             raise
         self._checks_wanted = False
-        self._statement_start = len(self._undo)
 
     def _check_memory(self) -> None:
         for overlay, keys in self._statement_keys().items():
@@ -293,7 +309,7 @@ class Transaction(Reads):
             if self.get(store, key) is not None:
                 assert store.primary is not None
                 raise constraints.unique_violation(store, store.primary, key)
-            self._put(self.by_table[store], key, row)
+            self.put(store, key, row)
 
     def _statement_keys(self) -> dict[Overlay, dict[Key, None]]:
         written: dict[Overlay, dict[Key, None]] = {}

@@ -1,73 +1,65 @@
-"""Fast path for binding a tuple or list of parameters.
+"""Generates the function that checks and converts the parameters of a statement.
 
-Binding is a third of the cost of a point query. Other forms of parameters, and all errors, go to the planner's
-`Bound.bind`.
+A value that passes its type's guard needs no call. Unusual containers and all errors go to `bind_values`.
 """
 
 from collections.abc import Callable, Sequence
-from typing import Any
+from functools import lru_cache, partial
+from typing import Any, Final
 
 from exdbsql.common.result import Parameters
+from exdbsql.engine.mvcc.generated_code import define_cached, indented
 from exdbsql.engine.query.prepare import Bound
 from exdbsql.engine.query.semantics.parameters import Converter, bind_values
 from exdbsql.schema.errors import Error
+from exdbsql.schema.types.sql_types import GUARD_NAMES
 
 Binder = Callable[[Parameters], tuple[Any, ...]]
+
+_MOST_PARAMETERS: Final = 100
+"""Longer parameter lists are rarely repeated often enough to repay their compilation."""
 
 
 def fast_binder(bound: Bound, converters: Sequence[Converter | None]) -> Binder:
     """A faster ``bound.bind`` that uses the given converters."""
-    if not converters:
-        return _without_parameters(bound)
     literals, placeholders = bound.literals, bound.statement.parameters
-
-    def slow(parameters: Parameters) -> tuple[Any, ...]:
-        return literals + bind_values(placeholders, converters, parameters)
-
-    if placeholders.style == "named":
-        return slow
-    if len(converters) == 1:
-        return _one_parameter(literals, converters[0], slow)
-    return _several_parameters(literals, converters, slow)
-
-
-def _without_parameters(bound: Bound) -> Binder:
-    literals, slow = bound.literals, bound.bind
-
-    def bind(parameters: Parameters) -> tuple[Any, ...]:
-        return slow(parameters) if parameters else literals
-
-    return bind
+    if not converters:
+        return lambda parameters: bound.bind(parameters) if parameters else literals
+    general = partial(bind_values, placeholders, converters)
+    if len(converters) > _MOST_PARAMETERS:
+        return lambda parameters: literals + general(parameters)
+    guards = tuple(
+        "True" if convert is None else slot.type and slot.type.guard(f"p{number}")
+        for number, (slot, convert) in enumerate(zip(bound.statement.slots, converters, strict=True))
+    )
+    return _factory(guards, placeholders.style == "named")(literals, converters, placeholders.names, general)
 
 
-def _one_parameter(literals: tuple[Any, ...], convert: Converter | None, slow: Binder) -> Binder:
-    def bind(parameters: Parameters) -> tuple[Any, ...]:
-        if (type(parameters) is tuple or type(parameters) is list) and len(parameters) == 1:
-            value = parameters[0]
-            try:
-                return (*literals, value if convert is None or value is None else convert(value))
-            except Error:
-                return slow(parameters)
-        return slow(parameters)
-
-    return bind
-
-
-def _several_parameters(literals: tuple[Any, ...], converters: Sequence[Converter | None], slow: Binder) -> Binder:
-    count = len(converters)
-
-    def bind(parameters: Parameters) -> tuple[Any, ...]:
-        if (type(parameters) is tuple or type(parameters) is list) and len(parameters) == count:
-            try:
-                return (
-                    *literals,
-                    *[
-                        value if convert is None or value is None else convert(value)
-                        for value, convert in zip(parameters, converters, strict=False)
-                    ],
-                )
-            except Error:
-                return slow(parameters)
-        return slow(parameters)
-
-    return bind
+@lru_cache(512)
+def _factory(guards: tuple[str | None, ...], is_named: bool) -> Callable[..., Binder]:
+    numbers = range(len(guards))
+    values = "".join(f"p{number}, " for number in numbers)
+    if is_named:
+        usual = "type(given) is dict" + "".join(f" and names[{number}] in given" for number in numbers)
+        body = [f"p{number} = given[names[{number}]]" for number in numbers]
+    else:
+        usual = f"(type(given) is tuple or type(given) is list) and len(given) == {len(guards)}"
+        body = [f"{values}= given"]
+    for number, guard in enumerate(guards):
+        body += [
+            f"if not ({guard or False}) and p{number} is not None:",
+            f"    p{number} = converters[{number}](p{number})",
+        ]
+    lines = [
+        "def make(literals, converters, names, general):",
+        "    def bind(given):",
+        f"        if {usual}:",
+        "            try:",
+        *indented(body, 4),
+        f"                return literals + ({values})",
+        "            except Error:",
+        "                pass",
+        "        return literals + general(given)",
+        "    return bind",
+    ]
+    return define_cached("make", lines, {**GUARD_NAMES, "Error": Error})

@@ -38,6 +38,9 @@ class _Collector:
     def end_statement(self) -> None:
         """The statement ends when all rows are there."""
 
+    def abort_statement(self) -> None:
+        """Nothing has been written yet."""
+
     def __getattr__(self, name: str) -> Any:
         raise _NotBatchable(name)
 

@@ -15,10 +15,8 @@ from exdbsql.commands.executemany import run_inserts
 from exdbsql.commands.roles import AccessText
 from exdbsql.common.result import ColumnInfo, Parameters, Row, Shape
 from exdbsql.common.statement_arguments import check_text
-from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
-from exdbsql.engine.query.codegen.write_fast_path import FirstWrite, WriteFastPath
 from exdbsql.engine.query.definitions.date_literals import with_iso_dates
 from exdbsql.engine.query.functions.reals import with_shortest_reals
 from exdbsql.engine.query.functions.user_functions import UserFunctions
@@ -27,7 +25,6 @@ from exdbsql.engine.query.prepare import Bound, Planner
 from exdbsql.engine.query.semantics.context import ASSIGN
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan, ParameterTypes, own_type, wanted_types
 from exdbsql.engine.query.semantics.parameters import in_order
-from exdbsql.engine.txn.single_change import SingleChange
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.statements import first_keywords
@@ -57,8 +54,6 @@ class PlannedStatement:
         run: the compiled statement, called with a transaction and its values.
         bind: the user's parameters to those values; in a generic plan it may raise NeedsTypedPlan.
         read: the fast path of a small query: rows from the user's parameters and a snapshot, or None; none on the first run.
-        write: the fast path of a change of one row: a count from the user's parameters and the engine, or None; as `read`.
-        first_write: the same for a change that begins a transaction: gives that.
         literals: what the fast paths want to know of the text.
         shape: kind and columns.
         gives_rows: whether `run` gives rows rather than a count.
@@ -73,14 +68,11 @@ class PlannedStatement:
         "_bound",
         "_call",
         "_lazy_bulk",
-        "_lazy_first_write",
         "_lazy_read",
         "_lazy_short",
-        "_lazy_write",
         "_typed",
         "bind",
         "dictionary",
-        "first_write",
         "gives_rows",
         "literals",
         "read",
@@ -89,7 +81,6 @@ class PlannedStatement:
         "statement",
         "tables",
         "uses_replicated",
-        "write",
         "writes",
         "writes_replicated",
         "writes_temporary",
@@ -107,14 +98,10 @@ class PlannedStatement:
         self.literals = bound.literals
         self.read: ReadFastPath | None = self._first_read if columns is not None and not statement.writes else None
         self._lazy_read = statement.read
-        self.write: WriteFastPath | None = self._first_write if columns is None and statement.writes else None
-        self._lazy_write = statement.write
-        self.first_write: FirstWrite | None = None if self.write is None else self._first_first_write
-        self._lazy_first_write = statement.first_write
         self._lazy_bulk = statement.bulk
         self._lazy_short = statement.is_short
         self._call: Callable[[Any, tuple[Any, ...]], Any] = statement.call
-        self.run: Callable[[Transaction, tuple[Any, ...]], Any] = statement.run if statement.writes else statement.call
+        self.run: Callable[[Transaction, tuple[Any, ...]], Any] = statement.call
         if columns is not None:
             self.run = with_shortest_reals(self.run, [column.type for column in columns])
         self.shape = Shape(statement.kind.upper(), None if columns is None else tuple(map(_column_info, columns)))
@@ -135,8 +122,6 @@ class PlannedStatement:
         other.bind = fast_binder(bound, bound.statement.generic_converters)
         other.literals = bound.literals
         other.read = None if self.read is None else self._lazy_read.get()
-        other.write = None if self.write is None else self._lazy_write.get()
-        other.first_write = None if self.first_write is None else self._lazy_first_write.get()
         return other
 
     def typed_for(self, parameters: Parameters) -> "PlannedStatement":
@@ -166,14 +151,6 @@ class PlannedStatement:
         """Stands in the place of the fast path until a text comes again: then it is worth compiling."""
         self.read = self._lazy_read.get()
         return None if self.read is None else self.read(literals, parameters, snapshot)
-
-    def _first_write(self, literals: tuple[Any, ...], parameters: Any, engine: Engine) -> int | None:
-        self.write = self._lazy_write.get()
-        return None if self.write is None else self.write(literals, parameters, engine)
-
-    def _first_first_write(self, literals: tuple[Any, ...], parameters: Any, engine: Engine) -> SingleChange | None:
-        self.first_write = self._lazy_first_write.get()
-        return None if self.first_write is None else self.first_write(literals, parameters, engine)
 
     @property
     def is_short(self) -> bool:
@@ -212,9 +189,7 @@ class PlannedStatement:
 
 
 _SHARED: Final = tuple(
-    name
-    for name in PlannedStatement.__slots__
-    if name not in ("_bound", "_typed", "bind", "literals", "read", "write", "first_write")
+    name for name in PlannedStatement.__slots__ if name not in ("_bound", "_typed", "bind", "literals", "read")
 )
 """What does not depend on the literals."""
 

@@ -20,7 +20,6 @@ from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.query.definitions.corrected_definitions import corrected_feature
 from exdbsql.engine.query.definitions.new_expressions import new_expression
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
-from exdbsql.engine.txn.single_change import SingleChange
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
@@ -45,7 +44,6 @@ class Database:
         watch: the watchdog that enforces statement limits.
         replication: the node's replicator, or None.
         storage: the durable storage, or None for an in-memory database.
-        waits_at_commit: whether commits wait for the cluster or the disk, and so run under the session's guard.
     """
 
     def __init__(
@@ -62,7 +60,6 @@ class Database:
         self.watch = Watchdog()
         self.replication = replication
         self.storage = storage
-        self.waits_at_commit = replication is not None or storage is not None
         self._sessions: set[Session] = set()
         self._lock = new_reentrant_lock()  # a forgotten connection may be collected, and forgets its session, inside it
         self._closed = False
@@ -131,7 +128,7 @@ class Database:
 
     # --- changes -----------------------------------------------------------------------------------------------------
 
-    def commit(self, transaction: Transaction, *, sync: bool = True) -> None:
+    def commit(self, transaction: Transaction, sync: bool = True) -> None:
         """Commit a transaction. The transaction ends even if the commit fails.
 
         Args:
@@ -150,7 +147,7 @@ class Database:
             else:
                 self.replication.commit(transaction)
         except IntegrityError as error:
-            if type(transaction) is not SingleChange and was_looked_for(error, transaction.arbiters):
+            if was_looked_for(error, transaction.arbiters):
                 raise unique_conflict(error) from error
             raise
         if self.storage is not None:

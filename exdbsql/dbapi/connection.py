@@ -83,7 +83,8 @@ class Connection:
         Args:
             row_factory: overrides the connection's row factory.
         """
-        self._check_open()
+        if self._closed:
+            self._check_open()
         factory = row_factory or self.row_factory
         return Cursor(self) if factory is tuple_row else FactoryCursor(self, factory)
 

@@ -46,11 +46,12 @@ class Cursor:
     def __init__(self, connection: "Connection") -> None:
         self.connection = connection
         self._run = connection._session.run
-        self._forget()
-
-    def _forget(self) -> None:
         self._answer: Answer | tuple[None, None, int, None] = _NOTHING
         self._iterator: Iterator[Row] | None = None
+
+    def _forget(self) -> None:
+        self._answer = _NOTHING
+        self._iterator = None
 
     def execute(self, sql: str, parameters: Parameters = None) -> Self:
         """Execute one statement.
@@ -134,7 +135,8 @@ class Cursor:
         """The next row, or None after the last."""
         iterator = self._iterator
         if iterator is None or self.connection._closed:
-            iterator = self._begin()
+            rows = self._answer[1]
+            iterator = self._iterator = self._begin() if rows is None or self.connection._closed else iter(rows)
         row = next(iterator, None)
         if row is None and self._answer[3] is not None:
             return self._first_of_next_page()

@@ -26,10 +26,8 @@ from exdbsql.cluster.state_machine import Origin
 from exdbsql.cluster.state_machine import transaction_id as proposal_id
 from exdbsql.common.forking import let_go
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.serializable import SerializableTransaction
-from exdbsql.engine.txn.single_change import SingleChange
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication import commit_ids, early_data
 from exdbsql.replication.detachment import Detachment, KeptTables, refuse_ddl
@@ -292,10 +290,7 @@ class Replication:
         token = name or self._process + next(self._tokens).to_bytes(8, "big")
         try:
             self.require_quorum()
-            if type(transaction) is SingleChange:  # it sets nothing aside that an interrupt could lose
-                prepared = self._prepared[token] = self._engine.prepare_commit(transaction)
-            else:
-                prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
+            prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
             if ahead is not None and prepared.definitions is None and ahead.arrived():
                 command = codec.pack(ahead.command(token, prepared.write_set))
             else:
@@ -485,7 +480,7 @@ class Replication:
 
 def _goes_through_log(transaction: Transaction) -> bool:
     """Whether committing it takes the log: it has changed replicated tables, or definitions."""
-    if type(transaction) is SingleChange:  # to ask it for more would make another of it
-        store: TableStore = transaction.single[2]
-        return store.kind is REPLICATED
-    return transaction.catalog is not None or REPLICATED in transaction.written_kinds
+    for overlay in transaction.by_table.values():
+        if overlay.writes and overlay.store.kind is REPLICATED:
+            return True
+    return transaction.catalog is not None

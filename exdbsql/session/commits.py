@@ -3,10 +3,9 @@
 from exdbsql.cluster.threads import callbacks
 from exdbsql.commands.settings import Settings
 from exdbsql.common.cancellation import BUSY
-from exdbsql.engine.txn.single_change import SingleChange
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.session.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.consistency import Consistency
 from exdbsql.session.owner import SessionOwner
@@ -37,48 +36,25 @@ class SessionCommits(ConcurrencyGuard):
             OperationalError: a statement had failed (25P02); the transaction is rolled back.
             Error: what :meth:`Database.commit` raises; the transaction is over.
         """
-        block = self.block
-        transaction = block.transaction
-        if type(transaction) is SingleChange and not (
-            block.failed
-            or block.is_explicit
-            or self._running.thread
-            or self.settings.before is not None
-            or callbacks.inside
-        ):
-            block.transaction = None
-            try:
-                if self._database.waits_at_commit:
-                    self._commit_and_wait(transaction)
-                else:
-                    transaction.commit()
-            finally:
-                if transaction.is_open:  # interrupted before it began
-                    transaction.rollback()
-            return
-        self._check_not_running("commit()")
+        block, running = self.block, self._running
+        if running.thread or callbacks.inside:
+            self._check_not_running("commit()")
         if block.failed:
             block.rollback()
             raise OperationalError(
                 "the transaction was rolled back, because a statement in it had failed",
                 sqlstate=states.IN_FAILED_SQL_TRANSACTION,
             )
-        if (
-            self._running.thread
-        ):  # the session has been ended since, and its transaction rolled back: that is no success
+        if running.thread:  # another thread has ended the session and rolled back its transaction
             raise self._why_not()
-        self._running.thread = BUSY
+        running.thread = BUSY
         try:
             self._commit_block()
+        except Error as error:
+            self.redact(error)
+            raise
         finally:
-            self._running.thread = self._running.at_rest
-
-    def _commit_and_wait(self, transaction: Transaction) -> None:
-        self._running.thread = BUSY
-        try:
-            self.consistency.commit(transaction)
-        finally:
-            self._running.thread = self._running.at_rest
+            running.thread = running.at_rest
 
     def _commit_block(self) -> None:
         self._running.thread = BUSY
@@ -91,7 +67,7 @@ class SessionCommits(ConcurrencyGuard):
                 raise
             block.finish()
             return
-        before, cursors = self.settings.before, block.held_cursors
+        before, cursors = self.settings.before, block.cursors and block.held_cursors
         transaction = block.take()
         if transaction is not None:
             try:
@@ -106,8 +82,12 @@ class SessionCommits(ConcurrencyGuard):
                     transaction.rollback()
 
     def _commit_transaction(self, transaction: Transaction) -> None:
+        """Every commit of a session passes through this method."""
         temporary = self.block.temporary
         before = temporary.catalog
+        if before is None and transaction.temporary is None:
+            self.consistency.commit(transaction)
+            return
         try:
             temporary.commit(transaction, self.consistency.commit)
         finally:

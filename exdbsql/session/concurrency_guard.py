@@ -50,19 +50,12 @@ class ConcurrencyGuard:
             Error: what `work` raises, as one of ours.
         """
         running = self._running
-        if running.thread:
-            raise self._why_not()
-        if callbacks.inside and self._in_cluster:
-            callbacks.refuse("a statement")
+        if running.thread or callbacks.inside:
+            self._check_may_start()
         running.thread = BUSY
         try:
             try:
-                self._decimal_context.host = getcontext()
-                variables = copy_context()  # see exdbsql.schema.base.decimal_context
-                variables.run(setcontext, self._decimal_context)
-                if self.date_style is not current_date_style.get():
-                    variables.run(current_date_style.set, self.date_style)
-                return variables.run(work, first, second)
+                return self._in_callers_context(work, first, second)
             finally:
                 running.thread = BUSY  # nothing is delivered after this
                 if running.requested:
@@ -71,12 +64,30 @@ class ConcurrencyGuard:
                     except StatementCancelled:  # it came too late, or while another error was on its way
                         running.settle()
         except BaseException as problem:
-            self.block.fail()
-            if isinstance(problem, Error) or not isinstance(problem, (Exception, StatementCancelled)):
-                raise  # SystemExit and KeyboardInterrupt mean the program, whatever runs in it
-            raise as_error(problem) from problem
+            self._fail(problem)
+            raise
         finally:
             running.thread = running.at_rest
+
+    def _in_callers_context(self, work: Callable[..., Any], *arguments: Any) -> Any:
+        """Call `work` in a copy of the caller's context variables; see :mod:`exdbsql.schema.base.decimal_context`."""
+        self._decimal_context.host = getcontext()
+        variables = copy_context()
+        variables.run(setcontext, self._decimal_context)
+        if self.date_style is not current_date_style.get():
+            variables.run(current_date_style.set, self.date_style)
+        return variables.run(work, *arguments)
+
+    def _fail(self, problem: BaseException) -> None:
+        """Fail the transaction, and raise the SQL error for a Python exception. Ctrl-C and SystemExit stay unchanged."""
+        self.block.fail()
+        if isinstance(problem, Error):
+            self.redact(problem)
+        elif isinstance(problem, (Exception, StatementCancelled)):
+            raise as_error(problem) from problem
+
+    def redact(self, error: Error) -> None:
+        """Remove from an error the row values that the session may not read."""
 
     def run_cancellable(self, work: Callable[..., Any], *arguments: Any) -> Any:
         """The same for work that can be cancelled throughout."""
@@ -85,6 +96,12 @@ class ConcurrencyGuard:
     def _cancellable(self, work: Callable[..., Any], arguments: tuple[Any, ...]) -> Any:
         self._running.thread = get_ident()
         return work(*arguments)
+
+    def _check_may_start(self) -> None:
+        if callbacks.inside and self._in_cluster and not self._running.thread:
+            callbacks.refuse("a statement")
+        if self._running.thread:
+            raise self._why_not()
 
     def _check_not_running(self, call: str) -> None:
         if self._running.thread:

@@ -78,6 +78,6 @@ class Consistency:
     def commit(self, transaction: Transaction) -> None:
         """Commit, and wait for as many nodes as the session asks for; errors as ``Database.commit``."""
         replicated = self._everywhere and TableKind.REPLICATED in transaction.written_kinds
-        self._database.commit(transaction, sync=self._sync)
+        self._database.commit(transaction, self._sync)
         if replicated and self._database.replication is not None:
             self._database.replication.wait_applied_everywhere()

@@ -21,7 +21,6 @@ class SessionOwner(CommandDatabase, Protocol):
 
     watch: Watchdog
     storage: Storage | NodeStorage | None
-    waits_at_commit: bool
 
     @property
     def node_id(self) -> int | None:
@@ -38,7 +37,7 @@ class SessionOwner(CommandDatabase, Protocol):
     def wait_ready(self) -> None:
         """Wait until the node has the cluster's rows."""
 
-    def commit(self, transaction: Transaction, *, sync: bool = True) -> None:
+    def commit(self, transaction: Transaction, sync: bool = True) -> None:
         """Commit locally or through the replicated log."""
 
     def require_ddl_level(self, ddl: DdlText, dictionary: Dictionary) -> bool:

@@ -11,6 +11,7 @@ The base classes are in :mod:`.concurrency_guard`, :mod:`.commits` and :mod:`.de
 
 from _thread import start_new_thread
 from collections.abc import Callable, Sequence
+from contextvars import Context
 from functools import partial
 from itertools import chain
 from threading import get_ident
@@ -19,7 +20,7 @@ from typing import Any, Final, TypeVar
 
 from exdbsql.cluster.threads.callbacks import inside as in_callbacks
 from exdbsql.commands.cluster_calls import NodeCalls
-from exdbsql.commands.control import READ_COMMITTED, Commit, Control, Rollback, RollbackTo
+from exdbsql.commands.control import Begin, Commit, Control, Modes, Rollback, RollbackTo
 from exdbsql.commands.copy.copy_in import CopyIn
 from exdbsql.commands.copy.copy_out import CopyOut
 from exdbsql.commands.copy.statement import Copy
@@ -29,22 +30,20 @@ from exdbsql.commands.statement_cache import DdlText, PlannedStatement
 from exdbsql.commands.utility import run_utility
 from exdbsql.common.cancellation import BUSY, StatementCancelled
 from exdbsql.common.interface import DISCONNECTED, FAILED, IDLE, KEPT_NOTICES, OPEN
-from exdbsql.common.result import Answer, Parameters, Result, result_of
+from exdbsql.common.result import Answer, Parameters, Result, Shape, result_of
 from exdbsql.engine.ddl.ddl_commits import definitions_conflict
+from exdbsql.engine.query.codegen.function import with_exact_numerics
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
-from exdbsql.engine.txn.single_change import SingleChange
 from exdbsql.engine.txn.transaction import REPEATABLE_READ
-from exdbsql.replication.replicator import Replication
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import (
     ConflictError,
-    Error,
     InterfaceError,
     ProgrammingError,
 )
 from exdbsql.schema.types.value_size import room_behind
 from exdbsql.schema.values.date_style import DEFAULT, parse_date_style
-from exdbsql.session.concurrency_guard import as_error
+from exdbsql.schema.values.date_style import current as current_date_style
 from exdbsql.session.definitions import SessionDefinitions
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.read_committed import ATTEMPTS, STALE, kept_rows, pause
@@ -58,6 +57,12 @@ FEW_ROWS: Final = 1000
 
 FEW_BYTES: Final = 256 * 1024
 """So does one whose rows hold no more than this."""
+
+_BEGUN: Final[Answer] = (Shape("BEGIN"), None, 0, None)
+_COMMITTED: Final[Answer] = (Shape("COMMIT"), None, 0, None)
+_PLAIN_BEGIN: Final = Begin(Modes())
+_PLAIN_COMMIT: Final = Commit()
+_MOST_BOUNDARIES: Final = 16
 
 
 class Session(SessionDefinitions):
@@ -75,6 +80,10 @@ class Session(SessionDefinitions):
         self._notices: list[str] = []
         self._cluster = NodeCalls(database, self)
         self.prepared: dict[str, Prepare] = {}
+        self._boundaries: dict[str, bool] = {}
+        """The texts of plain BEGIN (True) and COMMIT (False) that the session has parsed."""
+        self._functions = database.statements.user_functions
+        self._in_own_context: Callable[..., Any] = with_exact_numerics(Context()).run
         super().__init__(database)
         self.settings.changed = self._apply_settings
         self.block.given_values.settings = SettingFunctions(self.settings, self.block.modes)
@@ -172,59 +181,60 @@ class Session(SessionDefinitions):
         return result_of(self.run(sql, params), tuple(self.take_notices()))
 
     def run(self, sql: str, parameters: Parameters = None) -> Answer:
-        """Run one statement.
+        """Run one statement. This is the only entry point, apart from the batches of `run_many`.
 
-        A small query that was run before has a fast path, where its snapshot is plain to see: that of a transaction that
-        has written nothing and keeps no account of what it reads, or the newest where the query is alone. So has a change
-        of one row that is alone, where commits need no log. While a callback of the cluster runs there are none: `run_guarded` refuses what comes from it.
+        A small query before the first write needs no registered snapshot
+        (:mod:`exdbsql.engine.query.codegen.read_fast_path`).
         """
         planned = self._planned.get(sql)
-        if planned is not None and planned.dictionary is self._catalog.dictionary:
-            read = planned.read
-            if read is not None and not (self._running.thread or in_callbacks):
-                block = self.block
-                transaction = block.transaction
-                if transaction is not None:
-                    if transaction.isolation == REPEATABLE_READ and not (transaction.by_table or block.failed):
-                        rows = read(planned.literals, parameters, transaction.snapshot)
-                        if rows is not None:
-                            return planned.shape, rows, len(rows), None
-                elif block.autocommitting and not self.consistency.linearizable:
+        running, block = self._running, self.block
+        if running.thread or in_callbacks:
+            self._check_may_start()
+        if planned is None or planned.dictionary is not self._catalog.dictionary:
+            if sql in self._boundaries and not (parameters or block.failed):
+                if self._boundaries[sql]:
+                    if block.begin_if_idle():
+                        return _BEGUN
+                elif not block.autocommitting:
+                    self.commit()
+                    return _COMMITTED
+            planned = None
+        elif (read := planned.read) is not None:
+            transaction, rows = block.transaction, None
+            if transaction is None:
+                if block.autocommitting and not self.consistency.linearizable:
                     rows = read(planned.literals, parameters, self.engine.head[0])
-                    if rows is not None:
-                        return planned.shape, rows, len(rows), None
-            elif (write := planned.write) is not None and not (self._running.thread or in_callbacks):
-                block = self.block
-                if block.modes.read_only:
-                    count = None
-                elif block.autocommitting and self._database.waits_at_commit:
-                    count = None  # its commit waits, as something that the session does: see _run_planned
-                elif block.autocommitting:
-                    try:
-                        count = write(planned.literals, parameters, self.engine)
-                    except Error:  # a constraint; the general way finds it too, and says it better
-                        count = None
-                    except Exception as problem:
-                        raise as_error(problem) from problem
-                else:
-                    count = self._begin_with_one_row(planned, parameters)
-                if count is not None:
-                    return planned.shape, None, count, None
-        else:
-            found = self._prepare(sql, parameters)
-            if not isinstance(found, PlannedStatement):
-                return self._run_utility(found, parameters)
-            planned = found
-        outcome = self.run_guarded(self._run_planned, planned, parameters)
-        while outcome is STALE or type(outcome) is PlannedStatement:
-            found = outcome if isinstance(outcome, PlannedStatement) else self._prepare(sql, parameters)
-            if not isinstance(found, PlannedStatement):
-                return self._run_utility(found, parameters)
-            planned = found
-            outcome = self.run_guarded(self._run_planned, planned, parameters)
-        if planned.gives_rows:
-            return planned.shape, outcome, len(outcome), None
-        return planned.shape, None, outcome, None
+            elif transaction.isolation == REPEATABLE_READ and not (transaction.by_table or block.failed):
+                rows = read(planned.literals, parameters, transaction.snapshot)
+            if rows is not None:
+                return planned.shape, rows, len(rows), None
+        while True:
+            if planned is None:
+                found = self._prepare(sql, parameters)
+                if not isinstance(found, PlannedStatement):
+                    return self._run_utility(sql, found, parameters)
+                planned = found
+            if running.thread:
+                raise self._why_not()
+            running.thread = BUSY  # `run_guarded`, inlined
+            try:
+                try:
+                    answer = self._run_planned(planned, parameters)
+                finally:
+                    running.thread = BUSY
+                    if running.requested:
+                        try:
+                            running.settle()
+                        except StatementCancelled:
+                            running.settle()
+            except BaseException as problem:
+                self._fail(problem)
+                raise
+            finally:
+                running.thread = running.at_rest
+            if answer is not None:
+                return answer
+            planned = None
 
     def is_short(self, sql: str, parameters: Parameters = None) -> bool:
         """Whether running this text surely ends soon, and waits for nothing but the cluster's answer to its own commit: for event loops,
@@ -266,8 +276,6 @@ class Session(SessionDefinitions):
             return True
         if not self._database.is_at_hand or self._database.storage is not None:
             return False
-        if type(transaction) is SingleChange:
-            return room_behind((transaction.single[5],), FEW_BYTES) >= 0
         if block.log is not None or transaction.catalog is not None or transaction.temporary is not None:
             return False
         written = [overlay.writes for overlay in transaction.by_table.values()]
@@ -275,106 +283,59 @@ class Session(SessionDefinitions):
             return False
         return room_behind(chain.from_iterable(rows.values() for rows in written), FEW_BYTES) >= 0
 
-    def _begin_with_one_row(self, planned: PlannedStatement, parameters: Parameters) -> int | None:
-        """By the fast path of a change that begins a transaction, where it does."""
-        if self.block.transaction is not None:
-            return None
-        transaction = self._single_change(planned, parameters)
-        if transaction is None:
-            return None
-        self.block.transaction = transaction
-        transaction.given_values = self.block.given_values
-        return 1
-
-    def _single_change(self, planned: PlannedStatement, parameters: Parameters) -> SingleChange | None:
-        """A new transaction that has made this change, where the fast path makes it."""
-        block = self.block
-        first = planned.first_write
-        if first is None or block.failed or block.has_savepoints or not block.modes.usual:
-            return None
+    def _run_planned(self, planned: PlannedStatement, parameters: Parameters) -> Answer | None:
+        """Bind and execute a plan. Return None, with no effect, if DDL came between the plan and the snapshot."""
+        block, functions = self.block, self._functions
+        # Only user-defined functions need the caller's context variables.
+        call = self._in_callers_context if functions.functions or functions.aggregates else self._in_own_context
         try:
-            if self._replication is not None and not self._may_go_into_the_log(planned, self._replication):
-                return None
-            return first(planned.literals, parameters, self.engine)
-        except Error:  # as above
-            return None
-        except Exception as problem:
-            raise as_error(problem) from problem
-
-    def _may_go_into_the_log(self, planned: PlannedStatement, replication: Replication) -> bool:
-        """Whether there is nothing to be done before this change, on a node of a cluster.
-
-        Raises:
-            NoQuorumError: it may not be made now.
-        """
-        if self.block.early is not None or self.consistency.linearizable or not replication.is_ready:
-            return False
-        if planned.writes_replicated:
-            if replication.holds_up_writes:
-                return False  # to wait once, and not here, from where the statement begins again
-            replication.require_quorum()
-        return True
-
-    def _commit_one_row(self, planned: PlannedStatement, parameters: Parameters) -> int | None:
-        """An autocommit change, where its commit waits: by the fast path, where it takes it."""
-        transaction = self._single_change(planned, parameters)
-        if transaction is None:
-            return None
-        transaction.given_values = self.block.given_values
-        try:
-            self._commit_transaction(transaction)
-        finally:
-            if transaction.is_open:  # interrupted before it began
-                transaction.rollback()
-        return 1
-
-    def _run_planned(self, planned: PlannedStatement, parameters: Parameters) -> Any:
-        """What it gives; or STALE, where the definitions were replaced between the plan and the snapshot: the tables of the plan
-        may have stopped to follow the commits that the snapshot sees. If the parameters need a typed plan, nothing runs
-        and that plan is returned.
-        """
-        block = self.block
-        if block.autocommitting and planned.first_write is not None and self._database.waits_at_commit:
-            count = self._commit_one_row(planned, parameters)
-            if count is not None:
-                return count
-        try:
-            values = planned.bind(parameters)
+            values = call(planned.bind, parameters)
         except NeedsTypedPlan:
+            values = None
+        if values is None:
             self._running.thread = get_ident()
-            return planned.typed_for(parameters)
-        if planned.writes or block.failed:
+            planned = call(planned.typed_for, parameters)
+            self._running.shield()
+            values = call(planned.bind, parameters)
+        if block.failed or block.modes.read_only or self._in_cluster:
             self.check_may_run(planned)
+            if self.consistency.linearizable:
+                self.consistency.before_statement(block, uses_replicated=planned.uses_replicated)
         if block.autocommitting:
-            return self._run_autocommit(planned, values)
-        if self.consistency.linearizable:
-            self.consistency.before_statement(block, uses_replicated=planned.uses_replicated)
-        transaction = block.enter()
-        if type(transaction) is SingleChange:
-            transaction.become_general()  # now: the statement may be cancelled at any moment
-        if planned.dictionary is not self._catalog.dictionary:
-            return STALE
-        if block.log is None and transaction.snapshot < self.engine.rebuilt_at:
-            transaction.check_tables(planned.tables)
-        self._running.thread = get_ident()
-        log = block.log
-        outcome = planned.run(transaction, values) if log is None else log.run(planned, planned.run, values)
-        if planned.writes and block.early is not None:
-            block.early.after_statement(block.enter())  # which may be another one by now: see `replace`
-        return outcome
+            outcome = self._run_autocommit(call, planned, values)
+        else:
+            transaction = block.transaction or block.enter()
+            if planned.dictionary is not self._catalog.dictionary:
+                return None
+            self._running.thread = get_ident()
+            if block.log is None:
+                if transaction.snapshot < self.engine.rebuilt_at:
+                    transaction.check_tables(planned.tables)
+                outcome = call(planned.run, transaction, values)
+            else:
+                outcome = call(block.log.run, planned, planned.run, values)
+            if block.early is not None and planned.writes:
+                block.early.after_statement(block.enter())  # which may be another one by now: see `replace`
+        if outcome is STALE:
+            return None
+        if planned.gives_rows:
+            return planned.shape, outcome, len(outcome), None
+        return planned.shape, None, outcome, None
 
-    def _run_autocommit(self, planned: PlannedStatement, values: tuple[Any, ...], attempt: int = 1) -> Any:
-        """One statement as a transaction of its own; under READ COMMITTED, again where another commit came first."""
-        modes, running = self.block.modes, self._running
-        if self.consistency.linearizable:
-            self.consistency.before_statement(self.block, uses_replicated=planned.uses_replicated)
+    def _run_autocommit(
+        self, call: Callable[..., Any], planned: PlannedStatement, values: tuple[Any, ...], attempt: int = 1
+    ) -> Any:
+        """One statement as a transaction of its own; again where another commit came first."""
+        running = self._running
         transaction = self.block.start()
         try:
             if planned.dictionary is not self._catalog.dictionary:
                 return STALE
             running.thread = get_ident()
-            outcome = planned.run(transaction, values)
-            running.shield()
+            outcome = call(planned.run, transaction, values)
+            running.thread = BUSY
+            if running.requested:
+                running.settle()
             if planned.writes:
                 self._commit_transaction(transaction)
             elif self._database.storage is not None:
@@ -383,7 +344,7 @@ class Session(SessionDefinitions):
                 self.settings.end_transaction(undo=False)
             return outcome
         except ConflictError:
-            if modes.isolation != READ_COMMITTED or attempt == ATTEMPTS or not planned.writes:
+            if attempt == ATTEMPTS or not planned.writes:
                 raise
         finally:
             running.thread = BUSY
@@ -401,7 +362,7 @@ class Session(SessionDefinitions):
             if self.settings.before is not None:
                 self.settings.end_transaction(undo=True)
         pause(attempt)
-        return self._run_autocommit(planned, values, attempt + 1)
+        return self._run_autocommit(call, planned, values, attempt + 1)
 
     def run_many(self, sql: str, rows: Sequence[Any]) -> Answer:
         """Run one statement for each row of parameters, as one statement: all or nothing."""
@@ -442,14 +403,12 @@ class Session(SessionDefinitions):
     def _run_planned_many(
         self, planned: PlannedStatement, rows: Sequence[Any], run_many: Callable[..., int]
     ) -> int | object:
-        """How many rows changed; or STALE, as `_run_planned`."""
+        """How many rows changed; or STALE if DDL came between the plan and the snapshot."""
         block = self.block
         self.check_may_run(planned)
         if self.consistency.linearizable:
             self.consistency.before_statement(block, uses_replicated=planned.uses_replicated)
         transaction, log = block.enter(), block.log
-        if type(transaction) is SingleChange:
-            transaction.become_general()
         if planned.dictionary is not self._catalog.dictionary:
             return STALE
         if log is None:
@@ -476,9 +435,11 @@ class Session(SessionDefinitions):
 
     # --- the session's own statements --------------------------------------------------------------------------------
 
-    def _run_utility(self, statement: Control | DdlText, parameters: Parameters) -> Answer:
+    def _run_utility(self, sql: str, statement: Control | DdlText, parameters: Parameters) -> Answer:
         if parameters:
             raise ProgrammingError("this statement takes no parameters", sqlstate=states.UNDEFINED_PARAMETER)
+        if statement in (_PLAIN_BEGIN, _PLAIN_COMMIT) and len(self._boundaries) < _MOST_BOUNDARIES:
+            self._boundaries[sql] = isinstance(statement, Begin)
         try:
             if not isinstance(statement, (Commit, Rollback, RollbackTo)):
                 self.block.check_not_failed()
@@ -497,6 +458,9 @@ class Session(SessionDefinitions):
         style = parse_date_style(self.settings.get("datestyle"))
         if style != self.date_style:
             self.date_style = style
+            variables = with_exact_numerics(Context())  # set_config may be running in the previous one
+            variables.run(current_date_style.set, style)
+            self._in_own_context = variables.run
             self._choose_catalog()
         self.block.given_values.settings_changed()
         self.limit_statements()

@@ -12,7 +12,6 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.foreign_key_actions import check_all
-from exdbsql.engine.txn.single_change import SingleChange
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.model.ddl_statements import DropTable
 
@@ -32,8 +31,6 @@ class TemporaryTables:
 
     def changed_by(self, transaction: Transaction) -> bool:
         """Whether a transaction has made, changed or dropped some."""
-        if self.catalog is None and type(transaction) is SingleChange:
-            return False
         return transaction.temporary is not self.catalog
 
     def commit(self, transaction: Transaction, commit: Callable[[Transaction], None]) -> None:
@@ -44,9 +41,6 @@ class TemporaryTables:
             NotSupportedError: ON COMMIT DELETE ROWS of a table that another one refers to.
             Error: what `commit` raises; the tables are then as they were.
         """
-        if self.catalog is None and (type(transaction) is SingleChange or transaction.temporary is None):
-            commit(transaction)
-            return
         _before_commit(transaction)
         before, after = self.catalog, transaction.temporary
         copied = _sizes(_beside(after, before))

@@ -13,7 +13,6 @@ from exdbsql.commands.declared_cursors import DeclaredCursor
 from exdbsql.commands.settings import Settings, Values
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.txn.session_sequences import SessionValues
-from exdbsql.engine.txn.single_change import SingleChange
 from exdbsql.engine.txn.transaction import Savepoint, Transaction
 from exdbsql.replication.early_data import EarlyData
 from exdbsql.schema import sqlstate as states
@@ -21,7 +20,7 @@ from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.session.read_committed import StatementLog
 from exdbsql.session.temporary_tables import TemporaryTables
-from exdbsql.session.transaction_modes import TransactionModes
+from exdbsql.session.transaction_modes import UNSPECIFIED, TransactionModes
 
 
 @dataclass(slots=True)
@@ -123,7 +122,7 @@ class TransactionBlock:
 
     def start(self) -> Transaction:
         """An engine's transaction with the block's modes."""
-        transaction = self._engine.begin(read_only=self.modes.read_only, isolation=self.modes.isolation)
+        transaction = self._engine.begin(self.modes.read_only, self.modes.isolation)
         transaction.given_values = self.given_values
         if self.temporary.catalog is not None:
             transaction.use_temporary(self.temporary.catalog)
@@ -151,24 +150,35 @@ class TransactionBlock:
         Raises:
             NotSupportedError: an isolation level that this version does not keep.
         """
-        self.modes.choose(modes)
+        if modes.isolation is not None or modes.read_only is not None:
+            self.modes.choose(modes)
         self.is_explicit = True
         self.autocommitting = False
 
-    def take(self, *, undo: bool = False) -> Transaction | None:
+    def begin_if_idle(self) -> bool:
+        """BEGIN without modes. Return False, with no effect, if a block is open."""
+        if self.is_explicit or self.transaction is not None or self._savepoints:
+            return False
+        self.is_explicit, self.autocommitting = True, False
+        return True
+
+    def take(self, undo: bool = False) -> Transaction | None:
         """End the block, and hand its transaction to whoever commits it or rolls it back; `undo`: what it has set, too."""
         self.is_explicit = self.failed = False
         self.autocommitting = self._autocommit
-        self._savepoints.clear()
-        if self._settings.before is None:
-            self.modes.forget()
-        else:
+        if self._savepoints:
+            self._savepoints.clear()
+        if self._settings.before is not None:
             self._settings.end_transaction(undo=undo)
-            self.modes.forget(settings_changed=True)
+            self.modes.forget()
+        elif self.modes.chosen is not UNSPECIFIED:
+            self.modes.forget()
         if self.cursors:
             self._close_cursors()
         transaction = self.transaction
-        changed = transaction is not None and self._has_own_definitions(transaction)
+        changed = transaction is not None and (
+            transaction.catalog is not None or transaction.temporary is not self.temporary.catalog
+        )
         self.transaction = self.log = None  # last, so that an interrupt does not lose it
         if changed and transaction is not None:
             try:
@@ -178,11 +188,6 @@ class TransactionBlock:
                 self.definitions_changed()
                 raise
         return transaction
-
-    def _has_own_definitions(self, transaction: Transaction) -> bool:
-        return self.temporary.changed_by(transaction) or (
-            type(transaction) is not SingleChange and transaction.catalog is not None
-        )
 
     @property
     def held_cursors(self) -> dict[str, DeclaredCursor]:
@@ -265,8 +270,6 @@ class TransactionBlock:
                 hint="commit or roll back first",
             )
         read_only = self.modes.read_only if modes.read_only is None else modes.read_only
-        if type(self.transaction) is SingleChange:  # its commit is shorter, and would leave these modes to the next one
-            self.transaction.become_general()
         self.modes.choose(Modes(modes.isolation or self.modes.isolation))  # whatever the settings are now
         self._set_read_only(read_only)
 

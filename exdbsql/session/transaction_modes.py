@@ -4,10 +4,13 @@ BEGIN and SET TRANSACTION override the session default. SET SESSION CHARACTERIST
 ``default_transaction_isolation`` set that default, which is initially REPEATABLE READ.
 """
 
+from typing import Final
+
 from exdbsql.commands.control import Modes
 from exdbsql.commands.setting_definitions import check_isolation
 from exdbsql.commands.settings import Settings
-from exdbsql.engine.txn.transaction import REPEATABLE_READ
+
+UNSPECIFIED: Final = Modes()
 
 
 class TransactionModes:
@@ -17,16 +20,15 @@ class TransactionModes:
         isolation: the level of the current or next transaction.
         read_only: whether writes are rejected.
         chosen: the modes specified for this transaction only.
-        usual: whether the transaction has no overrides and is REPEATABLE READ, READ WRITE.
     """
 
-    __slots__ = ("_settings", "chosen", "isolation", "read_only", "usual")
+    __slots__ = ("_settings", "chosen", "isolation", "read_only")
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
-        self.chosen = Modes()
+        self.chosen = UNSPECIFIED
         self.isolation = ""
-        self.read_only = self.usual = False
+        self.read_only = False
         self.refresh()
 
     def choose(self, modes: Modes) -> None:
@@ -55,11 +57,10 @@ class TransactionModes:
             value = "on" if modes.read_only else "off"
             self._settings.set("default_transaction_read_only", value, in_transaction=in_transaction)
 
-    def forget(self, *, settings_changed: bool = False) -> None:
-        """The transaction is over; `settings_changed`: it has set something."""
-        if settings_changed or self.chosen.isolation is not None or self.chosen.read_only is not None:
-            self.chosen = Modes()
-            self.refresh()
+    def forget(self) -> None:
+        """Return to the session's defaults at the end of a transaction."""
+        self.chosen = UNSPECIFIED
+        self.refresh()
 
     def refresh(self) -> None:
         """Work out the modes from what was said."""
@@ -67,4 +68,3 @@ class TransactionModes:
         self.isolation = chosen.isolation or self._settings.get("default_transaction_isolation")
         default = self._settings.get("default_transaction_read_only") == "on"
         self.read_only = default if chosen.read_only is None else chosen.read_only
-        self.usual = chosen == Modes() and self.isolation == REPEATABLE_READ and not self.read_only

@@ -62,6 +62,13 @@ def in_own_context(function: Callable[P, T]) -> Callable[P, T]:
     return call
 
 
+class NumericContext(Context):
+    """The context for exact numeric arithmetic. Generated code recognizes it by its class."""
+
+    def __init__(self, model: Context) -> None:
+        super().__init__(model.prec, model.rounding, model.Emin, model.Emax, 1, 0, [], dict(model.traps))
+
+
 class SessionContext(Context):
     """The context in which the statements of one session run.
 

@@ -108,17 +108,18 @@ def numeric_conversions(precision: int | None, scale: int | None) -> Conversions
         guard = f"type({{v}}) is Decimal and {{v}}.is_finite() and {NUMERIC_MIN_EXPONENT} <= {{v}}.adjusted() <= {NUMERIC_MAX_EXPONENT}"
         return Conversions(Decimal, guard, _coerce_numeric, _parse_numeric, format_numeric)
     places = scale or 0
+    digits = precision - places
     step = Decimal((0, (1,), -places))
     name = f"numeric({precision},{places})"
     context = new_context(prec=precision, rounding=ROUND_HALF_UP, traps=[InvalidOperation])
 
     def fit(value: Decimal) -> Decimal:
         try:
-            rounded = value.quantize(step, context=context)
+            rounded = value.quantize(step, None, context)
         except InvalidOperation:
             detail = (
                 f"A field with precision {precision}, scale {places} must round to an absolute value "
-                f"less than 10^{precision - places}."
+                f"less than 10^{digits}."
             )
             message = f"numeric field overflow: {value:.40g} does not fit {name}"
             raise DataError(message, sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE, detail=detail) from None
@@ -127,6 +128,8 @@ def numeric_conversions(precision: int | None, scale: int | None) -> Conversions
         return rounded if places >= 0 else Decimal(int(rounded))  # 12300, not 1.23E+4, which counts digits otherwise
 
     def coerce(value: Any) -> Decimal | None:
+        if type(value) is Decimal and value.same_quantum(step) and value.adjusted() < digits and value and places >= 0:
+            return value
         number = _coerce_numeric(value)
         if number is None or number is DECIMAL_NAN:
             return number
@@ -141,7 +144,7 @@ def numeric_conversions(precision: int | None, scale: int | None) -> Conversions
 
 def _coerce_numeric(value: Any) -> Decimal | None:
     if type(value) is int:
-        return integer_to_numeric(value)
+        return Decimal(value) if value.bit_length() <= 64 else integer_to_numeric(value)
     if isinstance(value, Decimal):
         return bounded_numeric(value)
     if value is None:

@@ -18,8 +18,8 @@ from typing import Any
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.query.codegen.changes import ChangeCompiler, is_by_key
-from exdbsql.engine.query.codegen.fast_path_eligibility import is_column, is_harmless, only_known
+from exdbsql.engine.query.codegen.changes import ChangeCompiler, assigned_columns, is_by_key
+from exdbsql.engine.query.codegen.fast_path_eligibility import is_harmless, only_known
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.read_fast_path import guard_of
 from exdbsql.engine.query.codegen.rows import RowsCompiler
@@ -46,10 +46,12 @@ class BulkUpdate:
     Attributes:
         changes_of: makes the new rows.
         store: the table.
+        assigned: the positions of the columns that it sets.
     """
 
     changes_of: ChangesOf
     store: TableStore
+    assigned: frozenset[int]
 
     def run(self, transaction: Transaction, literals: tuple[Any, ...], parameters: Sequence[Any]) -> int | None:
         """Update the rows as one statement and return their count.
@@ -70,7 +72,7 @@ class BulkUpdate:
             return None
         count = len(changes)
         try:
-            transaction.update_many(store, changes)
+            transaction.update_many(store, changes, self.assigned)
             transaction.end_statement()
         except BaseException:
             transaction.abort_statement()
@@ -88,7 +90,8 @@ def compile_bulk_update(
     if not isinstance(scan, Scan) or not is_by_key(scan) or not _is_plain(change, scan, catalog):
         return None
     changes_of = _Writer(change, scan, slots, literals, catalog).compiled()
-    return None if changes_of is None else BulkUpdate(changes_of, catalog.table(change.row.table.name))
+    assigned = assigned_columns(change.new_row, change.target_rel)
+    return None if changes_of is None else BulkUpdate(changes_of, catalog.table(change.row.table.name), assigned)
 
 
 def _is_plain(change: Update, scan: Scan, catalog: Catalog) -> bool:
@@ -99,7 +102,7 @@ def _is_plain(change: Update, scan: Scan, catalog: Catalog) -> bool:
     checks = tuple(check for _, check in change.row.checks)
     if not is_harmless((scan.filters, scan.access, change.key, change.new_row, checks)):
         return False
-    set_columns = frozenset(i for i, e in enumerate(change.new_row) if not is_column(e, change.target_rel, i))
+    set_columns = assigned_columns(change.new_row, change.target_rel)
     if not set_columns.isdisjoint(table.key_positions):
         return False
     for index in catalog.table(table.name).checked_indexes:
@@ -143,7 +146,8 @@ class _Writer:
         tests = "".join(f" and {self.compiler.true(f)}" for f in self.scan.filters)
         new = f"{self._key_of(self.change.key)}: {self.rows.tuple_of(self.change.new_row, self.frame)}"
         nullable = [e.nullable for e in self.change.new_row]
-        checks = ChangeCompiler(self.module, self.rows).row_tests(self.change.row, nullable)
+        assigned = assigned_columns(self.change.new_row, self.change.target_rel)
+        checks = ChangeCompiler(self.module, self.rows).row_tests(self.change.row, nullable, assigned)
         if guards is None or self.module.numeric or self.module.clocks or self.module.root.lines:
             return None
         lines = ["def changes_of(literals, rows, find):"]

@@ -1,16 +1,18 @@
 """Generates code for INSERT, UPDATE and DELETE.
 
 All rows are computed before the first is written, so a statement never sees its own changes. Each new row is checked
-against NOT NULL and CHECK before it is written. `end_statement` checks uniqueness.
+against NOT NULL and CHECK before it is written. The table's own code checks unique and foreign keys
+(:mod:`exdbsql.engine.txn.table_code`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from exdbsql.engine.query.codegen.module import Frame, Module
+from exdbsql.engine.query.codegen.fast_path_eligibility import is_column, is_harmless
+from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.rows import RowsCompiler
-from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import (
     Plan,
     PointAccess,
@@ -19,6 +21,7 @@ from exdbsql.engine.query.ir.plan import (
     output_columns,
     provided_rels,
     used_rels,
+    walk,
 )
 from exdbsql.engine.query.ir.statements import (
     BoundStatement,
@@ -39,6 +42,15 @@ def is_by_key(source: Plan) -> bool:
     return isinstance(source, Scan) and isinstance(source.access, PointAccess)
 
 
+def assigned_columns(new_row: Sequence[Expr], old_rel: int) -> frozenset[int]:
+    """The positions at which a new row may differ from the row of relation `old_rel`."""
+    return frozenset(at for at, value in enumerate(new_row) if not is_column(value, old_rel, at))
+
+
+def _is_one_row(source: Plan) -> bool:
+    return isinstance(source, Values) and len(source.rows) == 1
+
+
 class ChangeCompiler:
     """Compiles one statement that changes a table."""
 
@@ -47,12 +59,19 @@ class ChangeCompiler:
         self.rows = rows
         self.frame = module.root
         self.writes: list[str] = []
+        self.is_only_change = False
 
     def compile(self, bound: BoundStatement) -> str:
         """Add the statement's lines and return the source of its result.
 
         All parts of the statement are evaluated before anything is written.
         """
+        self.is_only_change = len(bound.changes) == 1
+        only = None if bound.tables else bound.change
+        if isinstance(only, Insert) and _is_one_row(only.source):
+            return self._insert_row(only)
+        if isinstance(only, (Update, Delete)) and is_by_key(only.source):
+            return self._change_row(only)
         for number, part in bound.tables:
             if isinstance(part, Plan):
                 self.frame.add(f"{self.module.common_table(number)} = {self.rows.iterators.spool(part, self.frame)}")
@@ -70,6 +89,90 @@ class ChangeCompiler:
         self.frame.lines += self.writes
         self.frame.add("txn.end_statement()")
         return result
+
+    # A statement that changes at most one row cannot see its own changes, so it needs no intermediate lists.
+
+    def _insert_row(self, change: Insert) -> str:
+        assert isinstance(change.source, Values)
+        values, table, conflict = change.source.rows[0], change.row.table, change.conflict
+        store = self.module.store(table.name)
+        self._fold_only_for_subqueries((values, *(conflict and conflict.new_row or ())))
+        lines = self._new_row(change.row, values, self.frame)
+        insert = f"txn.insert({store}, row)"
+        if conflict is None:
+            lines.append(insert)
+        else:
+            old, excluded, key = self.module.name("old"), self.module.name("excluded"), self.module.name("key")
+            if conflict.arbiters == (table.primary_key,):
+                key_of = self.module.bind("key_of", self.module.database.table(table.name).key_of)
+                lines += [f"{key} = {key_of}(row)", f"{old} = txn.get({store}, {key})"]
+                insert = self._write(change.row, key, "None", "row")
+            else:
+                arbiters = self.module.bind("arbiters", tuple(k.name for k in conflict.arbiters))
+                lines.append(f"{key}, {old} = find_conflict(txn, {store}, {arbiters}, row) or (None, None)")
+            skip = f"return {'[]' if change.returning else 0}"
+            body = Frame(self.module, [f"{excluded} = row"], {conflict.old_rel: old, conflict.excluded_rel: excluded})
+            if conflict.condition is not None:
+                body.add(f"if not ({self.rows.streams.expressions(body).true(conflict.condition)}):")
+                body.add(f"    {skip}")
+            update = [skip]
+            if conflict.new_row is not None:
+                update = self._replace_row(change.row, key, conflict.old_rel, conflict.new_row, body)
+            lines += [f"if {old} is None:", f"    {insert}", "else:", *indented(body.lines + update)]
+        self.frame.lines += [*lines, "txn.end_statement()"]
+        return self._row_result(change, "row")
+
+    def _change_row(self, change: Update | Delete) -> str:
+        scan = change.source
+        assert isinstance(scan, Scan) and isinstance(scan.access, PointAccess)
+        self._fold_only_for_subqueries((scan.filters, change.new_row if isinstance(change, Update) else ()))
+        self.module.scanned[scan.rel] = scan.table
+        found = f"txn.get({self.module.store(scan.table)}, {self._key(scan.access.key)})"
+        old = self.rows.streams.variable(scan.rel, scan.alias, self.frame)
+        compiler = self.rows.streams.expressions(self.frame)
+        unmatched = " or ".join([f"{old} is None", *(f"not ({compiler.true(test)})" for test in scan.filters)])
+        lines = [f"{old} = {found}", f"if {unmatched}:", f"    return {'[]' if change.returning else 0}"]
+        if isinstance(change, Update):
+            lines += self._replace_row(change.row, self._key(change.key), scan.rel, change.new_row, self.frame)
+        else:
+            lines.append(self._write(change.row, self._key(change.key), old, "None"))
+        self.frame.lines += [*lines, "txn.end_statement()"]
+        return self._row_result(change, "row" if isinstance(change, Update) else old)
+
+    def _fold_only_for_subqueries(self, expressions: object) -> None:
+        self.module.folds = any(isinstance(part, Plan) for part in walk(expressions))
+
+    def _new_row(
+        self, row: CheckedRow, values: Sequence[Expr], frame: Frame, assigned: frozenset[int] | None = None
+    ) -> list[str]:
+        """Lines that compute and test the row called ``row``."""
+        lines = [f"row = {self.rows.tuple_of(values, frame)}"]
+        if row.generated:
+            lines.append(f"row = {self.completed(row)}")
+        return lines + self.row_tests(row, [value.nullable for value in values], assigned)
+
+    def _replace_row(self, row: CheckedRow, key: str, old_rel: int, values: Sequence[Expr], frame: Frame) -> list[str]:
+        assigned = self._assigned(row, values, old_rel)
+        lines = self._new_row(row, values, frame, assigned)
+        if assigned.isdisjoint(row.table.key_positions):
+            return [*lines, self._write(row, key, frame.env[old_rel], "row")]
+        return [*lines, f"txn.update({self.module.store(row.table.name)}, {key}, row)"]
+
+    def _write(self, row: CheckedRow, key: str, old: str, new: str) -> str:
+        store = self.module.store(row.table.name)
+        return f"txn._database.code[{store}].write(txn, {store}, {key}, {old}, {new})"
+
+    def _row_result(self, change: Change, row: str) -> str:
+        if change.returning is None:
+            return "1"
+        frame = Frame(self.module, self.frame.lines, {**self.frame.env, change.row.row_rel: row})
+        return f"[{self.rows.tuple_of(change.returning.exprs, frame)}]"
+
+    @staticmethod
+    def _assigned(row: CheckedRow, values: Sequence[Expr], old_rel: int) -> frozenset[int]:
+        return assigned_columns(values, old_rel).union(at for at, _ in row.generated)
+
+    # Any number of rows
 
     def _change(self, change: Change) -> str:
         if isinstance(change, Insert):
@@ -89,8 +192,6 @@ class ChangeCompiler:
         self._test_rows(change.row, rows, nullable)
         if change.conflict is not None:
             rows = self._write_with_conflicts(change, change.conflict, rows, store)
-        elif isinstance(change.source, Values) and len(change.source.rows) == 1:
-            self.writes.append(f"txn.insert({store}, {rows}[0])")
         else:
             self.writes.append(f"txn.insert_many({store}, {rows})")
         return self._result(change.row, change.returning, rows)
@@ -102,8 +203,6 @@ class ChangeCompiler:
         others = self._others(change.row, change.returning)
         if others:
             return self._update_with_others(change, store, clauses, new_row, others)
-        if is_by_key(change.source):
-            return self._update_one(change, store, clauses, new_row)
         key, joined = self._key(change.key), self.rows.streams.joined(clauses)
         if change.may_repeat:
             changes = f"dict(first_of_each([({key}, {new_row}) {joined}]))"
@@ -119,24 +218,12 @@ class ChangeCompiler:
         rows = f"{changes}.values()"
         if change.returning:
             rows = self.frame.assign("new_rows", f"list({rows})")
-        self._test_rows(change.row, rows, nullable)
-        self.writes.append(f"txn.update_many({store}, {changes})")
+        assigned = self._assigned(change.row, change.new_row, change.target_rel)
+        self._test_rows(change.row, rows, nullable, assigned)
+        # Another part of the statement may have changed any column of these rows.
+        known = self.module.bind("assigned", assigned) if self.is_only_change else "None"
+        self.writes.append(f"txn.update_many({store}, {changes}, {known})")
         return self._result(change.row, change.returning, rows) if change.returning else count
-
-    def _update_one(self, change: Update, store: str, clauses: list[str], new_row: str) -> str:
-        pairs = f"[({self._key(change.key)}, {new_row}) {self.rows.streams.joined(clauses)}]"
-        changes = self.frame.assign("changes", pairs)
-        if change.row.generated:
-            changes = self.frame.assign(
-                "complete_changes", f"[(key, {self.completed(change.row)}) for key, row in {changes}]"
-            )
-        rows = f"[row for _, row in {changes}]"
-        if self._has_tests(change.row, [e.nullable for e in change.new_row]) or change.returning:
-            rows = self.frame.assign("new_rows", rows)
-            self._test_rows(change.row, rows, [e.nullable for e in change.new_row])
-        self.writes.append(f"for key, row in {changes}:")
-        self.writes.append(f"    txn.update({store}, key, row)")
-        return self._result(change.row, change.returning, rows if change.returning else changes)
 
     def _others(self, row: CheckedRow, returning: Returning | None) -> dict[int, str]:
         """Variables of the other relations that RETURNING uses."""
@@ -179,12 +266,15 @@ class ChangeCompiler:
             changes = self.frame.assign("changes", f"first_of_each({pairs})")
             self.writes += [f"for key, _ in {changes}:", f"    txn.delete({store}, key)"]
             return self._result_with_others(change.row, change.returning, changes, others)
-        pairs = f"[({self._key(change.key)}, {target}) {self.rows.streams.joined(clauses)}]"
-        changes = self.frame.assign("changes", f"first_of_each({pairs})" if change.may_repeat else pairs)
-        self.writes.append(f"for key, _ in {changes}:")
-        self.writes.append(f"    txn.delete({store}, key)")
+        key, joined = self._key(change.key), self.rows.streams.joined(clauses)
         if change.returning is None:
-            return f"len({changes})"
+            keys = f"[{key} {joined}]"
+            keys = self.frame.assign("keys", f"list(dict.fromkeys({keys}))" if change.may_repeat else keys)
+            self.writes.append(f"txn.delete_many({store}, {keys})")
+            return f"len({keys})"
+        pairs = f"[({key}, {target}) {joined}]"
+        changes = self.frame.assign("changes", f"first_of_each({pairs})" if change.may_repeat else pairs)
+        self.writes.append(f"txn.delete_many({store}, [key for key, _ in {changes}])")
         return self._result(
             change.row, change.returning, self.frame.assign("old_rows", f"[row for _, row in {changes}]")
         )
@@ -256,24 +346,27 @@ class ChangeCompiler:
             i for i, c in enumerate(row.table.columns) if (c.not_null or i in must) and (nullable[i] or i in computed)
         ]
 
-    def _has_tests(self, row: CheckedRow, nullable: Sequence[bool]) -> bool:
-        return bool(row.checks or self._tested_columns(row, nullable))
-
-    def _test_rows(self, row: CheckedRow, rows: str, nullable: Sequence[bool]) -> None:
-        tests = self.row_tests(row, nullable)
+    def _test_rows(
+        self, row: CheckedRow, rows: str, nullable: Sequence[bool], assigned: frozenset[int] | None = None
+    ) -> None:
+        tests = self.row_tests(row, nullable, assigned)
         if tests:
             self.frame.add(f"for row in {rows}:")
             self.frame.lines += ["    " + line for line in tests]
 
-    def row_tests(self, row: CheckedRow, nullable: Sequence[bool]) -> list[str]:
-        """Lines that test the row called ``row``."""
+    def row_tests(self, row: CheckedRow, nullable: Sequence[bool], assigned: frozenset[int] | None = None) -> list[str]:
+        """Lines that test the row called ``row``. A validated CHECK that reads no `assigned` column still holds."""
         lines = []
+        validated = {check.name for check in row.table.checks if check.is_valid}
         table = self.module.constant(row.table.name)
         for i in self._tested_columns(row, nullable):
             lines.append(f"if row[{i}] is None:")
             lines.append(f"    null_violation({table}, {self.module.constant(row.table.columns[i].name)})")
         compiler = self.rows.streams.expressions(Frame(self.module, self.frame.lines, {row.row_rel: "row"}))
         for name, check in row.checks:
+            read = (part.index for part in walk(check) if isinstance(part, Column))
+            if assigned is not None and name in validated and is_harmless(check) and assigned.isdisjoint(read):
+                continue
             lines.append(f"if {compiler.false(check)}:")
             lines.append(f"    check_violation({table}, {self.module.constant(name)}, row)")
         return lines
@@ -291,10 +384,7 @@ class ChangeCompiler:
         if conflict.condition is not None:
             body.add(f"if not ({compiler.true(conflict.condition)}):")
             body.add("    return None")
-        body.add(f"row = {self.rows.tuple_of(conflict.new_row, body)}")
-        if change.row.generated:
-            body.add(f"row = {self.completed(change.row)}")
-        body.lines += self.row_tests(change.row, [e.nullable for e in conflict.new_row])
+        body.lines += self._new_row(change.row, conflict.new_row, body)
         name = self.module.name("merged")
         self.frame.define(name, [old, new], body, "row")
         return self.frame.assign("written", f"insert_or_update(txn, {store}, {arbiters}, {rows}, {name})")

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
+from contextvars import Context, copy_context
 from dataclasses import dataclass
+from decimal import getcontext, setcontext
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Catalog
@@ -11,8 +13,11 @@ from exdbsql.engine.query.codegen.changes import ChangeCompiler
 from exdbsql.engine.query.codegen.module import Module, indented
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.statements import BoundStatement
+from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT
+from exdbsql.schema.base.decimal_context import NumericContext
 
 _MANY: Final = 20
+_NUMERIC: Final = NumericContext(NUMERIC_CONTEXT)
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,9 +39,26 @@ def compile_statement(bound: BoundStatement, database: Catalog) -> CompiledFunct
         assert bound.query is not None
         result = rows.rows(bound.query, module.root)
     body = _body(module, result)
+    if bound.changes:
+        body = ["try:", *indented(body), "except BaseException:", "    txn.abort_statement()", "    raise"]
     head = _parameters(module.slots)
+    if module.numeric:
+        head = ["if type(getcontext()) is not NumericContext:", "    return in_numeric_context(run, txn, p)", *head]
     lines = ["def run(txn, p):", *indented([*head, *body])]
-    return CompiledFunction(module.listing(lines), module.function("run", lines))
+    call = module.function(
+        "run", lines, getcontext=getcontext, NumericContext=NumericContext, in_numeric_context=_in_numeric_context
+    )
+    return CompiledFunction(module.listing(lines), call)
+
+
+def with_exact_numerics(variables: Context) -> Context:
+    """Install the decimal context of generated code in a set of context variables, and return the set."""
+    variables.run(setcontext, _NUMERIC)
+    return variables
+
+
+def _in_numeric_context(run: Callable[..., Any], *arguments: Any) -> Any:
+    return with_exact_numerics(copy_context()).run(run, *arguments)
 
 
 def _parameters(slots: Collection[int]) -> list[str]:
@@ -49,13 +71,14 @@ def _parameters(slots: Collection[int]) -> list[str]:
 
 def compile_function(module: Module, arguments: Sequence[str], result: str) -> Callable[..., Any]:
     """Compile a function of other arguments that gives `result`, source of an expression; ``txn``, which the clock needs, may be None."""
-    return module.function("run", [f"def run({', '.join(arguments)}):", *indented(_body(module, result))])
+    body = _body(module, result)
+    if module.numeric:
+        body = ["with localcontext(NUMERIC_CONTEXT):", *indented(body)]
+    return module.function("run", [f"def run({', '.join(arguments)}):", *indented(body)])
 
 
 def _body(module: Module, result: str) -> list[str]:
     body = [*module.root.lines, f"return {result}"]
-    if module.numeric:
-        body = ["with localcontext(NUMERIC_CONTEXT):", *indented(body)]
     if "statement_start" in module.clocks:
         body.insert(0, "statement_start = now()")
     if "transaction_start" in module.clocks:  # comes first: no statement starts before its transaction

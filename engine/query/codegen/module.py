@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.mvcc.generated_code import indented as indented  # noqa: PLC0414  # re-exported
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.codegen.namespace import Namespace
@@ -98,11 +99,6 @@ class Frame:
         self.lines.append(f"def {name}({', '.join(arguments)}):")
         self.lines += ["    " + line for line in body.lines]
         self.lines.append(f"    return {result}")
-
-
-def indented(lines: list[str], by: int = 1) -> list[str]:
-    """Lines moved to the right."""
-    return ["    " * by + line for line in lines]
 
 
 MOST_LOOPS: Final = 12

@@ -1,4 +1,4 @@
-"""The identifiers and globals of a generated function, and the only place where generated source is compiled.
+"""The identifiers and globals of a generated function.
 
 No name or string of a statement is part of the source. An identifier is either a fixed word of the generator (``txn``,
 ``row``, ``p0``, a function of the runtime) or is allocated here as ``_0``, ``_1`` and so on. Every string is a global.
@@ -9,7 +9,6 @@ is never compiled.
 from __future__ import annotations
 
 import ast
-import itertools
 import keyword
 import math
 import re
@@ -17,13 +16,13 @@ from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from exdbsql.engine.mvcc.generated_code import define
 from exdbsql.engine.query.runtime import ALL_NAMES
 from exdbsql.schema.base.recursion import too_complex
 
 _ALLOCATED: Final = re.compile(r"\b(_\d+)\b")
 _FIXED_WORD: Final = re.compile(r"(?<![.\w])[A-Za-z]\w*")
 _TEMPLATE_TOKEN: Final = re.compile(r"""(b?'(?:[^'\\]|\\.)*'|b?"(?:[^"\\]|\\.)*")|(?<![.\w])[^\W\d]\w*""")
-_NUMBERS: Final = itertools.count(1)
 
 
 @dataclass(slots=True)
@@ -85,18 +84,12 @@ class Namespace:
 
     def function(self, name: str, lines: Sequence[str], **fixed: Any) -> Callable[..., Any]:
         """Compile `lines`, which define the function `name`; `fixed` are further globals."""
-        source = "\n".join([*lines, ""])
-        if not source.isascii() or "'" in source or '"' in source or "#" in source:
-            raise AssertionError("generated source contains text that is not bound as a constant")
-        scope: dict[str, Any] = {**ALL_NAMES, **fixed, **self._globals}
         try:
-            exec(compile(source, f"<statement {next(_NUMBERS)}>", "exec"), scope)  # noqa: S102  # holds no user text
+            return define(name, lines, {**ALL_NAMES, **fixed, **self._globals})
         except (MemoryError, SyntaxError) as error:
             if isinstance(error, SyntaxError) and "too many" not in str(error):
                 raise
             raise too_complex() from None
-        function: Callable[..., Any] = scope[name]
-        return function
 
     def listing(self, lines: Sequence[str]) -> str:
         """`lines` for display, with unique labels in place of identifiers and with strings written out."""

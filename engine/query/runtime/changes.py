@@ -47,9 +47,11 @@ def apply_merge(txn: Transaction, store: TableStore, actions: Iterable[tuple[str
 
 
 def find_conflict(
-    txn: Transaction, store: TableStore, arbiters: Sequence[str], row: tuple[Any, ...]
+    txn: Transaction, store: TableStore, arbiters: tuple[str, ...], row: tuple[Any, ...]
 ) -> tuple[Any, tuple[Any, ...]] | None:
     """The (key, row) that the transaction sees and `row` conflicts with on one of the keys (none given: on any)."""
+    if store.unique_indexes and (store.name, arbiters) not in txn.arbiters:
+        txn.arbiters |= {(store.name, arbiters)}  # a concurrent insert of the value is then a retryable conflict
     primary = store.definition.primary_key
     if primary is not None and (not arbiters or primary.name in arbiters):
         assert store.key_of is not None
@@ -68,18 +70,10 @@ def find_conflict(
     return None
 
 
-def _note_arbiters(txn: Transaction, store: TableStore, arbiters: tuple[str, ...]) -> None:
-    """What the transaction has looked for in these constraints may be there by its commit."""
-    if (store.name, arbiters) not in txn.arbiters:
-        txn.arbiters |= {(store.name, arbiters)}
-
-
 def insert_or_skip(
     txn: Transaction, store: TableStore, arbiters: tuple[str, ...], rows: Sequence[tuple[Any, ...]]
 ) -> list[tuple[Any, ...]]:
     """Insert the rows that conflict with none; gives those."""
-    if store.unique_indexes:  # a key that was taken meanwhile is a conflict in any case
-        _note_arbiters(txn, store, arbiters)
     inserted = []
     for row in rows:
         if find_conflict(txn, store, arbiters, row) is None:
@@ -96,8 +90,6 @@ def insert_or_update(
     merged: Callable[[tuple[Any, ...], tuple[Any, ...]], tuple[Any, ...] | None],
 ) -> list[tuple[Any, ...]]:
     """Insert each row, or replace the one it conflicts with by what `merged` makes of both (None: leave it)."""
-    if store.unique_indexes:  # a key that was taken meanwhile is a conflict in any case
-        _note_arbiters(txn, store, arbiters)
     written = []
     touched: set[Any] = set()
     for row in rows:
@@ -122,5 +114,5 @@ def insert_or_update(
 
 
 NAMES: Final[dict[str, object]] = {
-    f.__name__: f for f in (first_of_each, insert_or_skip, insert_or_update, merge_actions, apply_merge)
+    f.__name__: f for f in (find_conflict, first_of_each, insert_or_skip, insert_or_update, merge_actions, apply_merge)
 }

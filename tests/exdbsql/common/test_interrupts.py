@@ -13,7 +13,6 @@ import pytest
 
 import exdbsql
 from exdbsql.database.database import Database
-from exdbsql.engine.txn.single_change import SingleChange
 from exdbsql.server.service import SqlService
 
 pytestmark = pytest.mark.threads
@@ -80,7 +79,6 @@ def test_on_the_way_to_the_log(nodes: list[Database], query: Query) -> None:
 
 
 def test_a_change_of_one_row_on_the_way_to_the_log(nodes: list[Database], query: Query) -> None:
-    """It takes a shortcut, as a transaction that begins with it, and with autocommit."""
     replication, engine = nodes[0].replication, nodes[0].engine
     assert replication is not None
     with nodes[0].connect() as con:
@@ -92,14 +90,13 @@ def test_a_change_of_one_row_on_the_way_to_the_log(nodes: list[Database], query:
         while interrupted:
             number += 1
             con = nodes[0].connect()
-            con.execute(sql, (number,))  # what has come before has its shortcut
+            con.execute(sql, (number,))
             con.rollback()
             con.autocommit = autocommit
             if autocommit:
                 interrupted = interrupted_at(number, lambda con=con: con.execute(sql, (-1,)))  # type: ignore[misc]
             else:
                 con.execute(sql, (-2,))
-                assert type(con.session.block.transaction) is SingleChange  # type: ignore[attr-defined]
                 interrupted = interrupted_at(number, con.commit)
             con.close()
             assert not replication._prepared, number

@@ -1,4 +1,4 @@
-"""A transaction that has changed one row by its key, on nodes of a cluster: its row goes through the log by a short way."""
+"""Transactions that change one row by key on the nodes of a cluster."""
 
 from collections.abc import Callable
 from typing import Any
@@ -6,17 +6,14 @@ from typing import Any
 import pytest
 
 from exdbsql.database.database import Database
-from exdbsql.dbapi.connection import Connection
-from exdbsql.engine.txn.single_change import SingleChange
 from exdbsql.schema.errors import ConflictError, IntegrityError, NoQuorumError
-from exdbsql.session.session import Session
 
 Query = Callable[..., list[tuple[Any, ...]]]
 
 
 @pytest.fixture(autouse=True)
 def known(nodes: list[Database]) -> None:
-    """A table, and texts that every node has planned: such a text has the shortcut when it comes again."""
+    """A table, and texts that every node has planned."""
     first = nodes[0].connect()
     first.execute("CREATE TABLE s (id integer PRIMARY KEY, name text, n integer)")
     first.commit()
@@ -36,15 +33,9 @@ def known(nodes: list[Database]) -> None:
                 con.rollback()
 
 
-def is_single(con: Connection) -> bool:
-    assert isinstance(con.session, Session)
-    return type(con.session.block.transaction) is SingleChange
-
-
 def test_one_row_of_a_replicated_table_is_prepared_as_one(nodes: list[Database], query: Query) -> None:
     con, other = nodes[0].connect(), nodes[1].connect()
     con.execute("INSERT INTO s VALUES (?, 'a', 1)", (1,))
-    assert is_single(con)
     assert query(con, "SELECT name FROM s WHERE id = 1") == [("a",)]  # its own change is seen
     con.rollback()
     for statement, parameters in (
@@ -53,11 +44,9 @@ def test_one_row_of_a_replicated_table_is_prepared_as_one(nodes: list[Database],
         ("UPDATE s SET n = n + 1 WHERE id = ?", (1,)),
     ):
         con.execute(statement, parameters)
-        assert is_single(con)
         con.commit()
     assert query(other, "SELECT * FROM s") == [(1, "b", 2)]
     con.execute("DELETE FROM s WHERE id = ?", (1,))
-    assert is_single(con)
     con.commit()
     other.rollback()
     assert query(other, "SELECT * FROM s") == []
@@ -70,7 +59,6 @@ def test_the_first_committer_wins_against_it(nodes: list[Database], query: Query
         con.commit()
     for first in (beside, other):
         con.execute("UPDATE s SET name = 'mine' WHERE id = ?", (1,))
-        assert is_single(con)
         first.execute("UPDATE s SET name = 'first' WHERE id = ?", (1,))
         first.commit()
         with pytest.raises(ConflictError) as caught:
@@ -90,7 +78,6 @@ def test_a_unique_value_that_came_meanwhile_refuses_it(nodes: list[Database]) ->
     for _ in range(2):
         con.rollback()
         con.execute("INSERT INTO u VALUES (?, ?)", (1, 7))
-    assert is_single(con)
     other.execute("INSERT INTO u VALUES (?, ?)", (2, 7))
     other.commit()
     with pytest.raises(IntegrityError) as caught:
@@ -130,7 +117,6 @@ def test_local_and_distributed_rows_are_no_such_change(nodes: list[Database], lo
     for table in ("scratch", "d"):
         for key in range(3):
             con.execute(f"INSERT INTO {table} VALUES (?, 'a')", (key,))
-            assert not is_single(con)
             con.commit()
     assert log.submitted == before
 
@@ -154,7 +140,6 @@ def test_replicated_rows_of_another_history_refuse_it(nodes: list[Database]) -> 
     """A snapshot of the cluster came in between."""
     con = nodes[0].connect()
     con.execute("INSERT INTO s VALUES (?, 'a', 1)", (1,))
-    assert is_single(con)
     replication = nodes[0].replication
     assert replication is not None
     assert nodes[1].replication is not None

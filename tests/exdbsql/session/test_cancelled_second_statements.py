@@ -1,4 +1,4 @@
-"""The first change of a transaction is kept in a short form; whatever interrupts the statement after it leaves the transaction whole."""
+"""A cancelled statement leaves the earlier changes of its transaction intact."""
 
 import sys
 import threading
@@ -7,8 +7,6 @@ from collections.abc import Iterator
 import pytest
 
 from exdbsql.database.database import Database
-from exdbsql.engine.txn.single_change import SingleChange
-from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import Error
 
 pytestmark = pytest.mark.threads
@@ -51,35 +49,6 @@ def test_cancelling_the_second_statement(database: Database) -> None:
     assert outcomes <= {"00000", "57014"}
     assert len(database.engine.snapshots) == 0
     assert con.execute("SELECT sum(price) % 3 FROM t").fetchall() == [(0,)]
-
-
-def test_interrupted_while_it_becomes_general(database: Database, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Ctrl-C comes between any two of its steps, and neither the change nor the snapshot is lost."""
-    con = database.connect()
-    con.execute("INSERT INTO t (id, price) VALUES (1, 0)")
-    con.commit()
-    for n in (1, 2, 3):
-        con.rollback()
-        con.execute("UPDATE t SET price = ? WHERE id = 1", (n,))
-    transaction = con.session.block.transaction  # type: ignore[attr-defined]
-    assert type(transaction) is SingleChange
-    become, calls = SingleChange._become, []
-
-    def interrupted(self: SingleChange, general: Transaction) -> None:
-        calls.append(1)
-        if len(calls) == 1:
-            self.by_table = {}
-            raise KeyboardInterrupt
-        become(self, general)
-
-    monkeypatch.setattr(SingleChange, "_become", interrupted)
-    with pytest.raises(KeyboardInterrupt):
-        con.execute("SELECT price FROM t")
-    assert type(transaction) is Transaction
-    assert con.transaction_state == "failed"
-    con.rollback()
-    assert len(database.engine.snapshots) == 0
-    assert con.execute("SELECT price FROM t").fetchall() == [(0,)]
 
 
 def test_scans_beside_commits_that_change_the_number_of_rows(database: Database) -> None:

@@ -8,7 +8,6 @@ import pytest
 
 from exdbsql.database.database import Database
 from exdbsql.engine.txn.row_claims import RowClaims
-from exdbsql.engine.txn.single_change import SingleChange
 
 pytestmark = pytest.mark.threads
 
@@ -86,6 +85,5 @@ def test_a_single_change_of_another_session_is_seen_and_stays_what_it_is(databas
         one.execute("UPDATE t SET name = 'x' WHERE id = 1")
     two.autocommit = True
     assert two.execute("SELECT id FROM t ORDER BY id FOR UPDATE SKIP LOCKED").fetchall() == [(2,)]
-    assert type(one.session.block.transaction) is SingleChange  # type: ignore[attr-defined]  # the session is embedded
     one.commit()
     assert two.execute("SELECT id, name FROM t ORDER BY id FOR UPDATE NOWAIT").fetchall() == [(1, "x"), (2, None)]

@@ -1,6 +1,5 @@
-"""A transaction that begins with a change of one row takes a shortcut there; nothing but its speed may depend on it."""
+"""Transactions that begin with a change of one row."""
 
-import random
 from collections.abc import Iterator
 from typing import Any
 
@@ -9,14 +8,12 @@ import pytest
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.txn.single_change import SingleChange
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 
 INSERT = "INSERT INTO t VALUES (?, ?, ?)"
 UPDATE = "UPDATE t SET grp = ? WHERE id = ?"
 DELETE = "DELETE FROM t WHERE id = ?"
-CHANGES = (INSERT, UPDATE, DELETE)
 
 
 def made() -> Database:
@@ -28,7 +25,7 @@ def made() -> Database:
         connection.execute("CREATE INDEX t_grp ON t (grp)")
         connection.executemany(INSERT, [(i, i % 3, 0) for i in range(10)])
         connection.commit()
-        for i in range(3):  # a text that has come before has its shortcut
+        for i in range(3):
             for sql, values in ((INSERT, (100 + i, 1, 1)), (UPDATE, (2, 100 + i)), (DELETE, (100 + i,))):
                 connection.execute(sql, values)
                 connection.commit()
@@ -57,9 +54,7 @@ def other(database: Database) -> Iterator[Connection]:
 
 
 def change(connection: Connection, sql: str, *values: Any) -> None:
-    """A change that surely took the shortcut."""
     assert connection.execute(sql, values).rowcount == 1
-    assert type(connection._session.block.transaction) is SingleChange  # type: ignore[attr-defined]
 
 
 def rows(connection: Connection, where: str = "true") -> list[Any]:
@@ -171,7 +166,6 @@ def test_savepoints_and_explicit_blocks(one: Connection) -> None:
 def test_modes_are_those_of_one_transaction(one: Connection) -> None:
     one.execute("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")
     one.execute(INSERT, (50, 1, 1))
-    assert type(one._session.block.transaction) is not SingleChange  # type: ignore[attr-defined]
     one.commit()
     one.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ WRITE")
     one.execute(UPDATE, (3, 50))
@@ -215,52 +209,3 @@ def test_a_connection_that_goes_takes_it_along(database: Database, other: Connec
     change(left, INSERT, 50, 1, 1)
     left.close()
     assert rows(other, "id = 50") == []
-
-
-def step(rng: random.Random) -> tuple[str, tuple[Any, ...]]:
-    """One step of a random program."""
-    key = rng.randrange(12)
-    return rng.choice(
-        (
-            *((INSERT, (key, rng.randrange(5), rng.choice((0, 1, None)))),) * 2,
-            *((UPDATE, (rng.choice((1, 2, 99, 100)), key)),) * 3,
-            *((DELETE, (key,)),) * 2,
-            *(("COMMIT", ()),) * 4,
-            ("ROLLBACK", ()),
-            ("SELECT * FROM t WHERE id = ?", (key,)),
-            ("SELECT * FROM t WHERE grp = ? ORDER BY id", (rng.randrange(5),)),
-            ("SELECT count(*), sum(grp) FROM t", ()),
-        )
-    )
-
-
-def outcome(connection: Connection, sql: str, values: tuple[Any, ...]) -> Any:
-    try:
-        if sql == "COMMIT":
-            return connection.commit()
-        if sql == "ROLLBACK":
-            return connection.rollback()
-        cursor = connection.execute(sql, values)
-        return cursor.fetchall() if sql.startswith("SELECT") else cursor.rowcount
-    except Error as error:
-        return type(error), error.sqlstate, error.message
-
-
-@pytest.mark.parametrize("seed", range(40))
-def test_random_programs_end_the_same_without_the_shortcut(seed: int) -> None:
-    rng = random.Random(seed)
-    databases = (made(), made())
-    connections = [[database.connect() for _ in range(3)] for database in databases]
-    for _ in range(150):
-        who = rng.randrange(3)
-        sql, values = step(rng)
-        with_it = outcome(connections[0][who], sql, values)
-        if sql in CHANGES:
-            connections[1][who]._session.plan(sql).first_write = None  # type: ignore[attr-defined]
-        assert with_it == outcome(connections[1][who], sql, values), (sql, values)
-    for ours, theirs in zip(*connections, strict=True):
-        ours.close()
-        theirs.close()
-    assert not databases[0].engine.snapshots.holders
-    with databases[0].connect() as ours, databases[1].connect() as theirs:
-        assert rows(ours) == rows(theirs)

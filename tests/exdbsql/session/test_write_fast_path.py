@@ -1,4 +1,4 @@
-"""A change of one row that is a transaction of its own takes a shortcut; what it does must not depend on it."""
+"""Autocommit statements that change one row."""
 
 from collections.abc import Iterator
 from threading import Thread
@@ -44,8 +44,6 @@ def connection(database: Database) -> Iterator[Connection]:
             connection.execute(UPDATE, (2, f"v{i}", 1000 + i))
             connection.execute(COUNT, (1, 1000 + i))
             connection.execute(DELETE, (1000 + i,))
-        planned = connection._session._planned  # type: ignore[attr-defined]
-        assert all(planned[sql].write.__name__ == "write" for sql in (INSERT, UPDATE, COUNT, DELETE))
         yield connection
 
 

@@ -1,0 +1,61 @@
+"""Generates the function that applies committed rows to one table and its indexes.
+
+Local commits, followers and log replay all use it. It takes steps 2 and 3 of :mod:`exdbsql.engine.mvcc.table`, and skips
+each index whose columns keep their values.
+"""
+
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.engine.mvcc.gc_tuning import untrack
+from exdbsql.engine.mvcc.generated_code import define_cached, indented
+from exdbsql.engine.mvcc.versions import Key, Row, wants_thinning
+
+if TYPE_CHECKING:
+    from exdbsql.engine.mvcc.table import TableStore
+
+ApplyRows = Callable[[int, Mapping[Key, Row | None]], int]
+"""``apply(version, writes)`` returns the growth in estimated bytes."""
+
+_KEEP_PREIMAGE: Final = """\
+def apply(version, writes):
+    rows, chains, growth = store.rows, store.chains, 0
+    for key in writes:
+        old, row = rows.get(key), writes[key]
+        if old is None and row is None:
+            continue
+        if key in chains:
+            chain = chains[key]
+            chain = chains[key] = (version, old, chain, chain[3] + 1)
+            if wants_thinning(chain):
+                store.deep.append(key)
+        else:
+            chains[key] = (version, old, None, 1)"""
+
+_STORE_ROW: Final = """\
+        if row is None:
+            del rows[key]
+        else:
+            untrack(row)
+            rows[key] = row
+        store.credit += 1
+    return growth"""
+
+
+def compile_apply(store: "TableStore") -> ApplyRows:
+    """Generate the function for the table's current indexes. The caller holds the commit lock."""
+    scope: dict[str, Any] = {"store": store, "untrack": untrack, "wants_thinning": wants_thinning}
+    body = []
+    for number, index in enumerate([*store.indexes.values(), *filter(None, [store.primary])]):
+        scope[f"index{number}"] = index
+        replace = f"index{number}.replace(key, old, row, version)"
+        if index.is_computed:
+            body.append(replace)
+        else:
+            changed = "" if index.is_primary else "".join(f" or old[{at}] != row[{at}]" for at in index.positions)
+            body += [f"if old is None or row is None{changed}:", f"    {replace}"]
+    if store.retired:
+        body += ["for index in store.retired_indexes():", "    index.replace(key, old, row, version)"]
+    if store.size_of is not None:
+        body.append("growth += (0 if row is None else store.size_of(row)) - (0 if old is None else store.size_of(old))")
+    return define_cached("apply", [_KEEP_PREIMAGE, *indented(body, 2), _STORE_ROW], scope)

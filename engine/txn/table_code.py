@@ -1,0 +1,196 @@
+"""Generates the unique and foreign key checks of a table, once per definition.
+
+Each function tries to prove that changed rows preserve all constraints, and examines only the columns that changed.
+A failed proof is not a violation. It selects the complete checks in :mod:`.constraints`, :mod:`.foreign_key_actions`
+and :mod:`.foreign_key_checks`, which allow transient duplicates, run referential actions and report errors.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.engine.mvcc.generated_code import define_cached, indented
+from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference
+from exdbsql.engine.txn.overlay import ABSENT, Overlay
+from exdbsql.schema.errors import Error
+
+if TYPE_CHECKING:
+    from exdbsql.engine.txn.transaction import Transaction
+
+Writes = Mapping[Key, Row | None]
+
+_BUFFER: Final = """\
+def write(txn, store, key, old, row):
+    if txn.is_read_only or not txn.is_open or txn.catalog is not None:
+        return txn.put(store, key, row)
+    by_table = txn.by_table
+    if store in by_table:
+        overlay = by_table[store]
+    else:
+        overlay = by_table[store] = Overlay(store)
+    writes = overlay.writes
+    if key in writes:
+        txn._undo.append((overlay, (key,), writes[key]))
+        overlay.rewritten += 1
+    else:
+        txn._undo.append((overlay, (key,), ABSENT))
+    if overlay.indexed:
+        overlay.put(key, row)
+    else:
+        writes[key] = row"""
+
+_UNPROVEN: Final = "    return txn.request_checks()"
+
+
+class TableCode:
+    """The checks of one table. Without generated functions, they prove nothing.
+
+    Attributes:
+        write: ``write(txn, store, key, old, row)`` buffers one change and checks it against the transaction's view.
+            `old` is the row that the transaction sees under `key`.
+        holds: ``holds(writes, written)`` checks a commit against the newest rows. `written` has the writes to all
+            tables. The proof is valid only if it succeeds for each of them.
+        free_columns: the positions of the columns that an UPDATE can change without a check.
+    """
+
+    __slots__ = ("free_columns", "holds", "write")
+
+    def __init__(self) -> None:
+        self.write: Callable[[Transaction, TableStore, Key, Row | None, Row | None], None] = (
+            lambda txn, store, key, old, row: txn.put(store, key, row)
+        )
+        self.holds: Callable[[Writes, Mapping[TableStore, Writes]], bool] = lambda writes, written: False
+        self.free_columns: frozenset[int] = frozenset()
+
+
+_PRIVATE_TABLE: Final = TableCode()
+
+
+class SchemaCode(dict[TableStore, TableCode]):
+    """The checks of the committed tables, generated on first use. DDL replaces the whole mapping.
+
+    Attributes:
+        has_deferrable: whether a constraint may be unchecked until the commit.
+    """
+
+    __slots__ = ("_links", "_stores", "has_deferrable")
+
+    def __init__(self, tables: Mapping[str, TableStore], links: ForeignKeyGraph) -> None:
+        self._stores = frozenset(tables.values())
+        self._links = links
+        self.has_deferrable = any(
+            store.deferrable_keys or any(key.deferrable for key in store.definition.foreign_keys)
+            for store in self._stores
+        )
+
+    def __missing__(self, store: TableStore) -> TableCode:
+        if store not in self._stores:
+            return _PRIVATE_TABLE
+        code = self[store] = _Generator(store, self._links).code()
+        return code
+
+    def proves(self, changes: Sequence[tuple[TableStore, Writes]]) -> bool:
+        """Whether a commit certainly preserves all unique and foreign keys. The caller holds the commit lock."""
+        written = dict(changes)
+        try:
+            for store, writes in changes:
+                if not self[store].holds(writes, written):
+                    return False
+        except Error:  # an index expression failed
+            return False
+        return True
+
+
+def _changed(positions: Sequence[int]) -> str:
+    return " or ".join(f"old[{at}] != row[{at}]" for at in positions)
+
+
+class _Generator:
+    """Writes the source for one table. Names and values reach it only as globals."""
+
+    def __init__(self, store: TableStore, links: ForeignKeyGraph) -> None:
+        self.store = store
+        self.indexes = store.checked_indexes
+        self.outgoing = links.outgoing.get(store, ())
+        self.referenced = sorted({at for one in links.incoming.get(store, ()) for at in one.parent_positions})
+        self.scope: dict[str, Any] = {"Overlay": Overlay, "ABSENT": ABSENT}
+
+    def code(self) -> TableCode:
+        code = TableCode()
+        code.holds = define_cached("holds", self._holds(), self.scope)
+        # A memory limit and a NOT VALID foreign key need all rows of a statement.
+        if self.store.size_of is None and all(one.key.is_valid for one in self.outgoing):
+            code.write = define_cached("write", self._write(), self.scope)
+            if not any(index.is_computed for index in self.indexes):
+                table = self.store.definition
+                code.free_columns = frozenset(range(len(table.columns))).difference(
+                    table.key_positions,
+                    self.referenced,
+                    *(index.positions for index in self.indexes),
+                    *(one.child_positions for one in self.outgoing),
+                )
+        return code
+
+    def _bind(self, value: object) -> str:
+        name = f"_{len(self.scope)}"
+        self.scope[name] = value
+        return name
+
+    def _write(self) -> list[str]:
+        lines = [*self._if_referenced_value_goes(_UNPROVEN), "if row is None:", "    return"]
+        for index in self.indexes:
+            name = self._bind(index)
+            own = f"len(writes) > 1 and len(overlay.own_keys({name}, value)) > 1"
+            lines += self._if_taken(index, f"value in {name}.gone or ({own})", _UNPROVEN)
+        for reference in self.outgoing:
+            parent = self._bind(reference.parent)
+            if reference.is_to_key:
+                missing = f"txn.get({parent}, value) is None"
+            else:
+                missing = f"not {self._bind(reference)}.parent_is_seen(txn, value)"
+            lines += self._if_orphan(reference, f"{parent}.rebuilt_at > txn.snapshot or {missing}", _UNPROVEN)
+        return [_BUFFER, *indented(lines)]
+
+    def _holds(self) -> list[str]:
+        head, fail = "def holds(writes, written):", "    return False"
+        if not (self.referenced or self.indexes or self.outgoing):
+            return [head, "    return True"]
+        start = [f"rows = {self._bind(self.store)}.rows"]
+        body = ["old = rows.get(key)", *self._if_referenced_value_goes(fail), "if row is None:", "    continue"]
+        for number, index in enumerate(self.indexes):
+            start.append(f"claimed{number} = {{}}")
+            body += self._if_taken(index, f"claimed{number}.setdefault(value, key) is not key", fail)
+        for reference in self.outgoing:
+            parent = self._bind(reference.parent)
+            if reference.is_to_key:
+                missing = f"value not in {parent}.rows and written.get({parent}, {{}}).get(value) is None"
+            else:
+                missing = f"not {self._bind(reference)}.parent_keys(value)"
+            body += self._if_orphan(reference, missing, fail)
+        return [head, *indented([*start, "for key, row in writes.items():", *indented(body), "return True"])]
+
+    def _if_referenced_value_goes(self, then: str) -> list[str]:
+        if not self.referenced:
+            return []
+        return [f"if old is not None and (row is None or {_changed(self.referenced)}):", then]
+
+    def _if_taken(self, index: Index, elsewhere: str, then: str) -> list[str]:
+        """Test a new unique value. The bucket is read before `elsewhere`, as concurrent readers must."""
+        name = self._bind(index)
+        lines = [f"value = {self._bind(index.verify)}(row)"]
+        if index.unique:
+            taken = f"{name}.buckets.get(value, key) != key or {elsewhere}"
+            lines += [f"if not {name}.is_null(value) and ({taken}):", then]
+        return lines if index.is_computed else [f"if old is None or {_changed(index.positions)}:", *indented(lines)]
+
+    def _if_orphan(self, reference: Reference, missing: str, then: str) -> list[str]:
+        """Test a new reference. Under MATCH FULL, a partly null value needs the complete check."""
+        positions = reference.child_positions
+        present = [f"row[{at}] is not None" for at in positions]
+        lines = [f"value = {self._bind(reference.child_value)}(row)", f"if {missing}:", then]
+        lines = [f"if {' and '.join(present)}:", *indented(lines)]
+        if reference.key.match_full:
+            lines += [f"elif {' or '.join(present)}:", then]
+        return [f"if old is None or {_changed(positions)}:", *indented(lines)]
