@@ -13,13 +13,12 @@ from exdbsql.engine.database import Database
 from exdbsql.engine.durability.checkpoints import Checkpoints, Content
 from exdbsql.engine.durability.image import image, load
 from exdbsql.engine.durability.replay import Replay
+from exdbsql.engine.durability.schema_check import schema_mismatch
 from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.log.redo import Redo, read
 from exdbsql.engine.log.wal import WriteAheadLog
-from exdbsql.schema.errors import Error, ProgrammingError
+from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.difference import Sides
-from exdbsql.schema.sqlstate import INVALID_SCHEMA_DEFINITION
 from exdbsql.schema.types.codec import pack, unpack
 
 
@@ -89,7 +88,9 @@ class Storage:
             replay.play(read(record))
         self.engine.row_ids.follow(self.engine.tables.values())
         if schema is not None:
-            compare_schema(self._schema, self.engine.dictionary, schema, self._log.folder)
+            mismatch = schema_mismatch(self._schema, self.engine.dictionary, schema, self._log.folder)
+            if mismatch is not None:
+                raise mismatch
         self._attach()
 
     def _attach(self) -> None:
@@ -161,21 +162,3 @@ class Storage:
         """Close the parent's files in a forked child."""
         self.engine.redo = None
         self._log.close_files()
-
-
-def compare_schema(made_from: str, there: Dictionary, schema: Dictionary, folder: Path) -> None:
-    """Require the given schema to be empty, or to equal the database's original or current schema.
-
-    Raises:
-        ProgrammingError: 42P15, it is neither; names what differs.
-    """
-    if schema.to_sql() in ("", made_from) or not (
-        lines := there.difference(schema, Sides("in the database", "in the schema"))
-    ):
-        return
-    raise ProgrammingError(
-        f"the database in {folder} has definitions that differ from the given schema",
-        sqlstate=INVALID_SCHEMA_DEFINITION,
-        detail="\n".join(lines),
-        hint="Open it with its original schema, or with an empty one, and bring it up to date with ALTER TABLE.",
-    )

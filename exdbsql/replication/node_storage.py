@@ -47,8 +47,8 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.checkpoints import Checkpoints, Content
 from exdbsql.engine.durability.image import ALL, OWN, image, load
 from exdbsql.engine.durability.replay import Replay
+from exdbsql.engine.durability.schema_check import schema_mismatch
 from exdbsql.engine.durability.seed import Seed
-from exdbsql.engine.durability.storage import compare_schema
 from exdbsql.engine.log.redo import Redo, changes_to_wire, read
 from exdbsql.engine.log.wal import NODE_FORMAT, WriteAheadLog, is_left
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -131,6 +131,7 @@ class NodeStorage:
         self._log = WriteAheadLog(folder, NODE_FORMAT)
         self._checkpoints = Checkpoints(self._log)
         self._given_schema = schema
+        self._is_schema_unchecked = False
         self.is_alone = self.has_detached_changes = self._is_replaced = False
         self._saved: Saved | None = None
         self._hard = (0, -1, 0)
@@ -306,7 +307,7 @@ class NodeStorage:
             detached: the node starts outside of its cluster.
 
         Raises:
-            ProgrammingError: 42P15, the node was made from another schema, and has others now; names what differs.
+            ProgrammingError: 42P15, the start-up schema differs, and no cluster can have newer definitions.
             OperationalError: 55000, `detached`, and the disk has the node's part of the log; XX001, 58030.
         """
         if detached and self.has_log:
@@ -316,7 +317,11 @@ class NodeStorage:
                 hint="Start the node as a member, then call detach().",
             )
         self.play_before(1 << 63)
-        compare_schema(self._schema, self.engine.dictionary, self._given_schema, self._log.folder)
+        mismatch = schema_mismatch(self._schema, self.engine.dictionary, self._given_schema, self._log.folder)
+        if mismatch is not None:
+            if detached or not (self.has_log or self.is_alone):
+                raise mismatch
+            self._is_schema_unchecked = True  # the cluster may have run DDL while this node was down
         if detached:
             self.erase()
         self._saved, self.is_starting = None, False
@@ -326,6 +331,25 @@ class NodeStorage:
         else:
             self._write_new_dots()
             self._save_former_changes()
+
+    def check_schema(self) -> None:
+        """Once the node has caught up, check a start-up schema that did not match its disk.
+
+        The log keeps no history of the definitions, so a schema that may be an intermediate version is only reported.
+
+        Raises:
+            ProgrammingError: 42P15, the definitions are still the original ones, or the schema has none of the tables.
+        """
+        if not self._is_schema_unchecked:
+            return
+        self._is_schema_unchecked = False
+        current, given = self.engine.dictionary, self._given_schema
+        mismatch = schema_mismatch(self._schema, current, given, self._log.folder)
+        if mismatch is None:
+            return
+        if current.to_sql() == self._base.to_sql() or {*current.tables, *self._base.tables}.isdisjoint(given.tables):
+            raise mismatch
+        log.warning("the start-up schema differs from the cluster's definitions and is ignored:\n%s", mismatch.detail)
 
     def _write_new_dots(self) -> None:
         """What the log has just told to be committed got its dots in this incarnation, if the disk lacked what the former one had made of it. Others may

@@ -337,6 +337,18 @@ def test_a_forked_process_leaves_a_checkpoint_alone(database: Database, con: Con
 # ---- starting ----
 
 
+def test_an_accepted_schema_stays_valid_after_further_ddl(folder: Path) -> None:
+    Storage.open(folder, exdbsql.load_dictionary("CREATE TABLE t (a integer)")).close()
+    updated = exdbsql.load_dictionary("CREATE TABLE t (a integer, b integer)")
+    for ddl in ("ALTER TABLE t ADD COLUMN b integer", "CREATE INDEX by_b ON t (b)"):
+        with opened(folder) as database, database.connect() as con:
+            con.execute(ddl)
+            con.commit()
+        storage = Storage.open(folder, updated)
+        storage.close()
+    assert "by_b" in storage.engine.dictionary.to_sql()
+
+
 def test_a_program_may_say_what_it_believes_that_the_definitions_are(folder: Path) -> None:
     made_from, other = (
         exdbsql.load_dictionary(sql) for sql in ("CREATE TABLE t (a integer)", "CREATE TABLE t (a text)")

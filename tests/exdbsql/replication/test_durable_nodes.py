@@ -738,9 +738,10 @@ def test_a_schema_that_was_corrected_before_there_was_a_cluster(tmp_path: Path) 
         made.ready()
         made.connect(0).execute("INSERT INTO x VALUES ('a', 1)")
         made.crash(0)
-        with pytest.raises(exdb.ProgrammingError, match="differ from the given schema") as caught:
-            made.start(0, schema=f"{SCHEMA} CREATE TABLE more (id integer PRIMARY KEY)")
-        assert caught.value.detail == "table more: only in the schema"
+        made.start(0, schema=f"{SCHEMA} CREATE TABLE more (id integer PRIMARY KEY)")
+        eventually(lambda: 0 in made.errors, "the node learns that the cluster has no such table")
+        assert (made.errors[0].sqlstate, made.errors[0].detail) == ("42P15", "table more: only in the schema")
+        made.crash(0)
         made.start(0)
         made.ready()
         assert made.connect(0).execute("SELECT * FROM x").fetchall() == [("a", 1)]
