@@ -14,8 +14,8 @@ nodes in numbered rounds. The answers decide:
    each node answers both in the same incarnation and in phase `asking`: a node never loses its state within an
    incarnation. The founder records the successor before announcing it, so a cluster has at most one.
 4. A node whose marker names the predecessor of another cluster moves to that cluster (lineage.py).
-5. Otherwise the node waits and reports for which nodes. A node that left a cluster cleanly and returns also waits
-   instead of applying rule 2, because its application expects the same cluster (`ReplicaConfig.founds`).
+5. Otherwise the node waits and reports for which nodes. A node that left a cluster takes no part in rule 2 while that
+   cluster may exist, or while it holds that cluster's rows (`ReplicaConfig.founds_after` and `founds`).
 
 The marker records an agreement to found, so the node resumes after a crash. If a cluster never committed anything and
 its other voters have forgotten it, the remaining node forgets it too, and rule 3 applies.
@@ -106,13 +106,31 @@ class Bootstrap:
 
     def _tell(self, to: int, round_: int, reply: bool) -> None:
         c = self.core
-        founds = c.config.founds or c.phase != WAITING  # else it tells no list, and nobody founds with it
+        founds = c.phase != WAITING or self._is_free()  # else it tells no list, and nobody founds with it
         own = tuple(c.known[i] for i in sorted(c.own_list())) if founds else ()
-        c.send(to, Hello(c.incarnation, c.cluster, c.phase, c.me, own, self._remembered(), c.lineage, round_, reply))
+        phase = RECOVERING if c.rollback.is_asking else c.phase  # it holds data, which rules out a successor
+        c.send(to, Hello(c.incarnation, c.cluster, phase, c.me, own, self._remembered(), c.lineage, round_, reply))
+
+    def _is_free(self) -> bool:
+        """Whether this node may take part in a first bootstrap."""
+        return self.core.config.founds and not self._silent_former_members()
+
+    def _silent_former_members(self) -> set[int]:
+        """The nodes that may still run the cluster that this node left. Members that left later name further ones."""
+        seen, todo = {self.core.id}, set(self.core.config.founds_after)
+        while todo:
+            node_id = todo.pop()
+            seen.add(node_id)
+            fact = self.facts.get(node_id)
+            if fact is not None and fact.hello.phase == WAITING:
+                todo |= fact.hello.configuration.ids() - seen
+        return seen - {self.core.id} - self.facts.keys()
 
     def _remembered(self) -> Configuration:
         """The newest list of its cluster that this node knows: while it asks, perhaps only its marker does."""
         c = self.core
+        if c.phase == WAITING and c.config.founds_after:
+            return Configuration(0, tuple(c.known.get(i, Member(i, "", 0)) for i in sorted(c.config.founds_after)))
         last = c.last_marker
         if c.phase != ASKING or last is None or last.cluster != c.cluster:
             return c.configuration
@@ -162,7 +180,7 @@ class Bootstrap:
                 self._join_or_found()
             else:
                 self._go_over()
-        elif c.phase == ASKING and not self._go_over():
+        elif c.phase == ASKING and not c.rollback.is_asking and not self._go_over():
             self._tell_other_cluster()
             self._found_anew_if_nothing_left()
 
@@ -245,7 +263,7 @@ class Bootstrap:
     def _may_found(self) -> bool:
         """Rule 2 of this module, without the wait for answers."""
         c = self.core
-        if not c.config.founds:
+        if not self._is_free():
             return False
         own = Configuration(0, tuple(c.known[i] for i in sorted(c.own_list())))
         alike = self._alike()
@@ -254,8 +272,6 @@ class Bootstrap:
 
     def _all_had_time(self) -> bool:
         known = {i for i, member in self.core.known.items() if member.addr} - {self.core.id}
-        if not self.core.config.founds_after <= self.facts.keys():
-            return False
         return self.round > DISCOVERY_ROUNDS or known <= self.facts.keys()
 
     def _found_anew_if_nothing_left(self) -> None:
@@ -410,7 +426,7 @@ class Bootstrap:
     def on_found(self, sender: int, m: Found) -> None:
         c = self.core
         never_in_it = m.receiver_incarnation == c.incarnation or (m.anew and c.has_marker)
-        if not never_in_it or c.id not in {x.node_id for x in m.members}:
+        if not never_in_it or c.rollback.is_asking or c.id not in {x.node_id for x in m.members}:
             return
         if m.cluster == c.cluster:
             if c.phase == FOUNDED:
@@ -430,7 +446,7 @@ class Bootstrap:
             return c.phase == WAITING or (c.phase in (ASKING, FOUNDED) and c.cluster in m.lineage)
         same_list = {x.node_id: x.rank for x in m.members} == self._own_ranks()
         free = c.phase == FOUNDED and lineage.is_first(c.lineage) and self._gave_up() and not self._is_bound()
-        return c.config.founds and same_list and (c.phase == WAITING or free)
+        return self._is_free() and same_list and (c.phase == WAITING or free)
 
     def on_found_reply(self, sender: int, m: FoundReply) -> None:
         c = self.core
@@ -458,12 +474,12 @@ class Bootstrap:
         c = self.core
         if c.phase == WAITING:
             asked = (
-                c.own_list() | c.config.founds_after
+                c.own_list() | self._silent_former_members()
                 if c.config.founds
                 else {i for i, member in c.known.items() if member.addr}
             )
             missing = sorted(asked - {c.id} - self.facts.keys())
-            if not c.config.founds:
+            if not self._is_free():
                 return f"the cluster that it left; not heard of: {_names(missing)}"
             return f"a cluster to join or to found; not heard of: {_names(missing)}{self._differing_lists()}"
         if c.phase == FOUNDED:
@@ -475,9 +491,11 @@ class Bootstrap:
             i for i in everyone.intersection(self.facts) if self.facts[i].hello.cluster not in (0, c.cluster)
         )
         elsewhere = f"; members of another cluster: {_names(astray)}" if astray else ""
+        or_all = "" if c.rollback.is_asking else ", or for all members"
+        holds = "its data directory is an older copy" if c.rollback.is_asking else "holds nothing"
         return (
-            f"members of cluster {c.cluster:016x} that hold its state and have at least half of all ranks, or for all members; this"
-            f" node was one, and holds nothing; not heard of: {_names(silent)}{elsewhere}"
+            f"members of cluster {c.cluster:016x} that hold its state and have at least half of all ranks{or_all}; this"
+            f" node was one, and {holds}; not heard of: {_names(silent)}{elsewhere}"
         )
 
     def _differing_lists(self) -> str:

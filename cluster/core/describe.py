@@ -56,6 +56,10 @@ def message(m: Message) -> str:
         return f"Propose {', '.join(str(p.number) for p in m.proposals[:6])} i{short(m.incarnation)}"
     if isinstance(m, msg.SnapshotChunk):
         return f"SnapshotChunk t{m.term} at {m.log_index}:{m.index_term} #{m.number}{' last' if m.last else ''}"
+    if isinstance(m, msg.Watermarks):
+        return f"Watermarks {' '.join(f'{w.node_id}={w.log_index}:{w.term}' for w in m.marks)}"
+    if isinstance(m, msg.KnownQuorum):
+        return f"KnownQuorum i{short(m.asker_incarnation)} [{members(m.members)}] of {configuration(m.configuration)}"
     fields = []
     for field, value in (asdict(m) if isinstance(m, AppendReply) else m._asdict()).items():
         if field == "cluster":

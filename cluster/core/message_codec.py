@@ -12,7 +12,7 @@ from typing import Any, Final, get_type_hints
 from exdbsql.cluster.core.configuration import Configuration, Member
 from exdbsql.cluster.core.entries import Append, AppendReply, Entry, Proposal, Propose
 from exdbsql.cluster.core.lineage import LONGEST, Lineage
-from exdbsql.cluster.core.messages import MAX_MEMBERS, MESSAGE_KINDS, Message
+from exdbsql.cluster.core.messages import MAX_MEMBERS, MESSAGE_KINDS, Message, Watermark
 from exdbsql.schema.errors import ProtocolError
 
 MAX_TEXT: Final = 4096
@@ -191,6 +191,13 @@ def _proposals(value: object) -> tuple[Proposal, ...]:
     return tuple([_record(Proposal, item) for item in _sequence(value)])
 
 
+def _watermarks(value: object) -> tuple[Watermark, ...]:
+    items = _sequence(value)
+    if len(items) > MAX_MEMBERS:
+        raise ProtocolError(f"expected at most {MAX_MEMBERS} watermarks, not {len(items)}")
+    return tuple([_record(Watermark, item) for item in items])
+
+
 def _lineage(value: object) -> Lineage:
     numbers = tuple(_int(item) for item in _sequence(value))
     if len(numbers) > LONGEST:
@@ -219,11 +226,12 @@ _CHECKS: dict[object, Callable[[object], Any]] = {
     tuple[Entry, ...]: _entries,
     tuple[Proposal, ...]: _proposals,
     Configuration: _configuration,
+    tuple[Watermark, ...]: _watermarks,
     Lineage: _lineage,
 }
 _FIELDS: dict[Any, tuple[tuple[str, Callable[[object], Any]], ...]] = {
     cls: tuple((name, _CHECKS[hint]) for name, hint in field_types(cls).items())
-    for cls in (*MESSAGE_KINDS, Entry, Proposal, Member, Configuration)
+    for cls in (*MESSAGE_KINDS, Entry, Proposal, Member, Configuration, Watermark)
 }
 
 

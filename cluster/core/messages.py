@@ -33,7 +33,8 @@ class Hello(NamedTuple):
     members: tuple[Member, ...]
     """The list that the node was started with."""
     configuration: Configuration
-    """The newest member list of its cluster that it knows, or that its marker tells; empty where it knows none."""
+    """The newest member list of its cluster that it knows, or that its marker tells; empty where it knows none. A
+    waiting node names the members of the cluster that it left."""
     lineage: Lineage
     """Where that cluster comes from."""
     round: int
@@ -196,6 +197,30 @@ class FoundReply(NamedTuple):
     incarnation: int
 
 
+class Watermark(NamedTuple):
+    """A committed entry that a node's disk has held."""
+
+    term: int
+    log_index: int
+    node_id: int
+
+
+class Watermarks(NamedTuple):
+    """R6 (d): the highest watermarks that the sender knows. The receiver must support feature level 1."""
+
+    cluster: int
+    marks: tuple[Watermark, ...]
+
+
+class KnownQuorum(NamedTuple):
+    """R6 (a): members that the leader's quorum callback accepts. The receiver must support feature level 1."""
+
+    cluster: int
+    asker_incarnation: int
+    configuration: Configuration
+    members: tuple[Member, ...]
+
+
 Message = (
     Hello
     | Ask
@@ -219,6 +244,8 @@ Message = (
     | Leave
     | Found
     | FoundReply
+    | Watermarks
+    | KnownQuorum
 )
 
 MESSAGE_KINDS: tuple[type[Message], ...] = (
@@ -244,6 +271,8 @@ MESSAGE_KINDS: tuple[type[Message], ...] = (
     Leave,
     Found,
     FoundReply,
+    Watermarks,
+    KnownQuorum,
 )
 """The place in this list is the kind's number on the wire; new kinds go to the end."""
 

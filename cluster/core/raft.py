@@ -3,7 +3,7 @@
 These modules implement the rules of docs/safety-rules.md:
 
 - R5, committed-log preservation: follower.py
-- R6, diskless recovery: (a) recovery.py, (b) and (b') ballot.py and elections.py, (c) leader.py
+- R6, diskless recovery: (a) recovery.py, (b) and (b') ballot.py and elections.py, (c) leader.py, (d) watermarks.py
 - R7, joint membership change: membership.py and quorum.py
 - R8, single bootstrap: bootstrap.py
 
@@ -73,6 +73,7 @@ from exdbsql.cluster.core.ready import (
 )
 from exdbsql.cluster.core.recovery import Recovery
 from exdbsql.cluster.core.settings import ReplicaConfig
+from exdbsql.cluster.core.watermarks import RollbackDetector
 from exdbsql.schema.errors import ClusterStoppedError
 
 LATEST: Final = 8
@@ -80,6 +81,8 @@ LATEST: Final = 8
 
 _FRESH: Final = frozenset({msg.PreVote, msg.VoteRequest, msg.ConfirmRequest, Append, msg.Heartbeat})
 """What a node that has agreed to found takes part in."""
+
+_WHILE_ASKING: Final = frozenset({msg.Answer, msg.KnownQuorum, msg.Watermarks, msg.JoinRefused})
 
 
 class SnapshotPort(Protocol):
@@ -133,6 +136,8 @@ class Core:
         self.known: dict[int, Member] = {m.node_id: m for m in config.members}
         self.begin_elsewhere: set[int] = set()
         """Nodes whose state machine does not begin where this one's did (the host knows): the log from its first entry on is not for them."""
+        self.extended_peers: set[int] = set()
+        """Nodes that can read the messages of feature level 1, according to the host."""
         self.known[self.id] = self.me
         self.present: dict[int, int] = {}
         self.leaderless_since = 0
@@ -164,6 +169,7 @@ class Core:
         self.bootstrap = Bootstrap(self)
         self.membership = Membership(self)
         self.persistence = Persistence(self)
+        self.rollback = RollbackDetector(self)
         self._handlers = self._handlers_by_kind()
         self._begin()
 
@@ -174,6 +180,8 @@ class Core:
             msg.FoundReply: self.bootstrap.on_found_reply,
             msg.Ask: self.recovery.on_ask,
             msg.Answer: self.recovery.on_answer,
+            msg.KnownQuorum: self.recovery.on_known_quorum,
+            msg.Watermarks: self.rollback.on_watermarks,
             msg.PreVote: self.elections.on_pre_vote,
             msg.PreVoteReply: self.elections.on_pre_vote_reply,
             msg.VoteRequest: self.elections.on_vote_request,
@@ -199,7 +207,7 @@ class Core:
             self.cluster, self.lineage = marker.cluster, marker.lineage
             self.adopted = marker.configuration
         if self.persistence.load():
-            self.enter(NORMAL)
+            self.enter(ASKING if self.rollback.is_log_outdated() else NORMAL)
         elif marker is not None and marker.founding:
             self.bootstrap.resume(marker)
         elif marker is not None:
@@ -244,7 +252,7 @@ class Core:
                 return
             if self.phase in (WAITING, FOUNDED) and kind not in _FRESH:
                 return
-            if self.phase == ASKING and kind is not msg.Answer and kind is not msg.JoinRefused:
+            if self.phase == ASKING and kind not in _WHILE_ASKING:
                 return  # R6 (a): no vote, no acknowledgement, no answer
         handler(sender, message)
 
@@ -253,6 +261,7 @@ class Core:
         if node_id == self.id:
             return
         self.present[node_id] = incarnation
+        self.rollback.on_connection_change(node_id)
         self.bootstrap.greet(node_id)
         self.recovery.ask(node_id)
         self.leading.on_connected(node_id, incarnation)
@@ -264,6 +273,7 @@ class Core:
         A leader without a quorum steps down; a follower that lost its leader campaigns soon.
         """
         self.present.pop(node_id, None)
+        self.rollback.on_connection_change(node_id)
         self.bootstrap.forget(node_id)
         if self.role == LEADER:
             self.leading.on_disconnected(node_id)
@@ -382,7 +392,7 @@ class Core:
         if self.phase in (LEFT, STOPPED):
             raise ClusterStoppedError(f"this node is {self.phase}: start it again first")
         alone = self.me._replace(rank=max(1, self.me.rank))
-        if self.phase not in IN_CLUSTER and self.phase != HALTED:
+        if self.phase not in IN_CLUSTER and self.phase != HALTED and not self.rollback.is_asking:
             self.bootstrap.found_alone(alone)
             return "This node held no state and starts a new, empty cluster; all replicated rows are lost."
         old, held = self.cluster, self.log.last_index
@@ -557,6 +567,7 @@ class Core:
             marker = last._replace(founding=founding)
         elif self.id not in newest.ids():
             return
+        marker = marker._replace(watermarks=self.rollback.watermarks())
         if marker != last:
             self.marker = self.last_marker = marker
 

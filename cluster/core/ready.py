@@ -10,7 +10,7 @@ from typing import NamedTuple
 from exdbsql.cluster.core.configuration import Configuration, Member
 from exdbsql.cluster.core.entries import Entry
 from exdbsql.cluster.core.lineage import Lineage
-from exdbsql.cluster.core.messages import Message
+from exdbsql.cluster.core.messages import Message, Watermark
 
 
 class Marker(NamedTuple):
@@ -29,6 +29,8 @@ class Marker(NamedTuple):
     """Where the cluster comes from; see lineage.py."""
     founding: bool = False
     """Agreed to found this cluster, and has done nothing in it: no vote, no acknowledgement, no entry."""
+    watermarks: tuple[Watermark, ...] = ()
+    """What the disks of the nodes are known to have held; see watermarks.py."""
 
     @property
     def configuration(self) -> Configuration:

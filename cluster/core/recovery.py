@@ -7,6 +7,9 @@ rank, the node adopts the highest term and counts as having voted in it. It is t
 leader appends for this incarnation is committed locally.
 
 A joining node does the same, because it may have been a member before and lost its state.
+
+A quorum callback always counts the node that calls it, so the asker cannot tell whether other nodes are a quorum
+without it. The leader therefore names such a quorum. Its answers suffice too, because it intersects every other quorum.
 """
 
 from __future__ import annotations
@@ -15,7 +18,7 @@ from typing import TYPE_CHECKING
 
 from exdbsql.cluster.core.configuration import Configuration
 from exdbsql.cluster.core.entries import Entry
-from exdbsql.cluster.core.messages import Answer, Ask
+from exdbsql.cluster.core.messages import Answer, Ask, KnownQuorum
 from exdbsql.cluster.core.phases import ASKING, LEADER, NORMAL, RECOVERING, UNKNOWN
 
 if TYPE_CHECKING:
@@ -30,6 +33,7 @@ class Recovery:
         self.answers: dict[int, int] = {}
         self.newest: Configuration | None = None
         """The newest list that an answer named."""
+        self._quorum: KnownQuorum | None = None
         self._ask_at = 0
 
     def start(self) -> None:
@@ -41,7 +45,7 @@ class Recovery:
     def forget(self) -> None:
         """Discard all answers."""
         self.answers.clear()
-        self.newest = None
+        self.newest = self._quorum = None
 
     def tick(self) -> None:
         c = self.core
@@ -61,6 +65,23 @@ class Recovery:
             c.leading.learn_incarnation(sender, m.incarnation)
         if c.phase == NORMAL:
             c.send(sender, Answer(c.cluster, m.incarnation, c.term, c.configuration))
+        if c.role == LEADER and c.rule.callback is not None and sender in c.extended_peers:
+            self._name_quorum(sender, m.incarnation)
+
+    def _name_quorum(self, asker: int, incarnation: int) -> None:
+        """Tell the asker which members can answer it, if they are a quorum."""
+        c = self.core
+        ids = c.leading.answering() - {asker} - {i for i, p in c.leading.progress.items() if p.recovering}
+        if c.rule.is_quorum(c.configuration, ids):
+            members = tuple(member for i in sorted(ids) if (member := c.configuration.member(i)) is not None)
+            c.send(asker, KnownQuorum(c.cluster, incarnation, c.configuration, members))
+
+    def on_known_quorum(self, sender: int, m: KnownQuorum) -> None:
+        c = self.core
+        if c.phase == ASKING and m.asker_incarnation == c.incarnation and sender in {x.node_id for x in m.members}:
+            self._quorum = m
+            if self.suffices():
+                self.complete()
 
     def on_answer(self, sender: int, m: Answer) -> None:
         c = self.core
@@ -78,14 +99,22 @@ class Recovery:
         return m.asker_incarnation == self.core.incarnation
 
     def suffices(self) -> bool:
-        """Whether the answers weigh at least half of all."""
-        c = self.core
-        return self.newest is not None and c.rule.is_half(self.newest, self.answers.keys() - {c.id})
+        """Whether the answers intersect every quorum."""
+        c, newest, quorum = self.core, self.newest, self._quorum
+        if newest is None:
+            return False
+        answered = self.answers.keys() - {c.id}
+        if c.rule.is_half(newest, answered):
+            return True
+        if quorum is not None and quorum.configuration == newest:
+            return all(member.node_id in answered for member in quorum.members)
+        # A leader of feature level 0 names no quorum. If the callback needs no peer, no further answer could help.
+        return not answered <= c.extended_peers and c.rule.is_quorum(newest, ())
 
     def complete(self) -> None:
         """Adopt the highest reported term and count as having voted in it."""
         c = self.core
-        c.term = max(self.answers.values())
+        c.term = max(c.term, *self.answers.values())
         c.vote_for(UNKNOWN, 0)
         c.enter(RECOVERING)
         c.membership.ask_to_join()

@@ -35,7 +35,8 @@ class ReplicaConfig:
         quorum_callback: replaces the rank rule; gets the ids of the other nodes in question.
         founds: takes part in founding a cluster where it finds none. False: it comes back to the one that it left, and
             waits for that.
-        founds_after: it founds only when all of these have answered, and are in no cluster.
+        founds_after: the members of the cluster that it left. It takes part in a first bootstrap only when all of them
+            have answered and are in no cluster.
     """
 
     node_id: int

@@ -78,7 +78,11 @@ class Admission:
     def judge(self, hello: Hello) -> Refusal | None:
         """Return the refusal for a peer, or None to admit it."""
         own = self.own_hello(CONTROL)
-        refusal = judge(hello, own, self._digests, self._machine.dictionary_difference)
+        accepted = self._digests
+        if self._replica.config.durable and hello.cluster_id == own.cluster_id != 0:
+            # Members may have joined at different versions of the schema, and a restart loses the digests.
+            accepted = accepted | {digest_of(hello.dictionary)}
+        refusal = judge(hello, own, accepted, self._machine.dictionary_difference)
         refusal = refusal or refuse_level(hello, own, self._replica.feature_level)
         if refusal is not None:
             self._note(hello.node_id, refusal)
@@ -88,6 +92,8 @@ class Admission:
         """A peer is let in: its dictionary is one that this cluster started from."""
         self.reasons.pop(hello.node_id, None)
         self._levels.learn(hello.node_id, hello.level, hello.known_levels)
+        extended = self._replica.core.extended_peers
+        (extended.add if hello.level >= 1 else extended.discard)(hello.node_id)
         begins_alike = digest_of(hello.dictionary) == digest_of(self._schema_text)
         elsewhere = self._replica.core.begin_elsewhere
         (elsewhere.discard if begins_alike else elsewhere.add)(hello.node_id)

@@ -147,7 +147,8 @@ class Runtime:
                 # A new cluster would begin without the rows that the disk still has.
                 founds = left is None or not is_durable
             if left is not None:
-                config = replace(config, founds_after=self._to_be_asked(left.members))
+                former = frozenset(member.node_id for member in left.members if member.addr)
+                config = replace(config, founds_after=former - {self.node_id})
             self.replica = Replica(replace(config, durable=is_durable, saved=saved, founds=founds), machine)
             if left is not None:
                 self.left_cluster = left.cluster
@@ -203,14 +204,6 @@ class Runtime:
             debug=debug,
             quorum_callback=None if callback is None else partial(callbacks.decide, callback),
         )
-
-    def _to_be_asked(self, left: Iterable[Member]) -> frozenset[int]:
-        """Those of the cluster that this node has left without whom it founds none, where its list names nobody else:
-        it could do that at once.
-        """
-        if any(node.addr for i, node in enumerate(self.params.nodes) if i != self.node_id):
-            return frozenset()
-        return frozenset(member.node_id for member in left if member.addr) - {self.node_id}
 
     def _look_for_former_cluster(self, members: Iterable[Member]) -> None:
         """Ask after the cluster that this node has left where it was, too: the list of the configuration may be from

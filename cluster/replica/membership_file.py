@@ -8,8 +8,8 @@ cluster removes the file.
 The file is JSON, so that an operator can inspect it. It is replaced atomically (write, sync, rename). An unreadable
 file raises an error that names it, because a guess could create a second cluster.
 
-After a node leaves, the file records that it is no longer a member but keeps the other members' addresses. A node whose
-configuration lists only itself would otherwise found a second cluster.
+After a node leaves, the file records that it is no longer a member but keeps the other members' addresses. Nodes that have
+left could otherwise found a second cluster from their configured lists.
 """
 
 import json
@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from exdbsql.cluster.core.configuration import Member
+from exdbsql.cluster.core.messages import Watermark
 from exdbsql.cluster.core.ready import Marker
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.disk_sync import sync_file, sync_folder
@@ -74,7 +75,7 @@ class MembershipFile:
     def write(self, marker: Marker, *, has_left: bool = False) -> None:
         """Replace the marker, atomically and durably."""
         aside = self.path.with_suffix(".new")
-        content = {
+        content: dict[str, object] = {
             "format": FORMAT,
             "cluster": f"{marker.cluster:016x}",
             "node_id": self.node_id,
@@ -86,6 +87,8 @@ class MembershipFile:
             "members": [list(member) for member in marker.members],
             "outgoing": None if marker.outgoing is None else [list(member) for member in marker.outgoing],
         }
+        if marker.watermarks:
+            content["watermarks"] = [mark._asdict() for mark in marker.watermarks]
         try:
             self.path.parent.mkdir(parents=True, exist_ok=True)
             with aside.open("w", encoding="utf-8") as file:
@@ -132,8 +135,11 @@ def _decode(content: object) -> tuple[int, Marker]:
     lineage = tuple(int(number, 16) for number in content["lineage"])
     if type(term) is not int or type(founding) is not bool or not all(0 <= number < 2**64 for number in lineage):
         raise ValueError("wrong term, founding or lineage")
+    marks = tuple(Watermark(**mark) for mark in content.get("watermarks", ()))
+    if not all(type(number) is int for mark in marks for number in mark):
+        raise ValueError("wrong watermark")
     before = None if outgoing is None else _members(outgoing)
-    return node_id, marker._replace(term=term, outgoing=before, lineage=lineage, founding=founding)
+    return node_id, marker._replace(term=term, outgoing=before, lineage=lineage, founding=founding, watermarks=marks)
 
 
 def _members(content: Iterable[Any]) -> tuple[Member, ...]:

@@ -148,6 +148,8 @@ class Replica:
                 self._apply_committed()
             if not self._is_last_turn():  # then more is applied than was ever saved
                 core.compact()
+        if core.rollback.is_due and self._own.may_propose:
+            core.rollback.advance()
         if self.config.debug:
             check_invariants(core)
         if self._passed:

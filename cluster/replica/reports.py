@@ -132,7 +132,9 @@ def sum_in_words(status: ReplicaStatus) -> str:
     """One sentence: the verdict, the sum, and what the node waits for."""
     if not status.members:
         return f"no quorum: this node is in no cluster yet; it waits for {status.waiting_for or 'attach()'}"
-    if status.asks_application:
+    if status.asks_application and status.phase not in IN_CLUSTER:
+        sentence = "no quorum: this node is not in a running cluster"
+    elif status.asks_application:
         sentence = "quorum: quorumCallback says yes" if status.has_quorum else "no quorum: quorumCallback says no"
     else:
         verdict = "quorum" if status.has_quorum else "no quorum"

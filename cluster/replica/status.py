@@ -120,6 +120,8 @@ def _waiting_for(core: Core, caught_up: bool, may_propose: bool, count: QuorumCo
         return f"the rest of the log from node {core.leader}: {core.commit} of {core.log.last_index} entries are committed here"
     if not may_propose:
         return f"node {core.leader} to put this start of the node into the log"
+    if unconfirmed := core.rollback.unconfirmed():
+        return f"node {unconfirmed[0]} to record this start of the node"
     return ""
 
 

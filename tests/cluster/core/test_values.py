@@ -39,6 +39,8 @@ EXAMPLES: list[msg.Message] = [
     Propose(6, 5, (Proposal(COMMAND, 1, 0, b"data"),)),
     AppendReply(6, 2, 5, False, True, 10, 8),
     msg.SnapshotReply(6, 2, 5, 9, -1),
+    msg.Watermarks(6, (msg.Watermark(2, 9, 3),)),
+    msg.KnownQuorum(6, 5, Configuration(4, (MEMBER,)), (MEMBER,)),
 ]
 
 

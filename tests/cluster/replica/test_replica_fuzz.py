@@ -56,6 +56,8 @@ class Nonsense:
             return self.configuration()
         if hint == tuple[int, ...]:
             return tuple(self.number("cluster") for _ in range(rng.randrange(3)))
+        if hint == tuple[msg.Watermark, ...]:
+            return tuple(msg.Watermark(*map(self.number, msg.Watermark._fields)) for _ in range(rng.randrange(3)))
         if hint == tuple[Entry, ...]:
             return tuple(self.entry() for _ in range(rng.randrange(3)))
         assert hint == tuple[Proposal, ...], hint
