@@ -16,6 +16,7 @@ from typing import Any, Final, Literal, overload
 import platformdirs
 
 from exdbsql.client.remote_session import connect_remote
+from exdbsql.cluster.host.duplicate_id import refuse_duplicate_id
 from exdbsql.cluster.host.node import ClusterNode
 from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ModeMask, SslParameters
@@ -132,6 +133,8 @@ def open_database(
     is_shm: Literal[False] = False,
     db_segment_size: int | None = None,
     state_dir: str | Path | None = None,
+    *,
+    check_node_id: bool = False,
 ) -> Database: ...
 
 
@@ -145,6 +148,7 @@ def open_database(
     is_shm: Literal[True],
     db_segment_size: int | None = None,
     state_dir: str | Path | None = None,
+    check_node_id: bool = False,
 ) -> SharedDatabase: ...
 
 
@@ -157,6 +161,8 @@ def open_database(
     is_shm: bool = False,
     db_segment_size: int | None = None,
     state_dir: str | Path | None = None,
+    *,
+    check_node_id: bool = False,
 ) -> Database | SharedDatabase: ...
 
 
@@ -168,6 +174,8 @@ def open_database(
     is_shm: bool = False,
     db_segment_size: int | None = None,
     state_dir: str | Path | None = None,
+    *,
+    check_node_id: bool = False,
 ) -> Database | SharedDatabase:
     """Open a database.
 
@@ -183,8 +191,10 @@ def open_database(
             unless `work_mem` is set. None or 0 means no limit.
         state_dir: the directory for the membership file and durable data. The default is named after `dbname`, under
             the user's state directory.
+        check_node_id: first ask the running members whether the node ID is in use. Otherwise `listen()` reports that.
 
     Raises:
+        DuplicateNodeIdError: `check_node_id` is set, and a running node has this ID.
         InterfaceError: `init_runtime` was not called.
         InvalidParameterError: a parameter is invalid or conflicts with `init_runtime`.
         ProgrammingError: the stored definitions differ from `dictionary` (42P15).
@@ -207,6 +217,7 @@ def open_database(
     if is_disk:
         _require_disk("is_disk")
     _check_bool("is_shm", is_shm)
+    _check_bool("check_node_id", check_node_id)
     if clusterParams is not None and not runtime.cluster:
         raise InvalidParameterError("clusterParams: init_runtime() was called without cluster=True")
     if clusterParams is not None and not isinstance(clusterParams, ClusterParams):
@@ -217,7 +228,9 @@ def open_database(
             raise InvalidParameterError("is_shm: init_runtime() was called without is_shm=True")
         wanted = Wanted(dictionary, None if clusterParams is None else clusterParams.nodeId, is_disk)
         private = partial(open_database, dbname, dictionary, clusterParams, is_disk, False, db_segment_size, state_dir)
-        return open_shared(dbname, wanted, private)
+        return open_shared(dbname, wanted, partial(private, check_node_id=check_node_id))
+    if check_node_id and clusterParams is not None:
+        refuse_duplicate_id(clusterParams)
     open_it = open_durable if is_disk else open_in_memory
     return open_it(dbname, dictionary, clusterParams, state_dir, memory_limit, runtime.is_debug)
 
