@@ -106,6 +106,13 @@ def _ip(*arguments: str) -> None:
 def namespace_cluster(folder: Path, nodes: int = 3) -> Iterator[NamespaceCluster]:
     """Namespaces and configurations, this thread in the hub; the caller starts the nodes. Everything is gone afterwards."""
     write_configurations(folder, nodes)
+    with namespace_network(folder, nodes) as cluster:
+        yield cluster
+
+
+@contextmanager
+def namespace_network(folder: Path, nodes: int) -> Iterator[NamespaceCluster]:
+    """Like `namespace_cluster`, without the configurations."""
     cluster = NamespaceCluster(folder)
     cluster.prefix = f"exdb{os.getpid()}-"
     cluster.nodes = nodes

@@ -149,6 +149,7 @@ def test_local_changes_are_listed_then_saved_and_given_up(tmp_path: Path) -> Non
         b.session.execute("ALTER CLUSTER ATTACH DISCARD LOCAL CHANGES")
         assert rows(b, "SELECT * FROM t ORDER BY id") == [(1, "one"), (2, "two"), (3, "it's three")]
         (saved,) = (tmp_path / "1").glob("discarded-local-changes-*.sql")
+        assert saved.stat().st_mode & 0o777 == 0o600
         for line in saved.read_text().split(";\n"):
             if line.strip():
                 a.execute(line)
