@@ -216,7 +216,7 @@ class RequestHandler:
             case "rollback":
                 session.rollback()
             case "dictionary":
-                return dictionary_to_wire(session.dictionary)
+                return dictionary_to_wire(session.dictionary, for_client=True)
             case "call":
                 return serve_call(session.cluster, *arguments)
             case _:
