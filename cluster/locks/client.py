@@ -39,13 +39,13 @@ class LockClient:
         """See :meth:`LockTable.unlock`."""
         self._withdraw(request.owner)
         self._held.unlock(request)
-        self._send((messages.UNLOCK, messages.to_wire(request)))
+        self._send((messages.UNLOCK, messages.to_wire(request), self._applied()))
 
     def release(self, owner: Owner, session_ends: bool = False) -> None:
         """See :meth:`LockTable.release`."""
         self._withdraw(owner)
         self._held.release(owner, session_ends)
-        self._send((messages.RELEASE, owner[1], session_ends))
+        self._send((messages.RELEASE, owner[1], session_ends, self._applied()))
 
     def _withdraw(self, owner: Owner) -> None:
         self._pending.pop(owner, None)
@@ -62,7 +62,7 @@ class LockClient:
             self._held.unlock(request)
             self._count += 1
             self._pending[owner] = (self._count, request)
-        self._send((messages.RECLAIM, tuple(map(messages.to_wire, self._held.held()))))
+        self._send((messages.RECLAIM, tuple(map(messages.to_wire, self._held.held())), self._applied()))
         for number, request in list(self._pending.values()):
             self._send((messages.ACQUIRE, number, messages.to_wire(request)))
 

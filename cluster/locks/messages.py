@@ -10,13 +10,13 @@ LOCK_LEVEL: Final = 1
 """The feature level from which a node understands these messages. They need no activation in the log."""
 
 RECLAIM: Final = 1
-"""The client's first message: the locks that its sessions hold."""
+"""The client's first message: the locks that its sessions hold, and its applied position."""
 ACQUIRE: Final = 2
 """A request number and a request."""
 UNLOCK: Final = 3
-"""A request to undo, whether it was granted or still waits."""
+"""A request to undo, whether it was granted or still waits, and the applied position."""
 RELEASE: Final = 4
-"""A session number, and whether the session has ended."""
+"""A session number, whether the session has ended, and the applied position."""
 GUARDED: Final = 5
 """From the server: all guarded spaces. It is also the server's first message."""
 OUTCOME: Final = 6

@@ -33,6 +33,7 @@ class LockServer:
         self._send = send
         self._position = position
         self._grace_ends = now + GRACE_S
+        self._released_at = 0
         self._awaited = set(nodes)
         self._deferred: list[tuple[int, Message]] = []
         self._announced: tuple[Space, ...] = ()
@@ -64,7 +65,8 @@ class LockServer:
     def receive(self, node_id: int, message: Message) -> None:
         """Handle a client's message. A malformed one raises TypeError or ValueError."""
         match message:
-            case (messages.RECLAIM, held):
+            case (messages.RECLAIM, held, applied):
+                self._note_applied(applied)
                 for fields in held:
                     if self.table.acquire(messages.from_wire(node_id, fields)) != GRANTED:
                         self._send(node_id, (messages.LOST, fields))
@@ -77,15 +79,21 @@ class LockServer:
                 request.notify = partial(self._answer, *request.owner, number)
                 if outcome != WAITING:
                     request.notify(outcome)
-            case (messages.UNLOCK, fields):
+            case (messages.UNLOCK, fields, applied):
+                self._note_applied(applied)
                 self.table.unlock(messages.from_wire(node_id, fields))
-            case (messages.RELEASE, session, session_ends):
+            case (messages.RELEASE, session, session_ends, applied):
+                self._note_applied(applied)
                 self.table.release((node_id, session), session_ends)
             case _:
                 raise ValueError("unknown kind of message")
 
+    def _note_applied(self, position: int) -> None:
+        """A follower can know of a commit before the leader does."""
+        self._released_at = max(self._released_at, position)
+
     def _answer(self, node_id: int, session: int, number: int, outcome: object) -> None:
-        position = self._position(node_id) if outcome == GRANTED else 0
+        position = max(self._position(node_id), self._released_at) if outcome == GRANTED else 0
         self._send(node_id, (messages.OUTCOME, session, number, outcome, position))
 
     def _stop_awaiting(self, nodes: set[int]) -> None:

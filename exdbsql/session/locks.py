@@ -64,7 +64,8 @@ class SessionLocks(LockOwner):
         self._shared: dict[tuple[TableStore, Key], Row | None] = {}
         self._stale: ConflictError | None = None
         self._losses: Losses | None = None
-        self._has_lost = self._is_refused = False
+        self._has_lost = False
+        self._refusal: ConflictError | None = None
 
     def refresh(self, settings: Settings) -> None:
         """Apply changed settings."""
@@ -188,7 +189,6 @@ class SessionLocks(LockOwner):
         Raises:
             ConflictError: a row is still locked, or a row selected FOR SHARE has changed.
         """
-        self._is_refused = False
         if not self.waits and (guarded := self.manager.guarded()):
             self.begin_statement()
             for store in sorted(transaction.by_table, key=rows_of):
@@ -204,12 +204,14 @@ class SessionLocks(LockOwner):
             return
         began = monotonic()
         if not self.acquire(space, keys, COMMIT, cluster_wide=store.kind is REPLICATED):
-            self._is_refused = monotonic() - began >= IMPLICIT_WAIT_S
-            raise ConflictError(
+            conflict = ConflictError(
                 f"a row of table {store.name} is locked by another transaction",
                 hint="Run the transaction again, or use SET row_locks = wait.",
                 table=store.name,
             )
+            if monotonic() - began >= IMPLICIT_WAIT_S:  # otherwise it was a deadlock, which a retry resolves
+                self._refusal = conflict
+            raise conflict
 
     def _shared_reads(self) -> ReadSet:
         reads: ReadSet = {}
@@ -226,14 +228,14 @@ class SessionLocks(LockOwner):
                 self._held[request.space, request.mode] -= request.keys
                 locks.unlock(request)
         store = self._engine.tables.get(conflict.table or "")
-        if store is not None and not self._is_refused:
+        if store is not None and conflict is not self._refusal:
             self._losses = self._losses or Losses()
             self._losses.add(transaction, store, is_guarded=rows_of(store) in self.manager.guarded())
             self.active = self._has_lost = True
 
-    def retries(self, attempt: int) -> bool:
+    def retries(self, conflict: ConflictError, attempt: int) -> bool:
         """Whether the node should run a transaction again after its conflict number `attempt`. It may pause first."""
-        if self._is_refused or attempt >= ATTEMPTS or self._running.has_ended:
+        if conflict is self._refusal or attempt >= ATTEMPTS or self._running.has_ended:
             return False
         if attempt > TABLE_LOSSES:  # priority does not help against a pending commit or a node of an older version
             fibers.sleep(random.uniform(0, min(0.0001 * 2**attempt, 0.02)))

@@ -1,0 +1,207 @@
+"""Sessions that increment rows under cluster-wide locks, first with faults and then without.
+
+With faults, a lock may be lost and certification aborts the loser. Without faults, conflicting locks never overlap, no
+commit under a lock aborts, every session makes progress, and no lock remains at the end. That phase begins with an
+orderly change of leader, which must preserve the locks.
+"""
+
+from functools import partial
+from types import SimpleNamespace
+
+from exdbsim.checks import Violation
+from exdbsim.machine import command
+from exdbsim.world import World
+from exdbsql.cluster.core.phases import IN_CLUSTER
+from exdbsql.cluster.host.lock_host import NodeLockHost
+from exdbsql.cluster.locks.modes import EXCLUSIVE, SHARED
+from exdbsql.cluster.locks.table import GRANTED, LockRequest
+
+SPACE = ("row", 1)
+KEYS = (10, 11, 12)
+SESSIONS = 2
+TRANSACTIONS = 4
+
+
+class SimulatedHost(NodeLockHost):
+    def __init__(self, world, node):
+        self.now = lambda: world.now / 1000
+        transport = SimpleNamespace(
+            up_peers=lambda: [other for one, other in world.linked if one == node.id],
+            send=partial(world.post_lock_frame, node),
+        )
+
+        def tell_now():
+            if node.replica.owes_news():
+                node.replica.tell()
+
+        loop = SimpleNamespace(replica=node.replica, transport=transport, ended=False, tell_now=tell_now)
+        super().__init__(loop, SimpleNamespace(known=dict.fromkeys(range(20), 1)))
+
+
+class Session:
+    def __init__(self, world, node, number):
+        self.world, self.node, self.owner = world, node, (node.id, number)
+        self.incarnation = node.incarnation
+        self.service = world.hosts[node.id].service
+        self.held = {}
+        self.pending = None
+        self.commits = 0
+        self.is_idle = True
+
+    @property
+    def is_alive(self):
+        return self.node.up and self.node.incarnation == self.incarnation
+
+    def later(self, action, longest_ms=15):
+        def run():
+            if self.is_alive:
+                action()
+                self.service.flush()
+                self.world.turn(self.node)
+
+        self.world.at(self.world.rng.randrange(longest_ms), run)
+
+    def begin(self):
+        world = self.world
+        self.is_idle = not (world.faults or (world.is_strict and self.commits < TRANSACTIONS))
+        if not self.is_idle:
+            self.plan = [(world.rng.choice(KEYS), world.rng.choice([SHARED, EXCLUSIVE]))] * world.rng.randrange(2)
+            self.key = world.rng.choice(KEYS)
+            self.plan.append((self.key, EXCLUSIVE))
+            self.later(self.step)
+
+    def step(self):
+        if not self.plan:
+            self.commit()
+            return
+        key, mode = self.plan.pop(0)
+        request = self.pending = LockRequest(self.owner, SPACE, {key}, mode, self.world.rng.random() < 0.9)
+        request.notify = partial(self.answered, key, mode)
+        self.service.client.acquire(request)
+        if self.world.rng.random() < 0.1:
+            self.later(partial(self.time_out, request), 40)
+
+    def time_out(self, request):
+        if self.pending is request:
+            self.end()
+
+    def answered(self, key, mode, outcome):
+        self.pending = None
+        if outcome != GRANTED:
+            self.later(self.end)
+            return
+        for other in self.world.live_sessions() if self.world.is_strict else ():
+            if other is not self and key in other.held and EXCLUSIVE in (mode, other.held[key]):
+                raise Violation(f"sessions {self.owner} and {other.owner} both hold key {key}")
+        self.held[key] = mode
+        self.snapshot = self.node.replica.core.applied
+        self.later(self.step, self.world.rng.choice([5, 5, 150]))
+
+    def commit(self):
+        core = self.node.replica.core
+        if core.phase not in IN_CLUSTER or core.membership.leaving:
+            self.end()
+            return
+        number = self.node.replica.submit(command(self.key, self.snapshot, 0))
+        self.world.committing[self.incarnation, number] = self
+
+    def committed(self, result):
+        if self.world.is_strict:
+            if result is not None:
+                raise Violation(f"session {self.owner} held its lock and lost a conflict")
+            self.commits += 1
+        self.later(self.end, 2)
+
+    def end(self):
+        self.held, self.pending = {}, None
+        self.service.client.release(self.owner)
+        self.begin()
+
+
+class LockWorld(World):
+    def __init__(self, seed, trace=False):
+        super().__init__(seed, trace=trace, gentle=True, ranks=(1, 1, 1))
+        self.hosts, self.committing, self.sessions = {}, {}, []
+        self.is_strict = False
+
+    def live_sessions(self):
+        alive = self.alive()
+        return [session for session in self.sessions if session.is_alive and session.node in alive]
+
+    def equip(self, node):
+        self.hosts[node.id] = SimulatedHost(self, node)
+        self.sessions += [Session(self, node, number) for number in range(SESSIONS)]
+
+    def client(self):
+        super().client()
+        self.start_sessions()
+
+    def start_sessions(self):
+        for session in self.live_sessions():
+            if session.is_idle:
+                session.begin()
+
+    def tick(self, node, incarnation):
+        if node.up and node.incarnation == incarnation:
+            self.hosts[node.id].service.tick()
+        super().tick(node, incarnation)
+
+    def turn(self, node):
+        super().turn(node)
+        if node.up:
+            self.hosts[node.id].follow()
+            self.hosts[node.id].service.client.advance()
+
+    def outcome(self, node, number, result):
+        super().outcome(node, number, result)
+        session = self.committing.pop((node.incarnation, number), None)
+        if session is not None:
+            session.committed(result)
+
+    def relink(self, a, b):
+        before = dict(self.linked)
+        super().relink(a, b)
+        for one, other in ((a, b), (b, a)):
+            if one.up and before.get((one.id, other.id)) != self.linked.get((one.id, other.id)):
+                self.hosts[one.id].service.peer_lost(other.id)
+
+    def post_lock_frame(self, sender, to, frame):
+        """Frames are lost, repeated and reordered in both phases. A connection does not outlive its two ends."""
+        target, ends = self.nodes[to], (sender.incarnation, self.linked.get((sender.id, to)))
+
+        def deliver():
+            if target.up and ends == (sender.incarnation, target.incarnation) and (sender.id, to) not in self.cut:
+                self.say(f"{sender.id}→{to} locks {frame[1:]}")
+                self.hosts[to].service.receive(sender.id, frame[1:])
+                self.turn(target)
+
+        for _ in range(self.rng.choices([0, 1, 2], [1, 30, 1])[0]):
+            self.at(1 + self.rng.randrange(8), deliver)
+
+    def settle(self, forced=False):
+        super().settle(forced)
+        if forced:
+            return
+        self.finish_sessions()
+        self.is_strict = True
+        self.start_sessions()
+        self.at(self.rng.randrange(50, 300), self.change_leader)
+        self.finish_sessions()
+        self.is_strict = False
+
+    def change_leader(self):
+        for node in self.alive():
+            if node.replica.core.leader == node.id:
+                node.replica.transfer_leadership()
+                self.turn(node)
+
+    def finish_sessions(self):
+        if not self.run_until(self.now + 60_000, lambda: all(one.is_idle for one in self.live_sessions())):
+            raise Violation(f"sessions wait for ever: {self.locks()}")
+        self.run_until(self.now + 500)
+        if not self.run_until(self.now + 3000, lambda: not self.locks()):
+            raise Violation(f"locks remain: {self.locks()}")
+
+    def locks(self):
+        servers = [self.hosts[node.id].service.server for node in self.alive()]
+        return [lock for server in servers if server is not None for lock in server.table.listing()]
