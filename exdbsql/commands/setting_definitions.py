@@ -171,6 +171,7 @@ _HONOURED: Final = {
     "datestyle": Setting("ISO, MDY", _text),  # checked by Settings.set, because a new value builds on the old one
     "default_transaction_isolation": Setting(REPEATABLE_READ, check_isolation),
     "default_transaction_read_only": Setting("off", _boolean),
+    "idle_in_transaction_session_timeout": Setting("0", _duration),
     "lock_timeout": Setting("0", _duration),
     "read_consistency": Setting("local", _one_of("local", "linearizable")),
     "row_locks": Setting("optimistic", _one_of("optimistic", "wait")),
@@ -220,7 +221,7 @@ _RESTRICTED: Final = {
     "timezone": Setting("UTC", _time_zone),
     "transform_null_equals": _only("off", read=_boolean, reason="Write IS NULL."),
     **dict.fromkeys(
-        ("idle_in_transaction_session_timeout", "idle_session_timeout", "transaction_timeout"),
+        ("idle_session_timeout", "transaction_timeout"),
         _only(
             "0", read=_duration, reason="Only 0 (no limit) is supported. statement_timeout limits single statements."
         ),
