@@ -81,3 +81,13 @@ def test_names_are_resolved_at_each_dial(tmp_path, names, caplog):
             made.nodes[1].node.close()
             made.nodes[1].join()
         assert len(made.nodes[1].machine.values) == 2
+
+
+def test_in_memory_nodes_move_too(tmp_path):
+    with cluster(tmp_path, [1] * 6, start=False) as made:
+        for nodes in (made.nodes_list[:3], made.nodes_list[3:]):
+            for node_id in range(3):
+                made.start(node_id, nodes)
+            made.ready()
+            wait_until_listed(made, [node.addr for node in nodes])
+            commit_and_stop(made, 0)
