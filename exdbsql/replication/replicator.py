@@ -176,6 +176,8 @@ class Replication:
         Its rows stay readable from then on, even if it loses the quorum before the first read.
         """
         self._recovery.end()
+        if self.storage is not None:
+            self.storage.check_schema()
         self.is_ready = self._is_member = True
 
     # --- outside of the cluster ---------------------------------------------------------------------------------------
