@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
+from exdbsql.schema.base.passwords import normalize_password
 from exdbsql.schema.errors import ProtocolError
 
 MECHANISM: Final = "SCRAM-SHA-256"
@@ -67,14 +68,10 @@ class ClientExchange:
     """The client's side of one exchange. Its methods raise ProtocolError for an invalid message."""
 
     def __init__(self, password: str) -> None:
-        from scramp import ScramClient, ScramException
+        from scramp import ScramClient
 
-        try:
-            self._client = ScramClient([MECHANISM], _ANY_USER, password)
-        except ScramException:
-            self._client = ScramClient([MECHANISM], _ANY_USER, "")
-        if not bytes(self._client.password):
-            self._client.password = password.encode(errors="surrogatepass")
+        self._client = ScramClient([MECHANISM], _ANY_USER, "")
+        self._client.password = normalize_password(password)
 
     def first(self) -> str:
         """Return the client's first message."""

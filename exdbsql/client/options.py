@@ -64,7 +64,7 @@ def read_options(target: Target) -> ClientOptions:
 
 def _root_certificate(text: str) -> str:
     """The path is made absolute, because a failover may read the file after a change of directory."""
-    if not text or "\0" in text:
+    if not text or not text.isprintable():
         raise InterfaceError(f"sslrootcert: expected a file name, got {text!r}")
     return text if text == SYSTEM_ROOTS else os.path.abspath(os.path.expanduser(text))
 

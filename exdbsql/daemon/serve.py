@@ -20,6 +20,7 @@ from exdbsql.api import open_durable, open_in_memory
 from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.threads.switch_interval import switch_interval
 from exdbsql.common.address import parse_address
+from exdbsql.daemon.authentication import auth_policy
 from exdbsql.daemon.config import NodeConfig
 from exdbsql.daemon.log_writer import Output
 from exdbsql.database.database import Database
@@ -67,6 +68,7 @@ class NodeProcess:
         # An Event has a lock, on which a signal that comes beside another one would wait for ever.
         self._end: SimpleQueue[None] = SimpleQueue()
         self._failure: BaseException | None = None
+        policy = auth_policy(config)
         self.database = open_configured(config, self._notify)
         self.service = SqlService(
             self.database,
@@ -75,6 +77,8 @@ class NodeProcess:
             max_connections=config.sql.max_connections,
             frame_limit=config.sql.max_frame_size,
             server_files=config.sql.server_files,
+            auth=policy,
+            settings={"idle_in_transaction_session_timeout": str(config.sql.idle_in_transaction_session_timeout)},
         )
 
     def run(self) -> None:
@@ -87,7 +91,10 @@ class NodeProcess:
 
     def _serve(self) -> None:
         wanted = self._config.sql.max_connections
-        self.service.max_connections = min(wanted, allow_clients(wanted))
+        pending = self.service.authenticator.pending
+        sockets = allow_clients(wanted + pending.limit)
+        pending.limit = min(pending.limit, max(sockets - wanted, sockets // 8, 1))
+        self.service.max_connections = min(wanted, sockets - pending.limit)
         with _signals(self._stop_on_signal):
             self.service.start()
             self._greet()

@@ -6,7 +6,7 @@
 2. An idle client costs a socket and a few objects (:mod:`exdbsql.server.client_connection`).
 3. Cluster calls such as barrier and stop may wait for other nodes. They use separate threads, up to one per client.
 
-There is no authentication or encryption, so the configuration binds to loopback by default.
+A connection begins in :mod:`exdbsql.server.login`.
 """
 
 import asyncio
@@ -14,9 +14,11 @@ import contextlib
 import errno
 import socket
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import Any, Final
 
+from exdbsql.auth.authenticator import Authenticator, AuthPolicy
+from exdbsql.auth.limits import Refusable
 from exdbsql.cluster.threads.descriptors import descriptors_of
 from exdbsql.cluster.threads.fibers import Fibers
 from exdbsql.commands.setting_definitions import SERVER_VERSION
@@ -28,8 +30,9 @@ from exdbsql.database.database import Database
 from exdbsql.protocol import messages
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
-from exdbsql.server.client_connection import ClientConnection
+from exdbsql.server.login import Login
 from exdbsql.server.scheduler import ScheduledConnection
+from exdbsql.session.session import Session
 
 CLOSING_TIMEOUT_S: Final = 5.0
 LAST_STATEMENTS_S: Final = 1.0
@@ -46,6 +49,8 @@ class SqlService:
         max_connections: clients at the same time.
         frame_limit: bytes that one message may have.
         server_files: whether clients may COPY from and to files of this machine.
+        auth: the login rules. By default, only clients that are not local need a password.
+        settings: the defaults of session settings, where they differ from the built-in ones.
     """
 
     def __init__(
@@ -57,6 +62,8 @@ class SqlService:
         max_connections: int = 2000,
         frame_limit: int = messages.DEFAULT_FRAME_LIMIT,
         server_files: bool = False,
+        auth: AuthPolicy | None = None,
+        settings: Mapping[str, str] | None = None,
     ) -> None:
         self.database = database
         self.address = address
@@ -66,6 +73,9 @@ class SqlService:
         self.statements = Workers(workers, "exdbsql-statement")
         self.calls = Workers(max_connections, "exdbsql-call")
         self.links: set[ScheduledConnection[Any]] = set()
+        self.logins: set[Refusable] = set()
+        self.authenticator = Authenticator(auth or AuthPolicy(), lambda: database.engine.dictionary.access)
+        self._settings = settings or {}
         self.is_stopping = False
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._run, name="exdbsql-service", daemon=True)
@@ -95,11 +105,11 @@ class SqlService:
         self.fibers = Fibers(self._loop)
         if isinstance(self.address, SharedName):
             return await self._loop.create_unix_server(
-                lambda: ClientConnection(self), sock=listen_as(self.address), backlog=BACKLOG
+                lambda: Login(self), sock=listen_as(self.address), backlog=BACKLOG
             )
         host, port = self.address.host, self.address.port
         try:
-            server = await self._loop.create_server(lambda: ClientConnection(self), host, port, backlog=BACKLOG)
+            server = await self._loop.create_server(lambda: Login(self), host, port, backlog=BACKLOG)
         except OSError as error:
             reason = "the port is in use" if error.errno == errno.EADDRINUSE else error.strerror or str(error)
             raise OperationalError(
@@ -133,6 +143,8 @@ class SqlService:
         self.is_stopping = True
         assert self._server is not None
         self._server.close()
+        for login in list(self.logins):
+            login.refuse(self.farewell())
         for link in list(self.links):
             link.end(self.farewell())
         with contextlib.suppress(TimeoutError):
@@ -164,7 +176,8 @@ class SqlService:
         """Why a client that has just connected is not taken, or None."""
         if self.is_stopping:
             return self.farewell()
-        if len(self.links) >= self.max_connections:
+        trusted_logins = len(self.logins) - len(self.authenticator.pending)  # the others have their own limit
+        if len(self.links) + trusted_logins >= self.max_connections:
             return OperationalError(
                 f"the node has too many connections: the limit is {self.max_connections}",
                 sqlstate="53300",
@@ -174,6 +187,28 @@ class SqlService:
         if is_strangers(connected):
             return OperationalError("this database belongs to another user", sqlstate=states.INSUFFICIENT_PRIVILEGE)
         return None
+
+    def open_session(self, database: str | None, role: str) -> Session:
+        """Open a session for a client that has logged in.
+
+        Raises:
+            Error: the node serves another database (3D000), or the role may no longer log in (28000).
+        """
+        if database not in (None, self.database.name):
+            raise OperationalError(
+                f'database "{database}" does not exist',
+                sqlstate="3D000",
+                hint=f"this node serves database {self.database.name}",
+            )
+        session = self.database.open_session()
+        try:
+            session.may_use_files = self.server_files
+            session.settings.set_defaults(self._settings)
+            session.log_in(role)
+        except BaseException:
+            session.close()
+            raise
+        return session
 
     def run_later(self, work: Callable[[], None], *, may_wait: bool) -> None:
         """Run a function in the pool."""

@@ -1,31 +1,37 @@
 """SCRAM-SHA-256 verifiers in PostgreSQL's text format, and the removal of passwords from SQL text."""
 
+import hashlib
 import os
 import re
 from base64 import b64decode, b64encode
+from contextlib import suppress
 from typing import Final
 
-from exdbsql.schema import sqlstate
 from exdbsql.schema.base.tokens import TokenKind, scan
-from exdbsql.schema.errors import DataError
 
-_ITERATIONS: Final = 4096
-_SALT_BYTES: Final = 16
+ITERATIONS: Final = 4096
+SALT_BYTES: Final = 16
 _VERIFIER: Final = re.compile(r"SCRAM-SHA-256\$([1-9]\d{0,8}):([\w+/=]+)\$([\w+/]{43}=):([\w+/]{43}=)", re.ASCII)
 
 
-def make_verifier(password: str) -> str:
-    """Return a verifier with a random salt. Raises DataError if SASLprep (RFC 4013) rejects the password."""
-    from scramp import ScramException, ScramMechanism  # Most embedded programs never need it.
+def normalize_password(password: str) -> bytes:
+    """Apply SASLprep (RFC 4013). As in PostgreSQL, a password that it rejects or empties is used unchanged."""
+    from scramp.utils import ScramException, saslprep  # Most embedded programs never need scramp.
 
-    try:
-        *parts, iterations = ScramMechanism().make_auth_info(password, _ITERATIONS, os.urandom(_SALT_BYTES))
-    except (ScramException, UnicodeError):
-        raise DataError(
-            "the password contains characters that SCRAM does not allow", sqlstate=sqlstate.INVALID_PARAMETER_VALUE
-        ) from None
+    with suppress(ScramException):
+        password = saslprep(password) or password
+    return password.encode(errors="surrogatepass")
+
+
+def make_verifier(password: str) -> str:
+    """Return a verifier with a random salt."""
+    from scramp.utils import h, hi, hmac  # ScramMechanism.make_auth_info cannot skip SASLprep.
+
+    digest, random_salt = hashlib.sha256, os.urandom(SALT_BYTES)
+    salted = hi(digest, normalize_password(password), random_salt, ITERATIONS)
+    parts = random_salt, h(digest, hmac(digest, salted, b"Client Key")), hmac(digest, salted, b"Server Key")
     salt, stored_key, server_key = (b64encode(part).decode() for part in parts)
-    return f"SCRAM-SHA-256${iterations}:{salt}${stored_key}:{server_key}"
+    return f"SCRAM-SHA-256${ITERATIONS}:{salt}${stored_key}:{server_key}"
 
 
 def parse_verifier(text: str) -> tuple[bytes, bytes, bytes, int] | None:

@@ -1,0 +1,207 @@
+"""Decides who needs a password, and checks passwords.
+
+A protocol calls `check_encryption`, then `trusted_role`. If that returns None, it runs a `PasswordAttempt`, or calls
+`check_password` if its clients send the password itself.
+
+A user who cannot log in gets a mock verifier with a stable salt. The exchange then takes the same steps and ends with
+the same error as for a wrong password. Only the log names the cause.
+"""
+
+import hmac
+import logging
+import math
+import secrets
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Final, Literal
+
+from exdbsql.auth.limits import PendingConnections, RateLimit
+from exdbsql.auth.peer import Peer
+from exdbsql.auth.scram import ClientExchange, ServerExchange, Verifier
+from exdbsql.auth.tls import ServerCertificate
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.base.passwords import ITERATIONS, SALT_BYTES, parse_verifier
+from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.model.access import SUPERUSER, Access
+
+log = logging.getLogger("exdbsql.auth")
+
+FAILURES_PER_USER: Final = 10
+"""The failures that one source may cause for one user name before it is limited to one every `USER_INTERVAL_S`."""
+USER_INTERVAL_S: Final = 5.0
+FAILURES_PER_SOURCE: Final = 100
+SOURCE_INTERVAL_S: Final = 0.5
+_SHOWN_NAME_LENGTH: Final = 128
+
+
+@dataclass(frozen=True, slots=True)
+class AuthPolicy:
+    """The login rules of a node.
+
+    Attributes:
+        method: who needs a password: all clients ("password"), those that are not local ("auto"), or none ("trust").
+        initial_verifier: the superuser's verifier while the database stores none.
+        certificate: enables TLS.
+        require_ssl: whether clients that are not local must use TLS.
+        timeout_s: the time from connecting to the end of the login.
+        max_pending: the untrusted connections that may be logging in at once.
+        mock_key: the secret from which the salts of unknown users are derived.
+    """
+
+    method: Literal["auto", "password", "trust"] = "auto"
+    initial_verifier: str | None = field(default=None, repr=False)
+    certificate: ServerCertificate | None = None
+    require_ssl: bool = False
+    timeout_s: float = 10.0
+    max_pending: int = 256
+    mock_key: bytes = field(default_factory=secrets.token_bytes, repr=False)
+
+
+class Authenticator:
+    """Applies a policy to the current roles, which `access` returns. Its methods may be called from any thread."""
+
+    def __init__(
+        self, policy: AuthPolicy, access: Callable[[], Access], clock: Callable[[], float] = time.monotonic
+    ) -> None:
+        self.policy = policy
+        self.pending = PendingConnections(policy.max_pending)
+        self._access = access
+        self._lock = new_lock()
+        self._user_failures = RateLimit(FAILURES_PER_USER, USER_INTERVAL_S, clock)
+        self._source_failures = RateLimit(FAILURES_PER_SOURCE, SOURCE_INTERVAL_S, clock)
+        self._logged_refusals = RateLimit(FAILURES_PER_USER, USER_INTERVAL_S, clock)
+
+    def trusts(self, peer: Peer) -> bool:
+        """Whether a client may log in without a password."""
+        return self.policy.method == "trust" or (self.policy.method == "auto" and peer.is_local)
+
+    def check_encryption(self, peer: Peer, user: str | None, *, is_encrypted: bool) -> None:
+        """Raise OperationalError 28000 if the client must use TLS and does not."""
+        if self.policy.require_ssl and not is_encrypted and not peer.is_local:
+            raise self.refusal(peer, user, "the node accepts only TLS connections", "Connect with sslmode=verify-full.")
+
+    def trusted_role(self, peer: Peer, user: str | None, *, has_password: bool = False) -> str | None:
+        """The role of a client that needs no password, or None if it needs one.
+
+        If both the client and the role have a password, it is checked even for a trusted client. While the superuser is
+        the only role, every name means the superuser.
+
+        Raises:
+            OperationalError: the client is trusted, but the role does not exist or may not log in (28000).
+        """
+        if not self.trusts(peer):
+            return None
+        name, roles = user or SUPERUSER, self._access().roles
+        role = roles.get(name)
+        if role is None:
+            if len(roles) == 1:
+                return SUPERUSER
+            raise self.refusal(peer, name, f'role "{_shown(name)}" does not exist')
+        if not role.login:
+            raise self.refusal(peer, name, f'role "{_shown(name)}" is not permitted to log in')
+        return None if has_password and (role.verifier or self._verifier(name)) else name
+
+    def refusal(self, peer: Peer, user: str | None, message: str, hint: str | None = None) -> OperationalError:
+        """Log a login that fails without a password check, and return its error."""
+        with self._lock:
+            if not self._logged_refusals.wait_s(peer.source):
+                self._logged_refusals.record(peer.source)
+                _log_failure(peer, user or SUPERUSER, message)
+        return OperationalError(message, sqlstate=states.INVALID_AUTHORIZATION, hint=hint)
+
+    def begin(self, peer: Peer, user: str | None) -> "PasswordAttempt":
+        """Begin a SCRAM exchange. Raises OperationalError 28000 after too many failures."""
+        name = user or SUPERUSER
+        with self._lock:
+            self._check_rate(peer, name)
+        salt = hmac.digest(self.policy.mock_key, b"mock salt " + name.encode(errors="surrogatepass"), "sha256")
+        mock = salt[:SALT_BYTES], secrets.token_bytes(32), secrets.token_bytes(32), ITERATIONS
+        verifier = self._verifier(name) or mock
+        return PasswordAttempt(name, ServerExchange(verifier), lambda valid: self._finish(peer, name, verifier, valid))
+
+    def check_password(self, peer: Peer, user: str | None, password: str) -> str:
+        """Check a password that the client has sent, and return the role. It takes milliseconds of CPU time.
+
+        Raises:
+            OperationalError: as `PasswordAttempt.verify`.
+        """
+        attempt, client = self.begin(peer, user), ClientExchange(password)
+        attempt.verify(client.prove(attempt.challenge(client.first())))
+        return attempt.role
+
+    def _verifier(self, name: str) -> Verifier | None:
+        access = self._access()
+        text = access.verifier_for_login(name)
+        if name == SUPERUSER and access.roles[name].login and access.roles[name].verifier is None:
+            text = self.policy.initial_verifier
+        return None if text is None else parse_verifier(text)
+
+    def _wait_s(self, peer: Peer, name: str) -> float:
+        return max(self._user_failures.wait_s((peer.source, _shown(name))), self._source_failures.wait_s(peer.source))
+
+    def _check_rate(self, peer: Peer, name: str) -> None:
+        if wait_s := self._wait_s(peer, name):
+            raise OperationalError(
+                f"too many failed logins from {peer.host}",
+                sqlstate=states.INVALID_AUTHORIZATION,
+                hint=f"Try again in {math.ceil(wait_s)} s.",
+            )
+
+    def _finish(self, peer: Peer, name: str, verifier: Verifier, is_valid: bool) -> None:
+        """Check the rate and the verifier again: other attempts or ALTER ROLE may have run during the exchange."""
+        current = self._verifier(name)
+        with self._lock:
+            self._check_rate(peer, name)
+            if is_valid and current == verifier:
+                return
+            self._user_failures.record((peer.source, _shown(name)))
+            self._source_failures.record(peer.source)
+            wait_s = self._wait_s(peer, name)
+        cause = "the password is wrong" if current else self._why_no_verifier(name)
+        _log_failure(peer, name, f"{cause}; attempts are refused for {math.ceil(wait_s)} s" if wait_s else cause)
+        raise OperationalError(
+            f'password authentication failed for user "{_shown(name)}"', sqlstate=states.INVALID_PASSWORD
+        )
+
+    def _why_no_verifier(self, name: str) -> str:
+        role = self._access().roles.get(name)
+        if role is None:
+            return "the role does not exist"
+        if not role.login:
+            return "the role is not permitted to log in"
+        return "the role has no password" if role.verifier is None else "the password has expired"
+
+
+class PasswordAttempt:
+    """One SCRAM exchange. The client is `role` once `verify` has returned."""
+
+    def __init__(self, role: str, exchange: ServerExchange, finish: Callable[[bool], None]) -> None:
+        self.role = role
+        self._exchange = exchange
+        self._finish = finish
+
+    def challenge(self, client_first: str) -> str:
+        """Return the server's first message. Raises ProtocolError if the client's is malformed."""
+        return self._exchange.challenge(client_first)
+
+    def verify(self, client_final: str) -> str:
+        """Return the server's final message.
+
+        Raises:
+            OperationalError: the login failed (28P01), or too many logins have failed (28000).
+        """
+        server_final = self._exchange.verify(client_final)
+        self._finish(server_final is not None)
+        assert server_final is not None
+        return server_final
+
+
+def _shown(name: str) -> str:
+    """A user name of bounded length that cannot forge a line of the log."""
+    return "".join(c if c.isprintable() and c != '"' else "?" for c in name[:_SHOWN_NAME_LENGTH])
+
+
+def _log_failure(peer: Peer, name: str, cause: str) -> None:
+    log.warning('login from %s failed for user "%s": %s', peer.host, _shown(name), cause)
