@@ -67,6 +67,8 @@ def run_shell(options: ShellOptions) -> int:
     except (CannotConnectError, Error) as error:
         output.complain(f"exdbsql: {_first_words(error)}")
         return ExitCode.NO_CONNECTION
+    except KeyboardInterrupt:
+        return ExitCode.INTERRUPTED
     context = Context(
         link=link,
         link_to=make_link,

@@ -54,7 +54,7 @@ def connect(context: Context, argument: str) -> None:
         raise CommandError("a transaction is open; COMMIT or ROLLBACK it first")
     if context.link.embedded and context.confirm is not None and not argument:
         raise CommandError("this database is in the shell's process; \\c TARGET closes it and connects to another")
-    new = context.link_to(argument) if argument else context.link_to(context.link.target)
+    new = context.link_to(argument) if argument else context.link.duplicate()
     try:
         new.open()
     except CannotConnectError as error:

@@ -14,6 +14,7 @@ from concurrent.futures import Future, wait
 from time import monotonic
 from typing import Any, TypeVar
 
+from exdbsql.client.login import PasswordRequiredError
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ClusterStoppedError, CommitOutcomeUnknownError, Error, InternalError
 from exdbsql.shell.connection.database import Connection, Result
@@ -77,15 +78,31 @@ class Link:
         target: what the user named, for messages.
         connect: makes a connection; runs on the worker thread.
         embedded: whether the database lives inside this process.
+        ask_password: obtains a password for `connect`, and returns whether it did; runs on the caller's thread.
     """
 
-    def __init__(self, target: str, connect: Callable[[], Connection], *, embedded: bool) -> None:
+    def __init__(
+        self,
+        target: str,
+        connect: Callable[[], Connection],
+        *,
+        embedded: bool,
+        ask_password: Callable[[], bool] = lambda: False,
+    ) -> None:
         self.target = target
         self.embedded = embedded
         self._connect = connect
+        self._ask_password = ask_password
+        self._was_open = False
         self._worker = Worker("exdbsql-shell")
         self._connection: Connection | None = None
         self.tell: Callable[[str], None] = lambda text: None
+
+    def duplicate(self) -> "Link":
+        """An unopened link with the same password and options, which `target` omits."""
+        other = Link(self.target, self._connect, embedded=self.embedded, ask_password=self._ask_password)
+        other.tell, other._was_open = self.tell, self._was_open
+        return other
 
     def open(self) -> None:
         """Connect, if not connected.
@@ -96,7 +113,14 @@ class Link:
         if self._connection is not None:
             return
         try:
-            self._connection = self._wait(self._connected)
+            try:
+                self._connection = self._wait(self._connected)
+            except Error as error:
+                is_outdated = self._was_open and error.sqlstate == states.INVALID_PASSWORD
+                if not ((is_outdated or isinstance(error, PasswordRequiredError)) and self._ask_password()):
+                    raise
+                self._connection = self._wait(self._connected)
+            self._was_open = True
         except (Error, OSError) as error:
             raise CannotConnectError(self.target, error) from error
 

@@ -9,10 +9,15 @@ nothing                       an in-memory database in this process
 ============================  ===================================================
 """
 
+import getpass
 import os
+import sys
+import warnings
+from urllib.parse import quote, urlsplit
 
 import exdbsql
 from exdbsql.common.address import DEFAULT_SQL_PORT, is_remote_target, parse_address, parse_target
+from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.shell.connection.database import Connection
 from exdbsql.shell.connection.link import Link
 
@@ -31,10 +36,36 @@ def link_to(target: str | None, *, read_only: bool = False) -> Link:
     if _is_path(target):
         return Link(target, lambda: _connect(target, read_only), embedded=True)
     if is_remote_target(target):
-        shown = str(parse_target(target))
-        return Link(shown, lambda: _connect(target, read_only), embedded=False)
+        return _remote_link(str(parse_target(target)), target, read_only)
     address = parse_address(target, default_port=DEFAULT_SQL_PORT)
-    return Link(str(address), lambda: _connect(f"exdb://{address}/", read_only), embedded=False)
+    return _remote_link(str(address), f"exdb://{address}/", read_only)
+
+
+def _remote_link(shown: str, url: str, read_only: bool) -> Link:
+    """A link that prompts for a missing password, and keeps it for reconnecting."""
+
+    def ask_password() -> bool:
+        nonlocal url
+        user = parse_target(url).user or SUPERUSER
+        password = _prompt(f"Password for user {user}: ")
+        if password:
+            parts = urlsplit(url)
+            login = f"{quote(user, safe='')}:{quote(password, safe='')}"
+            url = parts._replace(netloc=f"{login}@{parts.netloc.rpartition('@')[2]}").geturl()
+        return bool(password)
+
+    return Link(shown, lambda: _connect(url, read_only), embedded=False, ask_password=ask_password)
+
+
+def _prompt(text: str) -> str:
+    """Read a password from the terminal, never from a script on standard input. Returns "" without a terminal."""
+    if not (sys.stdin.isatty() or sys.stderr.isatty()):
+        return ""
+    with warnings.catch_warnings(action="error", category=getpass.GetPassWarning):
+        try:
+            return getpass.getpass(text)
+        except (EOFError, UnicodeError, getpass.GetPassWarning):
+            return ""
 
 
 def _is_path(target: str) -> bool:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from prompt_toolkit.history import FileHistory
 
-_SECRET = re.compile(r"\bpassword\b|\b\w+://[^/\s@]*:[^/\s@]*@", re.IGNORECASE)
+_SECRET = re.compile(r"(?:\b|exdb_|pg)password\b|(?:\w://|\\c(?:onnect)?\s+)[^/\s:]*:(?!//).*@", re.IGNORECASE)
 
 
 def holds_secret(text: str) -> bool:

@@ -1,0 +1,113 @@
+"""Authentication in the configuration and the shell, and beside the release."""
+
+import re
+import subprocess
+from contextlib import closing
+from unittest.mock import Mock
+
+import pytest
+import released
+
+import exdbsql
+from exdbsql.daemon.authentication import auth_policy
+from exdbsql.daemon.config import check_config
+from exdbsql.schema.base.passwords import make_verifier
+from exdbsql.schema.errors import InterfaceError, OperationalError
+from exdbsql.shell.app import ShellOptions, run_shell
+from exdbsql.shell.connection.targets import link_to
+from exdbsql.shell.editor.history import holds_secret
+
+
+def policy(folder, **sql):
+    return auth_policy(check_config({"database": {"name": "d", "schema": "s.sql"}, "sql": sql}, folder / "node.toml"))
+
+
+@pytest.mark.parametrize(
+    ("sql", "method", "warning"),
+    [
+        ({"listen": "127.0.0.1:1"}, "auto", None),
+        ({"allow_remote": True}, "trust", "full access"),
+        ({"auth": "trust"}, "trust", "full access"),
+        ({"allow_remote": True, "admin_password": "sesame"}, "auto", "not encrypted"),
+        ({"auth": "password", "ssl_cert_file": "node.crt", "ssl_key_file": "node.key"}, "password", None),
+    ],
+)
+def test_the_method_of_a_configuration(tmp_path, certificates, caplog, sql, method, warning):
+    assert policy(tmp_path, **{"listen": "0.0.0.0:1", **sql}).method == method
+    assert warning in caplog.text if warning else not caplog.text
+
+
+@pytest.mark.parametrize("store", [str, make_verifier])
+def test_the_password_file_holds_a_password_or_a_verifier(tmp_path, serve, store):
+    (tmp_path / "password").write_bytes(f"\ufeff{store('first')}\r\n".encode())
+    service = serve(initial_verifier=policy(tmp_path, admin_password_file="password").initial_verifier)
+    with closing(exdbsql.connect(f"exdb://:first@{service.address}/")) as connection:
+        assert connection.execute("SELECT current_user").fetchone() == ("exdb",)
+
+
+@pytest.mark.parametrize(
+    ("sql", "message"),
+    [
+        ({"admin_password": ""}, "is empty"),
+        ({"admin_password_file": "missing"}, "cannot be read"),
+        ({"ssl_cert_file": "ca.crt", "ssl_key_file": "node.key"}, "key values mismatch"),
+        ({"ssl_cert_file": "missing", "ssl_key_file": "node.key"}, "No such file"),
+    ],
+)
+def test_invalid_configurations(tmp_path, certificates, sql, message):
+    with pytest.raises(InterfaceError, match=message):
+        policy(tmp_path, **sql)
+
+
+def test_the_shell_prompts_only_at_a_terminal_and_keeps_the_password(serve, monkeypatch, capsys):
+    prompt = Mock(side_effect=["sesame", "n@w/#"])
+    monkeypatch.setattr("getpass.getpass", prompt)
+    commands = ("\\c", "ALTER USER ann PASSWORD 'n@w/#'", "\\c", "SELECT upper(current_user)")
+    options = ShellOptions(f"exdb://ann@{serve().address}/?sslmode=require", commands)
+    monkeypatch.setattr("sys.stdin", Mock(isatty=lambda: False))
+    assert (run_shell(options), prompt.call_count) == (2, 0)
+    assert "requires a password" in capsys.readouterr().err
+    monkeypatch.setattr("sys.stdin", Mock(isatty=lambda: True))
+    assert (run_shell(options), prompt.call_count) == (0, 2)
+    output = "".join(capsys.readouterr())
+    assert "ANN" in output and "sesame" not in output
+
+
+def test_a_target_without_a_scheme_is_not_quoted():
+    with pytest.raises(InterfaceError, match="needs a URL") as caught:
+        link_to("ann:sesame@localhost:1")
+    assert "sesame" not in str(caught.value)
+
+
+def test_passwords_stay_out_of_the_history():
+    assert all(
+        map(holds_secret, ["\\c exdb://a:b/c d@h/", "\\c a:b@h", "\\! EXDB_PASSWORD=x y", "ALTER USER a\nPASSWORD'x'"])
+    )
+    assert not any(map(holds_secret, ["\\c exdb://ann@h:1/", "SELECT password_hash FROM t", "SELECT a::jsonb @> b"]))
+
+
+def test_the_released_client(serve):
+    code = """
+for address in sys.argv[1:]:
+    try:
+        print(exdbsql.connect(f"exdb://{address}/").execute("SELECT 42").fetchone())
+    except exdbsql.OperationalError as error:
+        print(error.sqlstate, error.hint)
+"""
+    output = released.run(code, serve("auto").address, serve().address)
+    assert output.splitlines() == ["(42,)", "28000 Upgrade exdbsql on the client."]
+
+
+def test_the_released_server(tmp_path):
+    (tmp_path / "s.sql").write_text("CREATE TABLE t (id integer PRIMARY KEY)")
+    (tmp_path / "n.toml").write_text('[database]\nname = "d"\nschema = "s.sql"\n[sql]\nlisten = "127.0.0.1:0"\n')
+    command = [*released.python("from exdbsql.shell.cli import main; main()"), "serve", "-c", "n.toml"]
+    with subprocess.Popen(command, cwd=tmp_path, stdout=subprocess.PIPE, text=True) as server:
+        try:
+            address = re.search(r"127\.0\.0\.1:\d+", server.stdout.readline())[0]
+            with closing(exdbsql.connect(f"exdb://ann:sesame@{address}/d")) as connection:
+                assert connection.execute("SELECT 42").fetchone() == (42,)
+            with pytest.raises(OperationalError, match="does not offer TLS"):
+                exdbsql.connect(f"exdb://{address}/?sslmode=require")
+        finally:
+            server.kill()
