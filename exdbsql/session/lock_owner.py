@@ -156,6 +156,12 @@ class LockOwner:
             locks.release(self.owner)
         self._used.clear()
 
+    @property
+    def may_block_close(self) -> bool:
+        """Whether releasing the locks needs a mutex that the current thread may hold. For destructors."""
+        local = self.manager.local
+        return any(locks is not local or local.mutex.locked() for locks in self._used | self._used_for_session)
+
     def close(self) -> None:
         """Release all locks of the session."""
         for locks in self._used | self._used_for_session:

@@ -58,6 +58,7 @@ def bind_locks(node: exp.Select, scope: Scope, outputs: list[Output]) -> tuple[R
         own = [c for c in clauses if not c.expressions or source.alias in {name_of(t.this) for t in c.expressions}]
         if own and source.table is not None:
             locks.append(_lock(source, source.table, own, outputs))
+            context.require(source.table, "UPDATE")
             locked_tables(context).append(source.table)
         elif own:
             _check_ignorable(node, source, own, context)
