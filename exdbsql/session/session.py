@@ -41,6 +41,7 @@ from exdbsql.schema.errors import (
     InterfaceError,
     ProgrammingError,
 )
+from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.types.value_size import room_behind
 from exdbsql.schema.values.date_style import DEFAULT, parse_date_style
 from exdbsql.schema.values.date_style import current as current_date_style
@@ -236,20 +237,31 @@ class Session(SessionDefinitions):
                 return answer
             planned = None
 
-    def is_short(self, sql: str, parameters: Parameters = None) -> bool:
-        """Whether running this text surely ends soon, and waits for nothing but the cluster's answer to its own commit: for event loops,
-        which must not be held up."""
-        planned = self._planned.get(sql)
+    def is_short(self, sql: str, parameters: Parameters = None, *, index_reads: bool = False) -> bool:
+        """Whether the statement may run in a fiber of an event loop: it is brief, and all its waits yield.
+
+        With `index_reads`, this includes queries whose duration depends on the size of one index range.
+        """
+        planned, block = self._planned.get(sql), self.block
         return (
             planned is not None
             and planned.dictionary is self._catalog.dictionary
-            and planned.is_short
-            and self.block.log is None
-            # Parts that are sent early are waited for where the statement can be cancelled; and the disk takes its time.
-            and not (planned.writes and (self.block.early is not None or self._database.storage is not None))
+            and (planned.statement.is_index_read.get() is True if index_reads else planned.is_short)
+            and (block.log is None or block.log.is_short)
+            and not (planned.writes and self._write_blocks(planned))
             and self._database.is_at_hand
             and (parameters is None or (room_behind((parameters,), FEW_BYTES) >= 0 and planned.stays_short(parameters)))
         )
+
+    def _write_blocks(self, planned: PlannedStatement) -> bool:
+        """Whether a write waits for early data, or flushes the disk in this thread."""
+        if self.block.early is not None:
+            return True
+        if self._database.storage is None:
+            return False
+        if self._replication is None or not planned.writes_replicated:
+            return self.block.autocommitting
+        return self._replication.holds_up_writes
 
     def is_logged(self, sql: str, parameters: Parameters = None) -> bool:
         """Whether what this statement commits is in the cluster's log, or nothing: it changes rows of replicated tables, or none.
@@ -274,9 +286,13 @@ class Session(SessionDefinitions):
         transaction = block.transaction
         if transaction is None:
             return True
-        if not self._database.is_at_hand or self._database.storage is not None:
+        if not self._database.is_at_hand or not (block.log is None or block.log.is_short):
             return False
-        if block.log is not None or transaction.catalog is not None or transaction.temporary is not None:
+        if self._database.storage is not None and (
+            self._replication is None or self._replication.holds_up_writes or transaction.written_kinds - {REPLICATED}
+        ):
+            return False
+        if transaction.catalog is not None or transaction.temporary is not None:
             return False
         written = [overlay.writes for overlay in transaction.by_table.values()]
         if sum(map(len, written)) > FEW_ROWS:
