@@ -96,8 +96,6 @@ class Storage:
     def _attach(self) -> None:
         """From now on changes are written."""
         engine = self.engine
-        for store in engine.tables.values():
-            store.commit_row = None
         engine.redo = Redo(engine, self._log)
         engine.sequences.keep = self._keep_sequence
 
