@@ -1,8 +1,12 @@
-"""`open_database` with a node id that is in use, and with a permissive quorum callback."""
+"""Opening a node with an id that is in use, a permissive quorum callback, or an older copy of its data."""
+
+import shutil
+from functools import partial
 
 import pytest
 
 import exdbsql
+from exdbsql.cluster.host import runtime
 
 from ..real_nodes import SCHEMA, free_addresses, nodes
 
@@ -37,3 +41,28 @@ def test_a_node_joins_if_the_callback_accepts_every_set(tmp_path, is_disk):
         made.start(1)
         made.ready()
         assert made.connect(1).execute("SELECT id FROM t").fetchall() == [(1,)]
+
+
+def test_an_older_copy_recovers_from_a_snapshot_and_keeps_its_local_rows(tmp_path, monkeypatch):
+    monkeypatch.setattr(runtime, "ReplicaConfig", partial(runtime.ReplicaConfig, compact_entries=20))
+    with nodes(tmp_path, (1, 1, 1), is_disk=True) as made:
+        made.connect(1).execute("INSERT INTO l VALUES (7)")
+        made.crash(1)
+        data = tmp_path / "1" / "node-1"
+        shutil.copytree(data, tmp_path / "copy")
+        made.start(1)
+        made.ready()
+        made.crash(1)
+        with made.connect(0) as con:
+            for key in range(60):
+                con.execute("INSERT INTO t (id) VALUES (?)", (key,))
+        shutil.rmtree(data)
+        shutil.copytree(tmp_path / "copy", data)
+        for is_older in (True, False):
+            made.open(1)
+            con = made.connect(1)
+            assert ("older copy" in str(con.execute("SHOW CLUSTER").fetchall())) is is_older
+            made.listen(1)
+            made.ready()
+            assert con.execute("SELECT count(*), min(l.id) FROM t, l").fetchall() == [(60, 7)]
+            made.crash(1)
