@@ -17,6 +17,7 @@ from collections.abc import Callable, Iterator
 from contextlib import closing
 from datetime import datetime, timedelta
 from decimal import Decimal
+from functools import partial
 from pathlib import Path
 from random import randrange
 from statistics import median
@@ -173,8 +174,29 @@ def compare(part: str, rounds: int, seconds: float) -> Iterator[str]:
                 Client(connection).check_balances()
 
 
+def compare_tls(rounds: int, seconds: float) -> Iterator[str]:
+    """Yield a Markdown table with the cost of TLS and passwords."""
+    yield "\n## One node and one client, with verified TLS and a password"
+    yield "\n| Work | TLS | Plain | Ratio |\n|---|--:|--:|--:|"
+
+    def rate(nodes: list[Connect], work: Work | None) -> float:
+        return measure(nodes, work or (lambda client: nodes[0]().close()), 1, seconds)
+
+    with exdbsql_nodes(1, False, tls=True) as secure, exdbsql_nodes(1, False) as plain:
+        load(secure)
+        load(plain)
+        for name, work in (
+            ("select by key", Client.point_select),
+            (f"fetchall, {ACCOUNTS:,} rows", Client.fetch_plain),
+            ("connect and close", None),
+        ):
+            rates = [[rate(nodes, work) for nodes in (secure, plain)] for _ in range(rounds)]
+            with_tls, without = map(median, zip(*rates, strict=True))
+            yield f"| {name} | {with_tls:,.0f} | {without:,.0f} | {with_tls / without:.2f} |"
+
+
 def main() -> None:
-    parts = ["single", "memory", "disk"]
+    parts = ["single", "memory", "disk", "tls"]
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--parts", nargs="+", choices=parts, default=parts)
     parser.add_argument("--rounds", type=int, default=3)
@@ -187,7 +209,8 @@ def main() -> None:
         f"Clients and servers share {os.cpu_count()} {platform.machine()} cores. Python {platform.python_version()}.",
     ]
     for part in options.parts:
-        for line in compare(part, options.rounds, options.seconds):
+        table = compare_tls if part == "tls" else partial(compare, part)
+        for line in table(options.rounds, options.seconds):
             print(line, flush=True)
             lines.append(line)
     if options.output:

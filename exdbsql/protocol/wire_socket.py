@@ -151,6 +151,8 @@ class WireSocket:
     def _abandon_tls(self) -> None:
         """Close the connection: an interrupted cipher operation may have lost a record."""
         self._given_up = "a TLS operation was interrupted"
+        assert self._tls is not None
+        self._tls.is_closed = True
         self.close()
 
     def set_limit(self, limit: int) -> None:
