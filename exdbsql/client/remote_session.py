@@ -10,7 +10,7 @@ not to be replicated. `resume` starts a new session on another host of the targe
 """
 
 import itertools
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any, Final
 
@@ -44,6 +44,8 @@ from exdbsql.schema.errors import (
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire
 
 MANY_TABLES: Final = 1000
+READ_AHEAD_PAGES: Final = 8
+SMALL_PAGE_BYTES: Final = 512 * 1024
 KEPT_SHAPES: Final = 256
 _SENDABLE: Final = frozenset({tuple, list, dict, type(None)})
 
@@ -256,6 +258,8 @@ class RemoteSession:
     def next_page(self, wire: WireSocket, result_id: int) -> tuple[list[Row], bool]:
         """The next rows of a result, and whether they are the last.
 
+        Small pages are read several at a time, so that the client decodes one while the node encodes the next.
+
         Raises:
             InterfaceError: the connection that it came by is lost.
         """
@@ -263,10 +267,23 @@ class RemoteSession:
             raise InterfaceError(
                 "the connection that returned this result was lost", sqlstate=states.CONNECTION_DOES_NOT_EXIST
             )
-        match self._ask("next", result_id, self._page_rows):
-            case [page, bool(is_last)]:
-                return unpack_page(page), is_last
-        raise ProtocolError("the page cannot be read")
+        rows: list[Row] = []
+        received: list[Any] = []
+
+        def decode() -> None:
+            while received:
+                rows.extend(unpack_page(received.pop()))
+
+        for _ in range(READ_AHEAD_PAGES):
+            match self._ask("next", result_id, self._page_rows, meanwhile=decode):
+                case [bytes(data) | [bytes(data)] as page, bool(is_last)]:
+                    received.append(page)
+                case _:
+                    raise ProtocolError("the page cannot be read")
+            if is_last or len(data) > SMALL_PAGE_BYTES:
+                break
+        decode()
+        return rows, is_last
 
     def not_wanted(self, wire: WireSocket, result_id: int) -> None:
         """Close a result at the server, along with the next request. May come from any thread, at any time."""
@@ -307,8 +324,8 @@ class RemoteSession:
 
     # --- requests ----------------------------------------------------------------------------------------------------
 
-    def _ask(self, operation: str, *arguments: Any) -> Any:
-        """One request and its reply.
+    def _ask(self, operation: str, *arguments: Any, meanwhile: Callable[[], None] | None = None) -> Any:
+        """One request and its reply. `meanwhile` is called between the two.
 
         Raises:
             Error: the server's, or OperationalError where the connection is lost.
@@ -330,7 +347,7 @@ class RemoteSession:
                 while self._unwanted:
                     self._exchange("close", [self._unwanted.pop()])
                 reply = self._exchange_named(operation, arguments) if self._alone else None
-                return (reply or self._exchange(operation, arguments)).value()
+                return (reply or self._exchange(operation, arguments, meanwhile)).value()
             finally:
                 self._under_way = 0
 
@@ -358,7 +375,7 @@ class RemoteSession:
             self._not_logged.add(changed)
         return None
 
-    def _exchange(self, operation: str, arguments: Sequence[Any]) -> Reply:
+    def _exchange(self, operation: str, arguments: Sequence[Any], meanwhile: Callable[[], None] | None = None) -> Reply:
         request_id = next(self._request_ids)
         commits = may_commit(operation, arguments, alone=self._autocommit and self._state == IDLE)
         was_sent = False
@@ -368,6 +385,8 @@ class RemoteSession:
             self._under_way = request_id
             self._wire.send([request_id, operation, *arguments])
             was_sent = True
+            if meanwhile is not None:
+                meanwhile()
             reply = self._read_reply(request_id)
         except (KeyboardInterrupt, SystemExit):
             self._end_interrupted(request_id, operation)

@@ -1,26 +1,66 @@
-"""Decides where a statement runs, for any wire protocol."""
+"""Decides where the statements of a session run, for any wire protocol.
+
+The switch to a pool thread and back costs more than a small statement. These therefore run in the event loop:
+
+- statements that are always short (:mod:`exdbsql.engine.query.short_statements`);
+- transaction control, while the transaction is small;
+- index reads that took less than `QUICK_S` when they last ran.
+
+An index read can be slow for other parameters. It then delays the loop by one pass over the matching rows, and returns
+to the pool for `PROBATION_RUNS` runs.
+"""
 
 import re
+from time import thread_time
 from typing import Final, Literal
 
-from exdbsql.common.result import Parameters
+from exdbsql.common.result import Answer, Parameters
 from exdbsql.session.session import Session
 
 Executor = Literal["loop", "pool", "thread"]
 """Where a request runs: in a fiber of the event loop, in the bounded pool, or in a thread outside that bound."""
 
+QUICK_S: Final = 0.002
+PROBATION_RUNS: Final = 100
+KEPT_STATEMENTS: Final = 256
+
 _TRANSACTION_CONTROL: Final = re.compile(r"\s*(?:begin|start|savepoint|release|rollback|commit|end)\b", re.IGNORECASE)
 _MAX_CONTROL_LENGTH: Final = 200
 
 
-def statement_executor(session: Session, sql: str, parameters: Parameters) -> Executor:
-    """Choose the event loop for short statements and for the control of small transactions."""
-    if session.is_short(sql, parameters):
-        return "loop"
-    control = _TRANSACTION_CONTROL.match(sql) if len(sql) <= _MAX_CONTROL_LENGTH else None
-    return "pool" if control is None else commit_executor(session)
+class ExecutorPolicy:
+    """Chooses executors for one session, and measures the statements whose duration decides the choice."""
 
+    def __init__(self, session: Session) -> None:
+        self._session = session
+        self._probation: dict[int, int] = {}
+        """The quick runs that a statement still needs, by the hash of its text."""
+        self._is_measured = False
 
-def commit_executor(session: Session) -> Executor:
-    """Choose the event loop for a small commit that does not flush the disk itself."""
-    return "loop" if session.commits_soon else "pool"
+    def for_statement(self, sql: str, parameters: Parameters) -> Executor:
+        """Choose the executor for the next call of `run`."""
+        self._is_measured = False
+        if self._session.is_short(sql, parameters):
+            return "loop"
+        if len(sql) <= _MAX_CONTROL_LENGTH and _TRANSACTION_CONTROL.match(sql):
+            return self.for_commit()
+        self._is_measured = self._session.is_short(sql, parameters, index_reads=True)
+        return "loop" if self._is_measured and self._probation.get(hash(sql)) == 0 else "pool"
+
+    def for_commit(self) -> Executor:
+        """Choose the event loop for a small commit that does not flush the disk itself."""
+        return "loop" if self._session.commits_soon else "pool"
+
+    def run(self, sql: str, parameters: Parameters) -> Answer:
+        """Run a statement in the session."""
+        if not self._is_measured:
+            return self._session.run(sql, parameters)
+        probation, key = self._probation, hash(sql)
+        if len(probation) > KEPT_STATEMENTS:
+            probation.clear()
+        needed, probation[key] = probation.get(key, 0), PROBATION_RUNS
+        start = thread_time()
+        answer = self._session.run(sql, parameters)
+        if thread_time() - start < QUICK_S:
+            probation[key] = needed and needed - 1
+        return answer

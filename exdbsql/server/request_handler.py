@@ -23,7 +23,7 @@ from exdbsql.schema.errors import Error, InternalError, OperationalError, Protoc
 from exdbsql.schema.model.dictionary import dictionary_to_wire
 from exdbsql.schema.types import codec
 from exdbsql.schema.types.value_size import rows_fit
-from exdbsql.server.executors import Executor, commit_executor, statement_executor
+from exdbsql.server.executors import Executor, ExecutorPolicy
 from exdbsql.session.session import Session
 
 Request = tuple[int, str, list[Any]]
@@ -51,6 +51,7 @@ class RequestHandler:
     ) -> None:
         self.session = session
         self.ending: Error | None = None
+        self._policy = ExecutorPolicy(session)
         self._names = names
         self._replication = replication
         self._number = commit_ids.new_session_number()
@@ -71,9 +72,9 @@ class RequestHandler:
         _, operation, arguments = request
         match operation:
             case "execute" | "execute+":
-                return statement_executor(self.session, arguments[0], arguments[1])
+                return self._policy.for_statement(arguments[0], arguments[1])
             case "commit":
-                return commit_executor(self.session)
+                return self._policy.for_commit()
             case "rollback" | "autocommit" | "close" | "fail":
                 return "loop"
             case "call":
@@ -179,7 +180,7 @@ class RequestHandler:
         match operation:
             case "execute":
                 sql, parameters, page_rows = arguments
-                return self._answer(session.run(sql, parameters), page_rows)
+                return self._answer(self._policy.run(sql, parameters), page_rows)
             case "executemany":
                 sql, rows = arguments
                 return self._answer(session.run_many(sql, codec.unpack_rows(rows)), 0)

@@ -111,6 +111,8 @@ def test_a_session_knows_it_of_texts_that_were_planned(session: Session) -> None
     session.rollback()
     session.run("BEGIN ISOLATION LEVEL READ COMMITTED")
     session.run(text)
+    assert session.is_short(text)
+    session.run("UPDATE p SET v = 'x'")
     assert not session.is_short(text)  # what was run before may run again with it
     session.rollback()
 

@@ -1,0 +1,91 @@
+"""Which statements the server runs in its event loop."""
+
+import asyncio
+import itertools
+import threading
+
+import pytest
+
+import exdbsql
+from exdbsql.cluster.threads.fibers import Fibers, offload
+from exdbsql.server import executors
+from exdbsql.server.executors import PROBATION_RUNS, ExecutorPolicy
+
+RANGE = "SELECT name FROM t WHERE id > 5 ORDER BY name LIMIT 3"
+
+
+def runner(session):
+    policy = ExecutorPolicy(session)
+
+    def run(sql, times=1):
+        for _ in range(times):
+            executor = policy.for_statement(sql, None)
+            policy.run(sql, None)
+        return executor
+
+    return run
+
+
+@pytest.fixture
+def run(database, monkeypatch):
+    monkeypatch.setattr(executors, "thread_time", float)
+    return runner(database.open_session())
+
+
+@pytest.mark.parametrize(
+    ("sql", "executor"),
+    [
+        (RANGE, "loop"),
+        ("SELECT sum(price) FROM t WHERE id IN (1, 2)", "loop"),
+        ("SELECT * FROM t WHERE id = 1 LIMIT 1", "loop"),
+        ("SELECT * FROM t", "pool"),
+        ("SELECT * FROM t a, t b WHERE a.id > 1 AND b.id > 1", "pool"),
+        ("SELECT * FROM t WHERE id > 1 AND name ~ '(a+)+b'", "pool"),
+        ("SELECT * FROM t, generate_series(1, 5) WHERE id > 1", "pool"),
+        ("UPDATE t SET name = '' WHERE id > 1", "pool"),
+    ],
+)
+def test_repeated_statements(run, sql, executor):
+    assert run(sql) == "pool"
+    assert run(sql, 3) == executor
+
+
+def test_a_slow_index_read_returns_to_the_pool(run, monkeypatch):
+    run(RANGE, 3)
+    monkeypatch.setattr(executors, "thread_time", itertools.count().__next__)
+    assert run(RANGE) == "loop"
+    monkeypatch.setattr(executors, "thread_time", float)
+    assert run(RANGE, PROBATION_RUNS) == "pool"
+    assert run(RANGE) == "loop"
+
+
+@pytest.mark.parametrize("level", ["REPEATABLE READ", "READ COMMITTED"])
+def test_only_a_small_transaction_commits_in_the_loop(run, level):
+    for source, executor in (("VALUES (0)", "loop"), ("SELECT generate_series(1, 1001)", "pool")):
+        assert run(f"BEGIN ISOLATION LEVEL {level}") == "loop"
+        run(f"INSERT INTO t (id) {source}")
+        assert run("commit") == executor
+
+
+def test_the_loop_does_not_flush_the_disk(tmp_path):
+    with exdbsql.connect(tmp_path / "data") as con:
+        con.autocommit = True
+        run = runner(con.session)
+        run("CREATE TABLE t (id integer PRIMARY KEY, n integer)")
+        run("INSERT INTO t VALUES (1, 1)")
+        update = "UPDATE t SET n = n + 1 WHERE id = 1"
+        assert [run(update, 3), run("BEGIN"), run(update), run("COMMIT")] == ["pool", "loop", "loop", "pool"]
+
+
+def test_an_offloaded_call_leaves_the_loop_free():
+    async def main():
+        fibers, released = Fibers(asyncio.get_running_loop()), threading.Event()
+        try:
+            fibers.loop.call_soon(released.set)
+            assert await fibers.run(lambda: offload(lambda: released.wait(30)))
+            with pytest.raises(ZeroDivisionError):
+                await fibers.run(lambda: offload(lambda: 1 / 0))
+        finally:
+            fibers.close()
+
+    asyncio.run(main())
