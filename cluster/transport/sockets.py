@@ -9,12 +9,12 @@ import errno
 import ipaddress
 import os
 import socket
-import ssl
 from collections.abc import Callable
 from typing import Any
 
 from exdbsql.cluster.parameters import TcpParameters, split_address
 from exdbsql.cluster.transport.tls import TlsContexts, refuse_chain
+from exdbsql.cluster.transport.tls_acceptor import TlsAcceptor
 from exdbsql.schema.errors import InvalidParameterError
 
 
@@ -53,6 +53,7 @@ class Sockets:
         self._are_local = parameters.socketDomain == "local"
         self._ssl = parameters.ssl_params
         self._tls = None if self._ssl is None else TlsContexts(self._ssl)
+        self._acceptor: TlsAcceptor | None = None
 
     @property
     def supports_direct_polling(self) -> bool:
@@ -62,18 +63,21 @@ class Sockets:
     async def listen(self, make: Callable[[], asyncio.Protocol], addr: str) -> asyncio.Server:
         """Accept connections at an address. Raises OSError."""
         loop = asyncio.get_running_loop()
-        more = self._options(self._tls.for_listening() if self._tls else None)
+        if self._tls is not None:
+            self._acceptor = TlsAcceptor(self._tls, make, self._timeout_s)
+            make = self._acceptor.protocol
         if is_path(addr):
             _refuse_living(addr)
-            return await loop.create_unix_server(make, addr, **more)
+            return await loop.create_unix_server(make, addr)
         host, port = split_address(addr)
-        return await loop.create_server(make, host, port, reuse_address=True, **more)
+        return await loop.create_server(make, host, port, reuse_address=True)
 
     async def dial(self, make: Callable[[], Any], addr: str) -> Any:
         """Connect to an address; the protocol. Raises OSError, TimeoutError."""
         loop = asyncio.get_running_loop()
-        more = self._options(self._tls.for_dialling() if self._tls else None)
-        if self._ssl is not None:
+        more: dict[str, Any] = {}
+        if self._ssl is not None and self._tls is not None:
+            more = {"ssl": self._tls.for_dialling(), "ssl_handshake_timeout": self._timeout_s}
             more["server_hostname"] = server_name(addr) if self._ssl.check_hostname else ""
         if is_path(addr):
             connecting = loop.create_unix_connection(make, addr, **more)
@@ -90,10 +94,9 @@ class Sockets:
         return _names_a_host(addr)
 
     async def finish(self) -> None:
-        """Sockets are closed one by one."""
-
-    def _options(self, context: ssl.SSLContext | None) -> dict[str, Any]:
-        return {} if context is None else {"ssl": context, "ssl_handshake_timeout": self._timeout_s}
+        """Close the connections that the transport does not know yet."""
+        if self._acceptor is not None:
+            await self._acceptor.close()
 
     def refusal(self, transport: asyncio.BaseTransport) -> str:
         """What is wrong with the certificates of the other side, or ""."""

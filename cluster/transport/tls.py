@@ -34,19 +34,15 @@ class TlsContexts:
         self._versions = self._file_versions()
         self._server, self._client = self._load()
 
-    def for_listening(self) -> ssl.SSLContext:
-        """The context for a listening socket."""
-        self._server.sni_callback = self._select_context  # OpenSSL calls it even without a server name
+    def for_accepting(self) -> ssl.SSLContext:
+        """The context for one incoming connection."""
+        self._reload()
         return self._server
 
     def for_dialling(self) -> ssl.SSLContext:
         """The context for one outgoing connection."""
         self._reload()
         return self._client
-
-    def _select_context(self, connection: Any, server_name: str | None, context: object) -> None:
-        self._reload()
-        connection.context = self._server
 
     def _load(self) -> tuple[ssl.SSLContext, ssl.SSLContext]:
         return context_of(self._parameters, server=True), context_of(self._parameters, server=False)

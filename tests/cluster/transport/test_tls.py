@@ -1,12 +1,16 @@
 """Verification and reloading of node certificates."""
 
+import socket
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
 import exdbsql
+from exdbsql.cluster.parameters import split_address
+from exdbsql.cluster.transport.tls_acceptor import MAX_HANDSHAKES
 from exdbsql.daemon.certificates import Authority, new_key
-from waiting import eventually
+from waiting import DEADLINE_S, eventually
 
 from ..host_clusters import cluster
 
@@ -52,7 +56,7 @@ def test_a_wrong_host_name_is_refused_until_the_certificate_is_replaced(tmp_path
     with cluster(tmp_path, (1, 1), start=False) as made:
         for node_id, host in enumerate(["127.0.0.1", "elsewhere"]):
             tls = issued(tmp_path / host, authority, host) | {"check_hostname": True}
-            made.start(node_id, nwparams={"ssl_params": tls})
+            made.start(node_id, nwparams={"ssl_params": tls}, clusterRecvBuf=4096 * node_id)
         eventually(lambda: "not valid for '127.0.0.1'" in caplog.text)
         assert not made.nodes[0].node.status().has_quorum
         issued(tmp_path / "elsewhere", authority)
@@ -69,3 +73,19 @@ def test_a_damaged_file_is_ignored_and_a_new_authority_replaces_the_old(tmp_path
         assert caplog.text.count("keeping the previous TLS certificates") == 1
         issued(tmp_path / "node", new)
         assert [is_admitted(made, tls) for tls in clients] == [False, True]
+        assert "refused 127.0.0.1: the TLS handshake failed" in caplog.text
+
+
+def test_unfinished_handshakes_are_limited_and_do_not_keep_a_peer_out(tmp_path, caplog):
+    tls = issued(tmp_path / "node", Authority.create())
+    nwparams = {"ssl_params": tls, "connectTimeout": 600_000}
+    with ExitStack() as stack:
+        with cluster(tmp_path, (1,), nwparams=nwparams, clusterRecvBuf=4096) as made:
+            address = split_address(made.nodes_list[0].addr)
+            idle = [
+                stack.enter_context(socket.create_connection(address, DEADLINE_S)) for _ in range(MAX_HANDSHAKES + 1)
+            ]
+            assert idle[0].recv(1) == b""
+            assert is_admitted(made, tls)
+        assert idle[-1].recv(1) == b""
+    assert not caplog.records
