@@ -132,7 +132,7 @@ class FrameReader:
             end = LENGTH.size + length
             if len(buffer) < end:
                 return
-            message = decode(memoryview(buffer)[LENGTH.size : end].tobytes())
+            message = decode(bytes(memoryview(buffer)[LENGTH.size : end]))
             del buffer[:end]
             yield message
 
