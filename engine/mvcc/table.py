@@ -2,10 +2,10 @@
 
 A commit holds the commit lock and takes these steps in order:
 
-1. Set `changed_at` of every affected table to the new version.
+1. Set `changed_at` of the table to the new version.
 2. Store each key's preimage in `chains`, and lost index values in `gone`.
 3. Change `rows` and the indexes.
-4. Publish the version to new snapshots.
+4. After the last table, publish the version to new snapshots.
 
 Readers hold no lock and use the reverse order. They read `rows` or an index in one atomic call
 (:mod:`exdbsql.engine.mvcc.atomic`), then read `changed_at`. If it is not above the snapshot, the result is valid.
@@ -21,9 +21,10 @@ from collections.abc import Callable, Iterable, Mapping
 from itertools import compress, pairwise
 from typing import Any, Final
 
+from exdbsql.engine.mvcc.apply_code import ApplyRows, compile_apply
 from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.computed_index import make_index, make_unique_index
-from exdbsql.engine.mvcc.gc_tuning import MANY, untrack, untrack_each
+from exdbsql.engine.mvcc.gc_tuning import MANY, untrack_each
 from exdbsql.engine.mvcc.index import Index, PrimaryIndex
 from exdbsql.engine.mvcc.memory import row_size_function
 from exdbsql.engine.mvcc.reservations import Reservations
@@ -64,8 +65,6 @@ class TableStore:
         definition: the table of the dictionary.
         kind: how its rows reach other nodes.
         rows: newest committed rows by key. Read it with atomic calls only.
-        commit_row: commits the change of one row (:mod:`exdbsql.engine.txn.single_row`), made on first use for these
-            indexes.
         scans: lists that scans have made (:mod:`exdbsql.engine.mvcc.scan_cache`), or None.
         scan_changes: what commits have changed since, all of it after the version `changes_from`.
         chains: what older snapshots need, by key (:mod:`exdbsql.engine.mvcc.versions`).
@@ -90,11 +89,11 @@ class TableStore:
     """
 
     __slots__ = (
+        "_apply_rows",
         "chains",
         "changed_at",
         "changes_from",
         "checked_indexes",
-        "commit_row",
         "credit",
         "deep",
         "deferrable_keys",
@@ -131,7 +130,7 @@ class TableStore:
         self.changes_from = version
         self.chains: dict[Key, Chain] = {}
         self.changed_at = version
-        self.commit_row: Any = None
+        self._apply_rows: ApplyRows | None = None
         self.credit = 0
         self.swept_floor = -1
         self.dropped = False
@@ -194,27 +193,10 @@ class TableStore:
             note_changes(self, version, writes)
         if len(writes) > _BULK:
             return self._apply_many(version, writes)
-        rows, chains, size_of = self.rows, self.chains, self.size_of
-        indexes = self._all_indexes()
-        growth = 0
-        for key, row in writes.items():
-            before = rows.get(key)
-            if before is None and row is None:
-                continue
-            chain = chains[key] = longer(chains.get(key), version, before)
-            if chain[3] >= THIN_AT_DEPTH and wants_thinning(chain):
-                self.deep.append(key)
-            for index in indexes:
-                index.replace(key, before, row, version)
-            if row is None:
-                del rows[key]
-            else:
-                untrack(row)
-                rows[key] = row
-            if size_of is not None:
-                growth += (size_of(row) if row is not None else 0) - (size_of(before) if before is not None else 0)
-        self.credit += len(writes)
-        return growth
+        apply_rows = self._apply_rows
+        if apply_rows is None:
+            apply_rows = self._apply_rows = compile_apply(self)
+        return apply_rows(version, writes)
 
     def secondary_indexes(self) -> tuple[Index, ...]:
         """The indexes besides the primary key that commits have to keep up."""
@@ -320,20 +302,16 @@ class TableStore:
         """
         if floor is None or floor >= self.changed_at:
             self.chains = {}
-            self.forget_gone()
+            if self.indexes or self.retired:
+                for index in self.secondary_indexes() if self.retired else self.indexes.values():
+                    if index.gone:
+                        index.gone = {}
             self.credit = 0
             return True
         self.credit += 8
         if floor > self.swept_floor and self.credit >= len(self.chains):
             self._sweep(floor)
         return False
-
-    def forget_gone(self) -> None:
-        """Forget what values indexes have lost; no snapshot needs it."""
-        if self.indexes or self.retired:
-            for index in self.secondary_indexes():
-                if index.gone:
-                    index.gone = {}
 
     def _sweep(self, floor: int) -> None:
         kept: dict[Key, Chain] = {}  # index scans rely on `chains` never shrinking while a snapshot is open
@@ -409,7 +387,7 @@ class TableStore:
         retired = [index for index in self.retired_indexes() if index not in dropped]
         self.retired = list(map(weakref.ref, [*retired, *dropped]))
         self.indexes = dict(indexes)
-        self.commit_row = None
+        self._apply_rows = None
         self.unique_indexes = tuple(index for index in indexes.values() if index.unique)
         self.checked_indexes = tuple(index for index in indexes.values() if index.unique or index.is_computed)
 

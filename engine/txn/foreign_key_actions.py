@@ -76,7 +76,7 @@ def _written_again(overlay: Overlay, entries: Sequence[UndoEntry]) -> list[Row]:
 def rows_to_check(transaction: "Transaction", reference: Reference, overlay: Overlay, keys: Iterable[Key]) -> list[Row]:
     """The written rows that need a parent. Under NOT VALID, a row that keeps its old reference needs none."""
     if reference.key.is_valid:
-        return [row for key in keys if (row := overlay.writes.get(key)) is not None]
+        return list(filter(None, map(overlay.writes.get, keys)))
     store, read = overlay.store, reference.child_value
     written = [(key, overlay.writes.get(key)) for key in keys]
     kept: set[Key] = set()
@@ -160,8 +160,7 @@ def _change_children(
 ) -> None:
     store = reference.child
     if action is ReferentialAction.CASCADE and all(new is None for new in values.values()):
-        for _, child_key, _ in children:
-            transaction.delete(store, child_key)
+        transaction.delete_many(store, [child_key for _, child_key, _ in children])
         return
     rules = transaction.row_rules(store)
     positions = store.definition.column_positions(columns)

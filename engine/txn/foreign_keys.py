@@ -26,6 +26,13 @@ from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION, INVALID_FOREIGN_KEY
 Value = Any
 """Values of the columns of a foreign key: bare for one column, a tuple for more."""
 
+_ROWS_PER_RANGE: Final = 30
+"""A table scan reads about this many rows in the time of one index range."""
+
+_NEWEST: Final = Reads()
+"""Reads the newest committed rows, for callers that hold the commit lock."""
+_NEWEST.by_table, _NEWEST.snapshot = {}, 2**62
+
 
 @dataclass(frozen=True, slots=True)
 class Lookup:
@@ -48,7 +55,8 @@ class Reference:
         child, parent: the referencing and the referenced table.
         child_value, parent_value: read the value from a row of the one and of the other.
         parents: the unique index that finds the referenced row.
-        children: an index that finds the referencing rows, or None: then the table is scanned.
+        children: an index that finds the referencing rows, or None.
+        by_prefix: an index that begins with the referencing columns, or None. Without either, the table is scanned.
     """
 
     key: ForeignKey
@@ -60,6 +68,7 @@ class Reference:
     parent_value: Callable[[Row], Value]
     parents: Lookup
     children: Lookup | None
+    by_prefix: Lookup | None
 
     @property
     def width(self) -> int:
@@ -107,11 +116,21 @@ class Reference:
         _refuse_made_anew(self.child, reads)
         found: list[tuple[Value, Key, Row]] = []
         if self.children is None:
-            read = self.child_value
-            return [(v, key, row) for key, row in reads.items(self.child) if (v := read(row)) in values]
+            return self._search_children(reads, values)
         for value in values:
             items = reads.seek_items(self.children.index, self.children.value(value))
             found += [(value, key, row) for key, row in items]
+        return found
+
+    def _search_children(self, reads: Reads, values: Mapping[Value, object]) -> list[tuple[Value, Key, Row]]:
+        lookup = self.by_prefix
+        if lookup is None or (len(values) - 1) * _ROWS_PER_RANGE > len(self.child.rows):
+            read = self.child_value
+            return [(v, key, row) for key, row in reads.items(self.child) if (v := read(row)) in values]
+        found: list[tuple[Value, Key, Row]] = []
+        for value in values:
+            prefix = (value,) if self.width == 1 else lookup.value(value)
+            found += [(value, key, row) for key, row in reads.range_items(lookup.index, prefix, prefix)]
         return found
 
     # The newest rows
@@ -124,8 +143,7 @@ class Reference:
     def newest_children(self, values: Mapping[Value, object]) -> Iterable[tuple[Value, Key]]:
         """(value, key) of the newest referencing rows."""
         if self.children is None:
-            read = self.child_value
-            return [(v, key) for key, row in self.child.rows.items() if (v := read(row)) in values]
+            return [(value, key) for value, key, _ in self._search_children(_NEWEST, values)]
         index, lookup = self.children.index, self.children
         rows = self.child.rows
         return [(value, key) for value in values for key in index.keys(lookup.value(value)) if key in rows]
@@ -250,12 +268,22 @@ def _reference(
         value_reader(parent_positions, _may_be_nan(parent_table, parent_positions)),
         parents,
         _lookup(child, child_positions, indexes.get(child, child.indexes), unique=False),
+        _prefix_lookup(child, child_positions, indexes.get(child, child.indexes)),
     )
 
 
 def _may_be_nan(table: Table, positions: Iterable[int]) -> bool:
     types = [table.columns[at].type for at in positions]
     return any(t.is_float or t.name == "numeric" for t in types)
+
+
+def _prefix_lookup(store: TableStore, positions: tuple[int, ...], indexes: Mapping[str, Index]) -> Lookup | None:
+    """A wider index that begins with these columns, in any order."""
+    for index in filter(None, (store.primary, *indexes.values())):
+        first = index.positions[: len(positions)]
+        if index.finds_all and index.width > len(positions) and sorted(first) == sorted(positions):
+            return Lookup(index, None if first == positions else itemgetter(*map(positions.index, first)))
+    return None
 
 
 def _lookup(

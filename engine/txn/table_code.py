@@ -140,10 +140,6 @@ class _Generator:
 
     def _write(self) -> list[str]:
         lines = [*self._if_referenced_value_goes(_UNPROVEN), "if row is None:", "    return"]
-        for index in self.indexes:
-            name = self._bind(index)
-            own = f"len(writes) > 1 and len(overlay.own_keys({name}, value)) > 1"
-            lines += self._if_taken(index, f"value in {name}.gone or ({own})", _UNPROVEN)
         for reference in self.outgoing:
             parent = self._bind(reference.parent)
             if reference.is_to_key:
@@ -151,6 +147,10 @@ class _Generator:
             else:
                 missing = f"not {self._bind(reference)}.parent_is_seen(txn, value)"
             lines += self._if_orphan(reference, f"{parent}.rebuilt_at > txn.snapshot or {missing}", _UNPROVEN)
+        for index in self.indexes:
+            name = self._bind(index)
+            own = f"len(writes) > 1 and len(overlay.own_keys({name}, value)) > 1"
+            lines += self._if_taken(index, f"value in {name}.gone or ({own})", _UNPROVEN)
         return [_BUFFER, *indented(lines)]
 
     def _holds(self) -> list[str]:

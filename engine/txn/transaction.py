@@ -198,8 +198,12 @@ class Transaction(Reads):
         if len(keys) > _FEW:
             overlay = self._writable(store)
             if not overlay.writes or overlay.writes.keys().isdisjoint(keys):
-                self._put_many(overlay, dict.fromkeys(keys))
-                self._checks_wanted |= store in self.links.incoming
+                deleted = dict.fromkeys(keys)
+                self._put_many(overlay, deleted)
+                self._checks_wanted = self._checks_wanted or any(
+                    not reference.is_to_key or reference.children_seen(self, deleted)
+                    for reference in self.links.incoming.get(store, ())
+                )
                 return
         for key in keys:
             self.delete(store, key)

@@ -10,11 +10,11 @@ import re
 from dataclasses import fields
 from typing import Any, Final
 
-from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, IsNull, Logical, Not, Param
+from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, InList, IsNull, Logical, Not, Param
 from exdbsql.engine.query.ir.plan import Scan, walk
 from exdbsql.engine.query.ir.statements import CheckedRow, Delete, Insert, Update
 from exdbsql.schema.model.table import Column as TableColumn
-from exdbsql.schema.model.table import IndexColumn, IndexDef, Table
+from exdbsql.schema.model.table import Table
 
 HARMLESS: Final = (Column, Param, Const, Compare, Logical, Not, IsNull)
 """Expressions that cannot fail and look at nothing but rows and parameters."""
@@ -22,8 +22,6 @@ HARMLESS: Final = (Column, Param, Const, Compare, Logical, Not, IsNull)
 _ARITHMETIC: Final = re.compile(r"\(\{0\} [-+*] \{1\}\)|\(-\{0\}\)")
 _KNOWN: Final[dict[type, frozenset[str]]] = {
     Table: frozenset(("id", "name", "kind", "columns", "primary_key", "uniques", "checks")),
-    IndexDef: frozenset(("name", "table", "columns", "unique", "where", "include", "nulls_not_distinct")),
-    IndexColumn: frozenset(("name", "descending", "expression", "nulls_swapped")),
     TableColumn: frozenset(("name", "type", "not_null", "default")),
     CheckedRow: frozenset(("table", "row_rel", "checks")),
     Insert: frozenset(("row", "source")),
@@ -46,7 +44,7 @@ def is_harmless(parts: Any) -> bool:
         if isinstance(part, Call):
             if not _ARITHMETIC.fullmatch(part.template) or part.names:
                 return False
-        elif isinstance(part, Expr) and not isinstance(part, HARMLESS):
+        elif isinstance(part, Expr) and not isinstance(part, (*HARMLESS, InList)):
             return False
     return True
 
@@ -54,10 +52,3 @@ def is_harmless(parts: Any) -> bool:
 def is_column(expr: Expr, rel: int, index: int) -> bool:
     """Whether an expression is this column of this relation, as it is."""
     return isinstance(expr, Column) and expr.rel == rel and expr.index == index
-
-
-def mentions(other: Table, name: str) -> bool:
-    """Whether something that this module does not know in another table speaks of a table: a foreign key, for example."""
-    known = _KNOWN[Table]
-    unknown = [getattr(other, field.name) for field in fields(other) if field.name not in known]
-    return any(value and repr(name) in repr(value) for value in unknown)

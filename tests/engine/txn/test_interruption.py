@@ -19,7 +19,7 @@ create distributed table t (id integer primary key, tag text, code integer uniqu
 create index t_tag on t (tag);
 create table r (id integer primary key, tag text);
 """
-FILES = {module.__file__ for module in (table_module, index_module, dots_module)}
+FILES = {module.__file__ for module in (table_module, index_module, dots_module)} | {"<generated>"}
 
 
 class InterruptAt:

@@ -1,7 +1,7 @@
-"""The short way of a change of one row in a cluster differs from the general way in nothing but speed.
+"""Generated constraint checks change nothing but speed.
 
-Random programs of several connections run on two clusters of two nodes each. They are the same but for the shortcut, which the sessions of one do
-not take. Each step has to end the same way, and all nodes have to hold the same rows in the end.
+Random programs run on two clusters of two nodes each. One cluster uses only the complete checks. Each step must have the
+same result in both.
 """
 
 import random
@@ -13,10 +13,10 @@ from exdbsql.api import load_dictionary
 from exdbsql.database.database import Database
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.txn.single_change import SingleChange
 from exdbsql.replication.replicator import Replication
 from exdbsql.schema.errors import ClusterError, Error
 from tests.exdbsql.conftest import ModelLog, ModelNode
+from tests.exdbsql.session.test_generated_checks import disable_generated_checks
 
 SCHEMA: Final = """
 CREATE TABLE t (id integer PRIMARY KEY, v integer UNIQUE, n smallint NOT NULL CHECK (n < 7));
@@ -106,11 +106,10 @@ class Node(ModelNode):
 class Cluster:
     """Two nodes, and two connections to the first, one to the second."""
 
-    def __init__(self, *, with_shortcut: bool) -> None:
+    def __init__(self, *, with_code: bool) -> None:
         self.log = ModelLog()
         self.nodes: list[Node] = []
         self.databases: list[Database] = []
-        self.taken = 0
         for node_id in range(2):
             replication = Replication(Engine(load_dictionary(SCHEMA), debug=True), node_id)
             node = Node(self.log, node_id, replication)
@@ -118,22 +117,13 @@ class Cluster:
             self.nodes.append(node)
             self.databases.append(Database(f"node{node_id}", replication._engine, replication))
         self.connections = [self.databases[i].connect() for i in (0, 0, 1)]
-        for connection in self.connections:
-            self._watch(connection, with_shortcut)
-
-    def _watch(self, connection: Connection, with_shortcut: bool) -> None:
-        session: Any = connection.session
-        way = session._single_change
-
-        def watched(*arguments: Any) -> SingleChange | None:
-            change: SingleChange | None = way(*arguments) if with_shortcut else None
-            self.taken += change is not None
-            return change
-
-        session._single_change = watched
+        self.with_code = with_code
 
     def do(self, who: int, what: str, values: tuple[Any, ...]) -> Any:
         """One step; what it gives, or raises."""
+        if not self.with_code:
+            for database in self.databases:
+                disable_generated_checks(database.engine)
         connection = self.connections[who]
         node = self.nodes[who // 2]
         try:
@@ -227,13 +217,14 @@ def step(rng: random.Random) -> tuple[str, tuple[Any, ...]]:
 
 
 @pytest.mark.parametrize("seed", range(16))
-def test_random_programs_end_the_same_without_the_shortcut(seed: int) -> None:
+def test_random_programs_end_the_same_without_generated_checks(seed: int) -> None:
     rng = random.Random(seed)
-    with_it, without = Cluster(with_shortcut=True), Cluster(with_shortcut=False)
+    with_it, without = Cluster(with_code=True), Cluster(with_code=False)
     for cluster in (with_it, without):
         for number in range(8):
             cluster.do(0, CHANGES[0], (number, number))
             cluster.do(0, "COMMIT", ())
+    used_code = bool(with_it.databases[0].engine.code)
     failed, changed = [False] * 3, [False] * 3
     for number in range(250):
         who = rng.randrange(3)
@@ -246,6 +237,6 @@ def test_random_programs_end_the_same_without_the_shortcut(seed: int) -> None:
         assert with_it.do(who, what, values) == expected, (number, who, what, values)
         assert with_it.rows() == without.rows(), (number, who, what, values)
         failed[who], changed[who] = isinstance(expected, tuple), what in CHANGES
-    assert with_it.taken > 0
+    assert used_code
     with_it.close()
     without.close()
