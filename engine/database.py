@@ -24,12 +24,12 @@ from exdbsql.engine.txn.serializable import (
 )
 from exdbsql.engine.txn.serialized_read_set import serialize_reads
 from exdbsql.engine.txn.state import EngineState
-from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.engine.txn.transaction import REPEATABLE_READ, Transaction
 from exdbsql.engine.txn.write_set import WriteSet, write_set_of
 from exdbsql.schema.errors import Error, InternalError, ProgrammingError
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.table import REPLICATED, TableKind
 from exdbsql.schema.sqlstate import UNDEFINED_TABLE
 
 
@@ -81,23 +81,40 @@ class Database(EngineState):
             commit_with_ddl(self, transaction, transaction.catalog)
             self._prune_if_wanted()
             return
-        changes = commits.changes_of(transaction)
-        if not changes:
-            return
+        by_table = transaction.by_table
+        changes: Changes = []
         with self.commit_lock:
-            if self.in_cluster and any(store.kind is TableKind.REPLICATED for store, _ in changes):
-                raise InternalError("a commit to replicated tables in a cluster must use the replicated log")
-            if self.recent.entries is not None and isinstance(transaction, SerializableTransaction):
-                check_reads(self, transaction)
-                check_pending(self.pending_reads.values(), changes, None, transaction)
-            commits.check_commit(changes, transaction, transaction, self.links, self.code, self.head[0])
-            if self.memory_limit is not None:
-                self.check_growth(changes, transaction.bytes_bound)
-            self.publish(changes, self.head[1])
-            self.snapshots.holders.pop(transaction, None)
-            self.prune_locked()
+            version, position = self.head
+            # If nothing was committed since the snapshot, the checks of the statements still hold.
+            is_valid = (
+                version == transaction.snapshot
+                and transaction.isolation == REPEATABLE_READ
+                and transaction.temporary is None
+                and self.memory_limit is None
+                and not (self.in_cluster or self.code.has_deferrable)
+            )
+            for store in by_table:
+                writes = by_table[store].writes
+                if not writes or store.dropped or store.kind is not REPLICATED:
+                    is_valid = False
+                changes.append((store, writes))
+            if is_valid:
+                self.publish(changes, position, (), (), False, transaction)
+            elif changes := commits.changes_of(transaction):
+                self._validate(transaction, changes)
+                self.publish(changes, position, None, (), False, transaction)
         if self.prune_wanted:
             self.prune()
+
+    def _validate(self, transaction: Transaction, changes: Changes) -> None:
+        if self.in_cluster and any(store.kind is TableKind.REPLICATED for store, _ in changes):
+            raise InternalError("a commit to replicated tables in a cluster must use the replicated log")
+        if self.recent.entries is not None and isinstance(transaction, SerializableTransaction):
+            check_reads(self, transaction)
+            check_pending(self.pending_reads.values(), changes, None, transaction)
+        commits.check_commit(changes, transaction, transaction, self.links, self.code, self.head[0])
+        if self.memory_limit is not None:
+            self.check_growth(changes, transaction.bytes_bound)
 
     def prepare_commit(
         self, transaction: Transaction, announce: Callable[[PreparedCommit], None] | None = None
@@ -198,7 +215,6 @@ class Database(EngineState):
         if prepared is not None:
             self.close_prepared(prepared)
         self.publish(changes, position)
-        self.prune_locked()
         return outcome
 
     def _require_later(self, position: int) -> None:

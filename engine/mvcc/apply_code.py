@@ -9,16 +9,26 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.generated_code import define_cached, indented
+from exdbsql.engine.mvcc.scan_cache import note_changes
 from exdbsql.engine.mvcc.versions import Key, Row, wants_thinning
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.table import TableStore
 
-ApplyRows = Callable[[int, Mapping[Key, Row | None]], int]
-"""``apply(version, writes)`` returns the growth in estimated bytes."""
+Apply = Callable[[Any, int, Mapping[Key, Row | None]], int]
+"""``apply(store, version, writes)`` returns the growth in estimated bytes. A row of None is a deletion."""
 
-_KEEP_PREIMAGE: Final = """\
-def apply(version, writes):
+_BATCH: Final = 8
+"""More writes than this are applied as one batch."""
+
+_KEEP_PREIMAGE: Final = f"""\
+def apply(store, version, writes):
+    if store.scans is None:
+        store.changes_from = version
+    else:
+        note_changes(store, version, writes)
+    if len(writes) > {_BATCH}:
+        return store.apply_many(version, writes)
     rows, chains, growth = store.rows, store.chains, 0
     for key in writes:
         old, row = rows.get(key), writes[key]
@@ -42,9 +52,9 @@ _STORE_ROW: Final = """\
     return growth"""
 
 
-def compile_apply(store: "TableStore") -> ApplyRows:
-    """Generate the function for the table's current indexes. The caller holds the commit lock."""
-    scope: dict[str, Any] = {"store": store, "untrack": untrack, "wants_thinning": wants_thinning}
+def compile_and_apply(store: "TableStore", version: int, writes: Mapping[Key, Row | None]) -> int:
+    """Generate the function for the table's current indexes, and call it. The caller holds the commit lock."""
+    scope: dict[str, Any] = {"note_changes": note_changes, "untrack": untrack, "wants_thinning": wants_thinning}
     body = []
     for number, index in enumerate([*store.indexes.values(), *filter(None, [store.primary])]):
         scope[f"index{number}"] = index
@@ -58,4 +68,5 @@ def compile_apply(store: "TableStore") -> ApplyRows:
         body += ["for index in store.retired_indexes():", "    index.replace(key, old, row, version)"]
     if store.size_of is not None:
         body.append("growth += (0 if row is None else store.size_of(row)) - (0 if old is None else store.size_of(old))")
-    return define_cached("apply", [_KEEP_PREIMAGE, *indented(body, 2), _STORE_ROW], scope)
+    store.apply = define_cached("apply", [_KEEP_PREIMAGE, *indented(body, 2), _STORE_ROW], scope)
+    return store.apply(store, version, writes)

@@ -21,14 +21,14 @@ from collections.abc import Callable, Iterable, Mapping
 from itertools import compress, pairwise
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.apply_code import ApplyRows, compile_apply
+from exdbsql.engine.mvcc.apply_code import Apply, compile_and_apply
 from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.computed_index import make_index, make_unique_index
 from exdbsql.engine.mvcc.gc_tuning import MANY, untrack_each
 from exdbsql.engine.mvcc.index import Index, PrimaryIndex
 from exdbsql.engine.mvcc.memory import row_size_function
 from exdbsql.engine.mvcc.reservations import Reservations
-from exdbsql.engine.mvcc.scan_cache import ScanCache, forget, note_changes
+from exdbsql.engine.mvcc.scan_cache import ScanCache, forget
 from exdbsql.engine.mvcc.scan_replay import ChangedRow
 from exdbsql.engine.mvcc.version_vectors import Dots
 from exdbsql.engine.mvcc.versions import (
@@ -51,9 +51,6 @@ from exdbsql.schema.types.sql_types import SqlType
 
 _LINK_DEPTH: Final = 1
 
-_BULK: Final = 8
-"""More changes at once than this are published as one."""
-
 _COPY_SHARE: Final = 4
 """A table of up to so many times the rows that a commit changes is copied sooner than these rows are found."""
 
@@ -65,6 +62,7 @@ class TableStore:
         definition: the table of the dictionary.
         kind: how its rows reach other nodes.
         rows: newest committed rows by key. Read it with atomic calls only.
+        apply: applies committed writes (:mod:`exdbsql.engine.mvcc.apply_code`).
         scans: lists that scans have made (:mod:`exdbsql.engine.mvcc.scan_cache`), or None.
         scan_changes: what commits have changed since, all of it after the version `changes_from`.
         chains: what older snapshots need, by key (:mod:`exdbsql.engine.mvcc.versions`).
@@ -89,7 +87,7 @@ class TableStore:
     """
 
     __slots__ = (
-        "_apply_rows",
+        "apply",
         "chains",
         "changed_at",
         "changes_from",
@@ -130,7 +128,7 @@ class TableStore:
         self.changes_from = version
         self.chains: dict[Key, Chain] = {}
         self.changed_at = version
-        self._apply_rows: ApplyRows | None = None
+        self.apply: Apply = compile_and_apply
         self.credit = 0
         self.swept_floor = -1
         self.dropped = False
@@ -183,21 +181,6 @@ class TableStore:
 
     # Commits, under the commit lock
 
-    def apply(self, version: int, writes: Mapping[Key, Row | None]) -> int:
-        """Make `writes` (None deletes) the newest rows; `changed_at` is already `version`. Returns growth in
-        estimated bytes.
-        """
-        if self.scans is None:
-            self.changes_from = version
-        else:
-            note_changes(self, version, writes)
-        if len(writes) > _BULK:
-            return self._apply_many(version, writes)
-        apply_rows = self._apply_rows
-        if apply_rows is None:
-            apply_rows = self._apply_rows = compile_apply(self)
-        return apply_rows(version, writes)
-
     def secondary_indexes(self) -> tuple[Index, ...]:
         """The indexes besides the primary key that commits have to keep up."""
         indexes: tuple[Index, ...] = tuple(self.indexes.values()) if self.indexes else ()
@@ -237,7 +220,7 @@ class TableStore:
                     index.note_gone(index.value_of(before), key, version)
             index.rebuild()
 
-    def _apply_many(self, version: int, writes: Mapping[Key, Any]) -> int:
+    def apply_many(self, version: int, writes: Mapping[Key, Any]) -> int:
         """Apply the deletions, updates and inserts among `writes` as one batch each."""
         rows = self.rows
         self.credit += len(writes)
@@ -301,17 +284,21 @@ class TableStore:
         A full sweep costs as much as there is; it is paid for by changes and by ends of snapshots, in `credit`.
         """
         if floor is None or floor >= self.changed_at:
-            self.chains = {}
-            if self.indexes or self.retired:
-                for index in self.secondary_indexes() if self.retired else self.indexes.values():
-                    if index.gone:
-                        index.gone = {}
-            self.credit = 0
+            self.forget_versions()
             return True
         self.credit += 8
         if floor > self.swept_floor and self.credit >= len(self.chains):
             self._sweep(floor)
         return False
+
+    def forget_versions(self) -> None:
+        """Drop all old row versions and index values, which no snapshot needs."""
+        self.chains = {}
+        self.credit = 0
+        if self.indexes or self.retired:
+            for index in self.secondary_indexes() if self.retired else self.indexes.values():
+                if index.gone:
+                    index.gone = {}
 
     def _sweep(self, floor: int) -> None:
         kept: dict[Key, Chain] = {}  # index scans rely on `chains` never shrinking while a snapshot is open
@@ -387,7 +374,7 @@ class TableStore:
         retired = [index for index in self.retired_indexes() if index not in dropped]
         self.retired = list(map(weakref.ref, [*retired, *dropped]))
         self.indexes = dict(indexes)
-        self._apply_rows = None
+        self.apply = compile_and_apply
         self.unique_indexes = tuple(index for index in indexes.values() if index.unique)
         self.checked_indexes = tuple(index for index in indexes.values() if index.unique or index.is_computed)
 

@@ -117,7 +117,11 @@ class SequenceValues:
             return self._next_kept(sequence, self.keep)
         with self._lock:
             if log is None:
-                return self._take(sequence, 1).start
+                first = self.upcoming.get(sequence.id, sequence.start)
+                if not sequence.minimum <= first <= sequence.maximum:
+                    first = self._reach(sequence, 1).start
+                self.upcoming[sequence.id] = first + sequence.increment
+                return first
             value = self._from_block(sequence)
         while value is None:
             with self._asking:  # one thread fetches a block, the others wait for it

@@ -153,8 +153,8 @@ class EngineState:
         position: int,
         dots: Sequence[StoreDots] | None = None,
         merges: Sequence[Merge] = (),
-        *,
         is_written: bool = False,
+        committer: Transaction | None = None,
     ) -> None:
         """Install changes as a new version, under the commit lock; order of steps: :mod:`exdbsql.engine.mvcc.table`.
 
@@ -164,6 +164,7 @@ class EngineState:
             dots: of changes that come from other nodes; changes made here get new ones.
             merges: what follows for DISTRIBUTED tables, to be written with the changes; the caller does it.
             is_written: whoever calls has written them where a durable database writes.
+            committer: the transaction whose snapshot ends with this version.
 
         Raises:
             OperationalError: 53100, 58030: a durable database cannot write them; nothing has changed.
@@ -182,21 +183,31 @@ class EngineState:
             is_written = is_written or self.redo.rows(changes, position, dots, merges)  # type: ignore[union-attr]
             for store, writes in changes:
                 store.changed_at = version
-                self.unpruned[store] = None
-                self.memory_used += store.apply(version, writes)
-            for store, made in dots:
-                if store.distributed is not None:
-                    store.distributed.record(made)
+                apply = store.apply
+                self.memory_used += apply(store, version, writes)
+            if dots:
+                for store, made in dots:
+                    if store.distributed is not None:
+                        store.distributed.record(made)
             self.head = (version, position)
         except BaseException:
             if is_written:
                 finish_publication(self, version, position, changes, dots)
             raise
+        holders = self.snapshots.holders
+        if committer is not None:
+            holders.pop(committer, None)
         for store, _ in changes:
+            if holders:
+                self.unpruned[store] = None
+            else:  # every later snapshot sees this version
+                store.forget_versions()
             if store.deep:
                 store.thin(self.snapshots.all_open)
             if self.is_debug:
                 store.check()
+        if self.unpruned:
+            self.prune_locked()
 
     def check_memory(self, overlays: Iterable[Overlay], bound: int) -> None:
         """Raise OperationalError 53200 if these writes, at most `bound` bytes, would pass the limit."""

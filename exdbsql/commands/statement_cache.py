@@ -23,7 +23,13 @@ from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.query.parser.parse import Placeholders
 from exdbsql.engine.query.prepare import Bound, Planner
 from exdbsql.engine.query.semantics.context import ASSIGN
-from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan, ParameterTypes, own_type, wanted_types
+from exdbsql.engine.query.semantics.parameter_types import (
+    NeedsTypedPlan,
+    ParameterTypes,
+    deciding_classes,
+    own_type,
+    wanted_types,
+)
 from exdbsql.engine.query.semantics.parameters import in_order
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
@@ -93,7 +99,7 @@ class PlannedStatement:
         self.statement = statement
         self.dictionary = dictionary
         self._bound = bound
-        self._typed: dict[ParameterTypes, PlannedStatement] = {}
+        self._typed: dict[ParameterTypes | tuple[type, ...], PlannedStatement] = {}
         self.bind = fast_binder(bound, statement.converters if typed else statement.generic_converters)
         self.literals = bound.literals
         self.read: ReadFastPath | None = self._first_read if columns is not None and not statement.writes else None
@@ -126,11 +132,16 @@ class PlannedStatement:
 
     def typed_for(self, parameters: Parameters) -> "PlannedStatement":
         """The typed plan for parameters that this generic plan does not serve."""
+        classes = deciding_classes(parameters)
+        if classes and (planned := self._typed.get(classes)) is not None:
+            return planned
         types = self._types_of(parameters)
         planned = self._typed.get(types)
         if planned is None:
             planned = PlannedStatement(self._bound.typed(types), typed=True)
             _remember(self._typed, types, planned, _TYPED_PLANS)
+        if classes:
+            _remember(self._typed, classes, planned, _TYPED_PLANS)
         return planned
 
     def _types_of(self, parameters: Parameters) -> ParameterTypes:

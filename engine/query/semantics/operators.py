@@ -221,7 +221,10 @@ def _number_operation(context: StatementContext, node: exp.Expr, op: str, left: 
     if result == NUMERIC:
         template = {"/": "numeric_divide({0}, {1})", "%": "numeric_modulo({0}, {1})"}.get(op, f"({{0}} {op} {{1}})")
         return Call(NUMERIC, nullable, op, template, args)
-    template = {"/": "int_divide({0}, {1})", "%": "int_modulo({0}, {1})"}.get(op, f"({{0}} {op} {{1}})")
+    template = {
+        "/": "({0} // {1} if {0} >= 0 and {1} > 0 else int_divide({0}, {1}))",
+        "%": "({0} % {1} if {0} >= 0 and {1} > 0 else int_modulo({0}, {1}))",
+    }.get(op, f"({{0}} {op} {{1}})")
     return Call(result, nullable, op, template, args, checked=op != "%")
 
 

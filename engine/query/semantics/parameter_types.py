@@ -131,12 +131,13 @@ def generic_converter(slot: Slot) -> Converter | None:
         low, high = -_EXACT_IN_REAL, _EXACT_IN_REAL
     usual = _fitting_classes(slot)
     unchanged = str if t == TEXT else None
+    unfit = float if t is not None and t.is_numeric and not t.is_float and slot.mode != COMPARE else None
 
     def checked(value: Any) -> Any:
         kind = type(value)
         if (kind is int and low <= value <= high) or kind is unchanged:
             return value
-        if kind not in usual and not _fits(slot, value):
+        if kind not in usual and (kind is unfit or not _fits(slot, value)):
             raise NeedsTypedPlan
         return value if convert is None else convert(value)
 
@@ -146,6 +147,20 @@ def generic_converter(slot: Slot) -> Converter | None:
 def wanted_types(slots: Sequence[Slot], values: Sequence[Any]) -> ParameterTypes:
     """The types of the typed plan for `values`, given the slots of the generic plan."""
     return tuple([_wanted_type(slot, value) for slot, value in zip(slots, values, strict=True)])
+
+
+def deciding_classes(values: Any) -> tuple[type, ...] | None:
+    """The classes of positional values, if they alone determine `wanted_types`."""
+    if type(values) is not tuple and type(values) is not list:
+        return None
+    for value in values:
+        kind = type(value)
+        if kind is int or kind is float:
+            if not -_EXACT_IN_REAL <= value <= _EXACT_IN_REAL:
+                return None
+        elif not (kind is str or kind is Decimal or kind is bool or value is None):
+            return None
+    return tuple(map(type, values))
 
 
 def _wanted_type(slot: Slot, value: Any) -> SqlType | None:

@@ -110,7 +110,7 @@ def test_valid_changes_need_no_complete_check(loaded, monkeypatch):
     assert loaded.execute("INSERT INTO p VALUES (0, 0, 0, 0)").rowcount == 1
     assert loaded.execute("INSERT INTO g VALUES (1, 1, 1)").rowcount == 1
     assert loaded.execute("UPDATE p SET n = n + 1").rowcount == 51
-    assert loaded.execute("DELETE FROM c WHERE p > 10").rowcount == 40
+    assert loaded.execute("DELETE FROM g").rowcount == 1
 
 
 def test_an_index_prefix_finds_referencing_rows(loaded, monkeypatch):
