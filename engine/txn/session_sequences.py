@@ -21,6 +21,7 @@ from exdbsql.schema.sqlstate import (
 )
 
 if TYPE_CHECKING:
+    from exdbsql.engine.txn.row_locker import RowLocker
     from exdbsql.engine.txn.state import EngineState
     from exdbsql.engine.txn.transaction import Transaction
 
@@ -51,17 +52,19 @@ class SessionValues:
         by_id: the last value of each sequence.
         current_user, session_user: the roles of the session.
         last: the id of the sequence used last.
+        locker: the session's row locks, if any.
         former: by sequence, earlier values that a re-executed statement has yet to reuse.
         settings: the session's settings, if any. A re-executed statement sees the original ones.
         statement: by sequence, the current statement's values if it may be re-executed; otherwise None.
     """
 
-    __slots__ = ("_copy", "by_id", "current_user", "former", "last", "session_user", "settings", "statement")
+    __slots__ = ("_copy", "by_id", "current_user", "former", "last", "locker", "session_user", "settings", "statement")
 
     def __init__(self) -> None:
         self.by_id: dict[int, int] = {}
         self.current_user = self.session_user = SUPERUSER
         self.last: int | None = None
+        self.locker: RowLocker | None = None
         self.settings: SessionSettings | None = None
         self.statement: dict[int, list[Any]] | None = None
         self._copy: SessionValues | None = None
@@ -80,6 +83,7 @@ class SessionValues:
         given = SessionValues()
         given.by_id.update(self.by_id)
         given.last = self.last
+        given.locker = self.locker
         given.current_user, given.session_user = self.current_user, self.session_user
         given.settings = None if self.settings is None else self.settings.copy()
         given.former = {one: iter(values) for one, values in statement.items()}
