@@ -23,6 +23,10 @@ SUPPORTED_LEVEL: Final = EXTENDED_DDL
 """The highest level of this version. A level includes all lower ones."""
 
 
+class ExtendedCommand(bytes):
+    """The first command of a cluster, if it may be proposed only after EXTENDED_DDL has been activated."""
+
+
 class MemberLevels:
     """The last known feature level of each node, including nodes that are down.
 

@@ -8,6 +8,7 @@ from exdbsql.engine.database import Database
 from exdbsql.engine.durability.image import ALL
 from exdbsql.engine.txn.commits import Changes
 from exdbsql.engine.txn.write_set import rows_by_key
+from exdbsql.schema.model.access import INITIAL_ACCESS, Access
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.types.codec import pack, unpack_tuples
 
@@ -19,10 +20,12 @@ class Seed:
     Attributes:
         tables: the packed keys and rows of each table that has rows.
         sequences: the next value of each sequence that was used or set.
+        access: roles and privileges, which a cluster commits with the rows.
     """
 
     tables: Mapping[str, bytes]
     sequences: Mapping[str, int]
+    access: Access = INITIAL_ACCESS
 
     @classmethod
     def of(cls, database: Database) -> Self | None:

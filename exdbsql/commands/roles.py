@@ -3,8 +3,11 @@
 The client's text may contain a password. It is not cached, logged or attached to an error.
 """
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from itertools import islice
+from typing import Final
 
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.schema.base.passwords import redact
@@ -17,6 +20,9 @@ from exdbsql.schema.model.ddl_statements import AccessChange
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.sqlstate import SYNTAX_ERROR
 from exdbsql.schema.types.token_reader import TokenReader
+
+STARTUP_DATABASE: Final = "schema"
+"""The name of the database in which a start-up schema runs. The script may call it by any name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,10 +39,25 @@ def access_text(text: str, first: Token) -> AccessText | None:
     return AccessText(text) if is_access_statement(TokenReader(text, list(islice(scan(text), LOOKAHEAD)))) else None
 
 
+@contextmanager
+def hiding_passwords() -> Iterator[None]:
+    """Remove passwords from an error that the block raises."""
+    try:
+        yield
+    except Error as error:
+        text, at = error.statement, error.position
+        if text is not None:
+            error.statement = redact(text)
+            if error.sqlstate == SYNTAX_ERROR and at is not None and error.statement[at : at + 1] != text[at : at + 1]:
+                error.message = "syntax error at or after the password"
+                error.args = (error.message,)
+        raise
+
+
 def parse_access(session: CommandSession, statement: AccessText) -> tuple[AccessChange, str]:
     """The parsed statement and its logged text."""
     text = statement.text
-    try:
+    with hiding_passwords():
         tokens = tokenize(text)
         while tokens[-1].is_symbol(";"):
             tokens.pop()
@@ -44,12 +65,6 @@ def parse_access(session: CommandSession, statement: AccessText) -> tuple[Access
         parser = AccessParser(reader, session.settings.current_user, session.settings.session_user)
         change = parser.statement()
         reader.expect_end()
-    except Error as error:
-        error.statement, at = redact(text), error.position
-        if error.sqlstate == SYNTAX_ERROR and at is not None and error.statement[at : at + 1] == "*":
-            error.message = "syntax error at or after the password"
-            error.args = (error.message,)
-        raise
     return change, parser.logged_text(tokens)
 
 
@@ -58,7 +73,7 @@ def has_effect(session: CommandSession, database: CommandDatabase, change: Acces
     action = change.action
     if isinstance(action, (GrantPrivileges, SetOwner)):
         for name in (action.name,) if isinstance(action, SetOwner) else action.names or ():
-            if action.kind == "database" and name != database.name:
+            if action.kind == "database" and database.name not in (name, STARTUP_DATABASE):
                 _notice(session, f'NOTICE: database "{name}" does not exist, skipping')
                 return False
             if action.kind in ("table", "view", "sequence") and _is_temporary(session.dictionary, name):

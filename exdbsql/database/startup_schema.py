@@ -7,12 +7,13 @@ registers after it has opened the database.
 
 import logging
 import re
-from dataclasses import dataclass, field, fields
+from dataclasses import dataclass, field, fields, replace
 from pathlib import Path
 from typing import Any, Final
 
 from exdbsql.commands.control import parse_control
 from exdbsql.commands.copy.statement import Copy
+from exdbsql.commands.roles import STARTUP_DATABASE, hiding_passwords
 from exdbsql.common.interface import IDLE
 from exdbsql.database.database import Database
 from exdbsql.database.script_reader import ScriptReader
@@ -22,10 +23,12 @@ from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.query.definitions.date_literals import may_have_styled_dates, with_iso_dates
 from exdbsql.engine.txn.sequences import restarted_by
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.passwords import redact
 from exdbsql.schema.base.statements import StatementText, first_keywords, split_statements
 from exdbsql.schema.ddl.files import definitions_in, schema_text
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.model.access import INITIAL_ACCESS
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.session.session import Session
 
@@ -52,9 +55,12 @@ class SeededDictionary(Dictionary):
 
 def split_seed(dictionary: Dictionary) -> tuple[Dictionary, Seed | None]:
     """The definitions alone, and the seed data if there is any."""
+    seed = None
     if isinstance(dictionary, SeededDictionary):
-        return Dictionary(**_definitions(dictionary)), dictionary.seed
-    return dictionary, None
+        dictionary, seed = Dictionary(**_definitions(dictionary)), dictionary.seed
+    if dictionary.access != INITIAL_ACCESS:
+        seed = replace(seed or Seed({}, {}), access=dictionary.access)
+    return dictionary, seed
 
 
 def _definitions(dictionary: Dictionary) -> dict[str, Any]:
@@ -63,12 +69,12 @@ def _definitions(dictionary: Dictionary) -> dict[str, Any]:
 
 def load_startup_schema(source: str | Path) -> Dictionary:
     """Read a start-up schema from a file or a text. Errors carry the file, line and column."""
-    with schema_text(source) as text:
+    with schema_text(source) as text, hiding_passwords():
         dictionary = _plain_definitions(text, source)
         if dictionary is not None:
             seed = _restarted_sequences(text)
         else:
-            with Database("schema", Engine(Dictionary())) as database:
+            with Database(STARTUP_DATABASE, Engine(Dictionary())) as database:
                 _Script(database.open_session(), text).run()
                 seed, dictionary = Seed.of(database.engine), database.dictionary
     return dictionary if seed is None else SeededDictionary(**_definitions(dictionary), seed=seed)
@@ -177,7 +183,7 @@ class _Script:
     def _locate(self, error: Error, statement: StatementText) -> None:
         """Make the position of the error relative to the whole script."""
         if error.statement is not self._text:
-            within = error.position if error.statement in (None, statement.text) else None
+            within = error.position if error.statement in (None, statement.text, redact(statement.text)) else None
             error.position, error.statement = statement.offset + (within or 0), self._text
 
 

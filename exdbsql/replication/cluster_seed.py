@@ -3,11 +3,13 @@
 While the log has no command, a node with seed data does not become ready and proposes the data as one transaction.
 Several nodes may do so, each with its own values for now() and random(). The transaction creates and drops a sequence,
 which uses up an object id and so changes the fingerprint of the dictionary. Every later proposal carries the original
-fingerprint and fails certification. The entry is an ordinary transaction with DDL, so it needs no feature level.
+fingerprint and fails certification. The entry is an ordinary transaction with DDL, so it needs no feature level
+unless the schema defines roles or privileges.
 """
 
 from typing import Final
 
+from exdbsql.cluster.features import ExtendedCommand
 from exdbsql.cluster.host.node import COMMAND_LIMIT
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.ddl_commits import fingerprint
@@ -17,7 +19,9 @@ from exdbsql.engine.txn.write_set import write_set_of
 from exdbsql.replication import commit_ids
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema import sqlstate
+from exdbsql.schema.ddl.access import restore_sql
 from exdbsql.schema.errors import NotSupportedError, OperationalError
+from exdbsql.schema.model.access import INITIAL_ACCESS
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import TableKind
 
@@ -57,9 +61,9 @@ class ClusterSeed:
 
     def _make_command(self, engine: Engine) -> bytes:
         dictionary = engine.dictionary
-        definitions = DefinitionChange(
-            fingerprint(dictionary), _use_up_an_id(dictionary), self.data.sequences_by_id(engine), dictionary
-        )
+        has_access = self.data.access != INITIAL_ACCESS
+        texts = _use_up_an_id(dictionary) + ((restore_sql(self.data.access),) if has_access else ())
+        definitions = DefinitionChange(fingerprint(dictionary), texts, self.data.sequences_by_id(engine), dictionary)
         rows = write_set_of(self.data.changes(engine, {TableKind.REPLICATED}), 0)
         command = transaction_command(_TOKEN, PreparedCommit(rows, definitions=definitions))
         if len(command) > COMMAND_LIMIT:
@@ -68,7 +72,7 @@ class ClusterSeed:
                 sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED,
                 hint="Start the cluster with the definitions only, and load the rows with exdbsql shell -f.",
             )
-        return command
+        return ExtendedCommand(command) if has_access else command
 
 
 def _use_up_an_id(dictionary: Dictionary) -> tuple[str, ...]:

@@ -94,7 +94,7 @@ class Authorization:
             if view_owner is None:
                 access.require_use(self._settings.current_user, key, privilege)
             else:
-                access.require(view_owner, key, privilege)
+                access.require(view_owner or self._settings.current_user, key, privilege)
 
 
 def redact_values(error: Error, dictionary: Dictionary, user: str) -> None:

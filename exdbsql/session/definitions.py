@@ -199,7 +199,7 @@ class SessionDefinitions(SessionCommits):
             ProgrammingError: 42601, it is one of the session's own statements.
             Error: what planning finds.
         """
-        if not isinstance(self._prepare(sql), PlannedStatement):
+        if not isinstance(self.run_guarded(self._look_up, sql, None), PlannedStatement):
             raise ProgrammingError(
                 "only queries and statements that change rows can be prepared", sqlstate=states.SYNTAX_ERROR
             )
@@ -292,7 +292,7 @@ class SessionDefinitions(SessionCommits):
 
     def _prepare(self, sql: str, parameters: Any = None) -> PlannedStatement | Control | DdlText:
         """Look up or plan; an error here fails the transaction just as one of the running statement does."""
-        found: PlannedStatement | Control | DdlText = self.run_guarded(self._look_up, sql, parameters)
+        found: PlannedStatement | Control | DdlText = self.run_guarded(self._look_up_authorized, sql, parameters)
         return found
 
     def _look_up(self, sql: str, parameters: Any, has_waited: bool = False) -> PlannedStatement | Control | DdlText:
@@ -318,6 +318,10 @@ class SessionDefinitions(SessionCommits):
             return self._look_up(sql, parameters, has_waited=True)
         if isinstance(found, PlannedStatement) and found.uses_replicated:
             self._database.wait_ready()
+        return found
+
+    def _look_up_authorized(self, sql: str, parameters: Any) -> PlannedStatement | Control | DdlText:
+        found = self._look_up(sql, parameters)
         identity = self._authorization.identity
         if identity is not None and isinstance(found, PlannedStatement):
             self.block.check_not_failed()

@@ -18,10 +18,9 @@ from exdbsql.schema.changes.object_changes import (
     no_effect,
 )
 from exdbsql.schema.changes.object_renames import rename_index, rename_view
-from exdbsql.schema.changes.ownership import authorize_ddl, with_owners
+from exdbsql.schema.changes.ownership import authorize_ddl, set_view_options, with_owners
 from exdbsql.schema.changes.privilege_changes import change_access
 from exdbsql.schema.changes.table_changes import create_table, drop_tables
-from exdbsql.schema.model.access import INITIAL_ACCESS
 from exdbsql.schema.model.ddl_statements import (
     AccessChange,
     AlterIndex,
@@ -42,6 +41,7 @@ from exdbsql.schema.model.ddl_statements import (
     DropType,
     DropView,
     NoEffect,
+    SetViewOptions,
 )
 
 if TYPE_CHECKING:
@@ -62,6 +62,7 @@ _CHANGES: Final[dict[type[DdlStatement], Callable[["Dictionary", Any], "Dictiona
     DropSequence: drop_sequences,
     CreateView: create_view,
     AlterView: rename_view,
+    SetViewOptions: set_view_options,
     DropView: drop_views,
     CommentOn: comment_on,
     NoEffect: no_effect,
@@ -74,4 +75,4 @@ def apply_ddl(dictionary: "Dictionary", stmt: DdlStatement) -> "Dictionary":
         return change_access(dictionary, stmt)[0]
     authorize_ddl(dictionary, stmt)
     made = _CHANGES[type(stmt)](dictionary, stmt)
-    return made if made is dictionary or dictionary.access is INITIAL_ACCESS else with_owners(dictionary, made, stmt)
+    return made if made is dictionary else with_owners(dictionary, made, stmt)

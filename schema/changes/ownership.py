@@ -8,9 +8,9 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.access import DATABASE, INITIAL_ACCESS, SCHEMA, Acl, DefaultsKey, ObjectKey
+from exdbsql.schema.model.access import DATABASE, INITIAL_ACCESS, SCHEMA, VIEW_OPTIONS, Acl, DefaultsKey, ObjectKey
 from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, RenameTable
 from exdbsql.schema.model.table import ForeignKey
 
@@ -68,6 +68,8 @@ def _altered(dictionary: "Dictionary", statement: ddl.DdlStatement) -> list[Obje
             names = statement.names
         case ddl.AlterTable() | ddl.AlterView() | ddl.AlterSequence() | ddl.AlterIndex() | ddl.AlterType():
             names = (statement.name,)
+        case ddl.SetViewOptions(name):
+            names = (name,)
         case ddl.CreateIndex(index):
             names = (index.table,)
         case ddl.CreateView(view, or_replace):
@@ -103,10 +105,17 @@ def _referenced(statement: ddl.DdlStatement) -> list[str]:
 
 def with_owners(before: "Dictionary", made: "Dictionary", statement: ddl.DdlStatement) -> "Dictionary":
     """`made`, with lists for new objects, moved lists for renamed ones, and none for dropped ones."""
-    access, former = before.access, owned_objects(before)
+    access, options = made.access, made.access.view_options
+    if access is INITIAL_ACCESS and not isinstance(statement, ddl.CreateView):
+        return made
+    former = owned_objects(before)
     match statement:
+        case ddl.CreateView(view):
+            options -= {(view.name, option) for option in VIEW_OPTIONS}
+            options |= {(view.name, option) for option in statement.options}
         case ddl.AlterView(name, new_name):
             former[ObjectKey("view", new_name)] = ObjectKey("view", name)
+            options |= {(new_name, option) for of, option in options if of == name}
         case ddl.AlterType(name, ddl.RenameType(new_name)):
             former[ObjectKey("type", new_name)] = ObjectKey("type", name)
     lists = {key: acl for key, acl in access.objects.items() if key.kind in ("schema", "database")}
@@ -126,4 +135,19 @@ def with_owners(before: "Dictionary", made: "Dictionary", statement: ddl.DdlStat
                 sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE,
             )
     objects = {key: acl for key, acl in lists.items() if acl != INITIAL_ACCESS.acl(key)}
-    return made if objects == access.objects else replace(made, access=replace(access, objects=objects))
+    new = replace(access, objects=objects, view_options=frozenset(pair for pair in options if pair[0] in made.views))
+    return made if new == access else replace(made, access=new)
+
+
+def set_view_options(dictionary: "Dictionary", statement: ddl.SetViewOptions) -> "Dictionary":
+    """The dictionary after ALTER VIEW ... SET or RESET."""
+    name, access = statement.name, dictionary.access
+    if name in dictionary.views:
+        options = access.view_options - {(name, option) for option in statement.options}
+        options |= {(name, option) for option, on in statement.options.items() if on}
+        return dictionary.changed(access=replace(access, view_options=options))
+    if name in dictionary.relation_names():
+        raise ProgrammingError(f'"{name}" is not a view', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+    if statement.if_exists:
+        return dictionary
+    raise ProgrammingError(f'relation "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)

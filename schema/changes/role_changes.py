@@ -110,6 +110,7 @@ class RoleChanges:
             {key: Acl(named(a.owner), with_role_replaced(a.grants, old, new)) for key, a in access.objects.items()},
             {key._replace(role=named(key.role)): with_role_replaced(g, old, new) for key, g in access.defaults.items()},
             access.next_role_id,
+            access.view_options,
         )
 
     def drop(self, action: DropRoles) -> None:

@@ -26,7 +26,7 @@ from exdbsql.schema.ddl.storage import accept_column_setting, accept_parameter_c
 from exdbsql.schema.ddl.table import read_create_table
 from exdbsql.schema.ddl.types import read_alter_type, read_create_type
 from exdbsql.schema.ddl.unsupported import unsupported_object
-from exdbsql.schema.ddl.views import read_create_view
+from exdbsql.schema.ddl.views import read_create_view, read_view_options
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import (
     AlterIndex,
@@ -47,6 +47,7 @@ from exdbsql.schema.model.ddl_statements import (
     DropType,
     DropView,
     NoEffect,
+    SetViewOptions,
     command_tag,
 )
 from exdbsql.schema.model.sequences import SequenceOptions
@@ -189,6 +190,10 @@ def _read_rename(reader: TokenReader) -> DdlStatement:
     if_exists = read_if_exists(reader)
     name = read_relation_name(reader)
     what = f"ALTER {kind.value.upper()}"
+    has_list = (second := reader.peek(1)) is not None and second.is_symbol("(")
+    if kind.is_word("view") and has_list and (verb := reader.accept_one_of("set", "reset")):
+        options = {option: on and verb.is_word("set") for option, on in read_view_options(reader).items()}
+        return SetViewOptions(name, options, if_exists)
     if accept_parameter_change(reader) or (kind.is_word("index") and _accept_index_setting(reader)):
         return NoEffect(what, None if if_exists else name)
     if not reader.accept("rename", "to"):

@@ -17,18 +17,18 @@ _PARAMETERS: Final = (
 _CODE_POINT_COLLATIONS: Final = ("C", "POSIX", "ucs_basic", "default")
 
 
-def read_parameters(reader: TokenReader) -> None:
+def read_parameters(reader: TokenReader) -> dict[str, str]:
     """Consume ``(name [= value], ...)``. An unknown name raises ProgrammingError 22023."""
     reader.uses("a storage parameter")
     reader.expect_symbol("(")
-    while True:
-        _read_parameter(reader)
-        if not reader.accept_symbol(","):
-            break
+    found = [_read_parameter(reader)]
+    while reader.accept_symbol(","):
+        found.append(_read_parameter(reader))
     reader.expect_symbol(")")
+    return dict(found)
 
 
-def _read_parameter(reader: TokenReader) -> None:
+def _read_parameter(reader: TokenReader) -> tuple[str, str]:
     token = reader.peek()
     name = reader.name("a storage parameter")
     if name == "toast" and reader.accept_symbol("."):
@@ -47,6 +47,7 @@ def _read_parameter(reader: TokenReader) -> None:
         with reader.at(token):
             code, hint = sqlstate.INVALID_PARAMETER_VALUE, did_you_mean(name, _PARAMETERS)
             raise ProgrammingError(f'unrecognized parameter "{name}"', sqlstate=code, hint=hint)
+    return name, value
 
 
 def accept_parameters(reader: TokenReader) -> None:

@@ -7,11 +7,13 @@ supported.
 
 from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.names import read_column_names, read_relation_name
-from exdbsql.schema.ddl.storage import accept_parameters
+from exdbsql.schema.ddl.storage import read_parameters
+from exdbsql.schema.model.access import VIEW_OPTIONS
 from exdbsql.schema.model.ddl_statements import CreateView
 from exdbsql.schema.model.queries import canonical_query, is_values_list
 from exdbsql.schema.model.table import View
 from exdbsql.schema.model.table_rules import require_new_column
+from exdbsql.schema.types.sql_types import BOOLEAN
 from exdbsql.schema.types.token_reader import TokenReader
 
 
@@ -25,7 +27,7 @@ def read_create_view(reader: TokenReader, *, or_replace: bool, is_temporary: boo
             with reader.at(token):
                 require_new_column(column, columns)
             columns.append(column)
-    accept_parameters(reader)
+    options = read_view_options(reader) if reader.accept("with") else {}
     reader.expect("as")
     if not any(reader.next_is(word) for word in ("select", "with", "values")) and not reader.next_is_symbol("("):
         raise reader.syntax_error(expected="a query")
@@ -42,4 +44,11 @@ def read_create_view(reader: TokenReader, *, or_replace: bool, is_temporary: boo
         query = canonical_query(reader.slice(start, reader.previous_end()))
     if is_values_list(query):
         reader.uses("a view of VALUES")
-    return CreateView(View(name, query, tuple(columns), is_temporary), or_replace)
+    return CreateView(
+        View(name, query, tuple(columns), is_temporary), or_replace, frozenset(filter(options.get, options))
+    )
+
+
+def read_view_options(reader: TokenReader) -> dict[str, bool]:
+    """Consume a list of parameters and return the security options among them."""
+    return {name: BOOLEAN.parse(value) for name, value in read_parameters(reader).items() if name in VIEW_OPTIONS}

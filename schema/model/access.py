@@ -26,6 +26,7 @@ PRIVILEGES: Final[Mapping[str, tuple[str, ...]]] = {
     "database": ("CREATE", "TEMPORARY", "CONNECT"),
 }
 _PUBLIC_PRIVILEGES: Final = {"type": ("USAGE",), "schema": ("USAGE",), "database": ("TEMPORARY", "CONNECT")}
+VIEW_OPTIONS: Final = ("security_barrier", "security_invoker")
 ATTRIBUTES: Final = ("superuser", "inherit", "createrole", "createdb", "login", "replication", "bypassrls")
 
 
@@ -61,7 +62,11 @@ class Acl(NamedTuple):
 
 
 class Requirement(NamedTuple):
-    """A privilege that a statement needs. `role` is the owner of the view that needs it, or None for the user."""
+    """A privilege that a statement needs.
+
+    `role` is None for a relation that the statement names. For one that a view reads, it is the view's owner, or "" if
+    the view uses the privileges of the current user.
+    """
 
     key: ObjectKey
     privilege: str
@@ -129,12 +134,14 @@ class Access:
     Attributes:
         objects: the lists by object. An absent object belongs to SUPERUSER and has the initial list.
         defaults: the results of ALTER DEFAULT PRIVILEGES.
+        view_options: pairs of a view and one of VIEW_OPTIONS that is on.
     """
 
     roles: Mapping[str, Role] = field(default_factory=lambda: {SUPERUSER: Role(SUPERUSER, 10, frozenset(ATTRIBUTES))})
     objects: Mapping[ObjectKey, Acl] = field(default_factory=dict)
     defaults: Mapping[DefaultsKey, frozenset[Grant]] = field(default_factory=dict)
     next_role_id: int = 16384
+    view_options: frozenset[tuple[str, str]] = frozenset()
 
     def role(self, name: str) -> Role:
         """The role called `name`. Raises ProgrammingError 42704 if it does not exist."""
@@ -221,7 +228,7 @@ def access_to_wire(access: Access) -> list[Any]:
     ]
     objects = sorted([*key, acl.owner, _lists(acl.grants)] for key, acl in access.objects.items())
     defaults = sorted([*key, _lists(grants)] for key, grants in access.defaults.items())
-    return [roles, objects, defaults, access.next_role_id]
+    return [roles, objects, defaults, access.next_role_id, _lists(access.view_options)]
 
 
 def _lists(entries: Iterable[tuple[Any, ...]]) -> list[list[Any]]:
@@ -230,12 +237,13 @@ def _lists(entries: Iterable[tuple[Any, ...]]) -> list[list[Any]]:
 
 def access_from_wire(packed: Any) -> Access:
     """The inverse of `access_to_wire`. Malformed data raises TypeError or ValueError."""
-    roles, objects, defaults, next_role_id = packed
+    roles, objects, defaults, next_role_id, view_options = packed
     return Access(
         {role.name: role for role in map(_role_from_wire, roles)},
         {ObjectKey(*key): Acl(owner, frozenset(map(Grant._make, grants))) for *key, owner, grants in objects},
         {DefaultsKey(*key): frozenset(map(Grant._make, grants)) for *key, grants in defaults},
         int(next_role_id),
+        frozenset(map(tuple, view_options)),
     )
 
 

@@ -5,6 +5,7 @@
 """
 
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TypeAlias
 
@@ -159,10 +160,21 @@ class DropSequence(Statement):
 
 @dataclass(frozen=True, slots=True)
 class CreateView(Statement):
-    """``CREATE VIEW`` and ``CREATE OR REPLACE VIEW``."""
+    """``CREATE VIEW`` and ``CREATE OR REPLACE VIEW``. `options` are the security options that are on."""
 
     view: View
     or_replace: bool = False
+    options: frozenset[str] = frozenset()
+
+
+@dataclass(frozen=True, slots=True)
+class SetViewOptions(Statement):
+    """``ALTER VIEW ... SET (...)`` and ``RESET (...)``."""
+
+    name: str
+    options: Mapping[str, bool]
+    if_exists: bool = False
+    tag: str = "ALTER VIEW"
 
 
 @dataclass(frozen=True, slots=True)
@@ -222,6 +234,7 @@ DdlStatement: TypeAlias = (
     | DropSequence
     | CreateView
     | AlterView
+    | SetViewOptions
     | DropView
     | CommentOn
     | NoEffect
@@ -231,7 +244,7 @@ DdlStatement: TypeAlias = (
 
 def command_tag(stmt: DdlStatement) -> str:
     """PostgreSQL's command tag: ``CREATE TABLE``, ``ALTER SEQUENCE``, ``COMMENT`` ..."""
-    if isinstance(stmt, (NoEffect, AccessChange)):
+    if isinstance(stmt, (NoEffect, AccessChange, SetViewOptions)):
         return stmt.tag
     words = " ".join(re.findall("[A-Z][a-z]+", type(stmt).__name__)).upper()
     return "COMMENT" if isinstance(stmt, CommentOn) else words

@@ -145,7 +145,10 @@ class FromBinder:
 
     def _view(self, view: View, alias: str, names: Sequence[str], rel: int, node: exp.Table) -> Plan:
         """A view is its query, bound for itself: it sees neither the statement's literals nor its common tables."""
-        inner, plan = self.queries.bind_text(view.query, rel)
+        query = view.query
+        if (view.name, "security_barrier") in self.context.dictionary.access.view_options:
+            query = f"SELECT * FROM ({query}) AS barrier OFFSET 0"  # No condition moves below an OFFSET.
+        inner, plan = self.queries.bind_text(query, rel)
         plan = convert_outputs(inner, plan, [c.type or TEXT for c in output_columns(plan)])
         self.context.take_over(inner, view)
         columns = output_columns(plan)

@@ -170,8 +170,11 @@ class StatementContext:
         self.next_rel, self.next_cte = inner.next_rel, inner.next_cte
         self.tables.update(inner.tables)
         self.require(view, "SELECT")
-        owner = None if view.is_temporary else self.dictionary.access.acl(ObjectKey("view", view.name)).owner
-        self.requirements += [needed._replace(role=needed.role or owner) for needed in inner.requirements]
+        access, role = self.dictionary.access, None
+        if not view.is_temporary:
+            is_invoker = (view.name, "security_invoker") in access.view_options
+            role = "" if is_invoker else access.acl(ObjectKey("view", view.name)).owner
+        self.requirements += [one._replace(role=role) if one.role is None else one for one in inner.requirements]
 
     def require(self, relation: Table | View, privilege: str) -> None:
         """Record a privilege that the statement needs. Temporary relations need none."""

@@ -1,0 +1,58 @@
+"""Replays privileges.txt, whose results come from PostgreSQL.
+
+``python tests/differential/test_privileges.py CONNINFO`` records them again. It needs a superuser, an empty database and
+trust authentication.
+"""
+
+import sys
+from functools import cache
+from pathlib import Path
+
+import pytest
+
+from exdbsql.database.database import Database
+from exdbsql.dbapi.connection import Connection
+from exdbsql.engine.database import Database as Engine
+from exdbsql.schema.errors import Error
+from exdbsql.schema.model.dictionary import Dictionary
+
+SCRIPT = Path(__file__).with_name("privileges.txt")
+
+
+def replay(connect, error_type):
+    connect = cache(connect)
+    for line in SCRIPT.read_text().splitlines():
+        if line.startswith("#"):
+            yield line
+            continue
+        role, _, sql = line.partition(" => ")[0].partition("> ")
+        try:
+            cursor = connect(role).execute(sql)
+            result = "ok" if cursor.description is None else cursor.fetchall()
+        except error_type as error:
+            result = error.sqlstate
+        yield f"{role}> {sql} => {result}"
+
+
+@pytest.mark.parametrize("isolation", ["repeatable read", "read committed"])
+def test_privileges_match_postgresql(isolation):
+    with Database("test", Engine(Dictionary(), debug=True)) as database:
+
+        def connect(role):
+            session = database.open_session()
+            session.settings.set_defaults({"default_transaction_isolation": isolation})
+            session.log_in("exdb" if role == "su" else role)
+            session.autocommit = True
+            return Connection(session)
+
+        pairs = zip(replay(connect, Error), SCRIPT.read_text().splitlines(), strict=True)
+        assert [(found, expected) for found, expected in pairs if found != expected] == []
+
+
+if __name__ == "__main__":
+    import psycopg
+
+    def connect_postgresql(role):
+        return psycopg.connect(sys.argv[1], autocommit=True, user=None if role == "su" else role)
+
+    SCRIPT.write_text("\n".join(replay(connect_postgresql, psycopg.Error)) + "\n")
