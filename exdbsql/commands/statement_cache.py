@@ -239,6 +239,7 @@ class StatementCache:
         self._planner = Planner(catalog, self.user_functions)
         self.planned: dict[str, PlannedStatement] = {}
         self._authorized: dict[object, dict[str, PlannedStatement]] = {}
+        self._last_found: tuple[str, PlannedStatement] | None = None
         self._once: dict[str, bool] = {}
         self._bases: dict[int, PlannedStatement] = {}
         self._only_typed: dict[str, Placeholders] = {}
@@ -307,16 +308,27 @@ class StatementCache:
         types = tuple(map(own_type, in_order(placeholders, parameters)))
         return self._of(self._planner.prepare(sql, types))
 
+    def find_shape(self, sql: str) -> PlannedStatement | None:
+        """Bind the literals of a text to an existing plan. Repeating the last call costs nothing."""
+        last = self._last_found
+        if last is not None and last[0] is sql and last[1].dictionary is self._catalog.dictionary:
+            return last[1]
+        bound = self._planner.find(sql) if self._catalog.dictionary is self._dictionary else None
+        if bound is None:
+            return None
+        planned = self._of(bound)
+        self._last_found = sql, planned
+        return planned
+
     def _of_known_shape(self, sql: str) -> PlannedStatement | None:
         """The statement of a new text that differs from one seen before only in its literals, soon found.
 
         Such texts come by the thousand, each once; they must not push out those that come again. So a text is kept when
         it has come twice.
         """
-        bound = self._planner.find(sql) if self._catalog.dictionary is self._dictionary else None
-        if bound is None:
+        planned = self.find_shape(sql)
+        if planned is None:
             return None
-        planned = self._of(bound)
         if self._once.pop(sql, False):
             _remember(self.planned, sql, planned)
         else:
@@ -344,6 +356,7 @@ class StatementCache:
             authorized.clear()
         self._once.clear()
         self._only_typed.clear()
+        self._last_found = None
         self._bases.clear()
 
 

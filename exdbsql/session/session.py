@@ -26,7 +26,7 @@ from exdbsql.commands.copy.copy_out import CopyOut
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.prepared import Prepare
 from exdbsql.commands.setting_definitions import kilobytes, milliseconds
-from exdbsql.commands.statement_cache import DdlText, PlannedStatement
+from exdbsql.commands.statement_cache import DdlText, PlannedStatement, StatementCache
 from exdbsql.commands.utility import run_utility
 from exdbsql.common.cancellation import BUSY, StatementCancelled
 from exdbsql.common.interface import DISCONNECTED, FAILED, IDLE, KEPT_NOTICES, OPEN
@@ -52,6 +52,9 @@ from exdbsql.session.setting_functions import SettingFunctions
 from exdbsql.session.watchdog import Limits, default_work_memory
 
 T = TypeVar("T")
+
+SHORT_TEXT: Final = 4096
+"""The longest text whose literals an event loop extracts."""
 
 FEW_ROWS: Final = 1000
 """A commit of so many rows takes some milliseconds at most."""
@@ -237,12 +240,25 @@ class Session(SessionDefinitions):
                 return answer
             planned = None
 
+    def known_plan(self, sql: str) -> PlannedStatement | None:
+        """Return the plan of a text if it needs no planning. This is for scheduling, and checks no privileges."""
+        planned = self._planned.get(sql)
+        if planned is None and len(sql) <= SHORT_TEXT and not self._running.thread:
+            planned = self.run_guarded(_find_shape, self._statements, sql)
+        return planned
+
     def is_short(self, sql: str, parameters: Parameters = None, *, index_reads: bool = False) -> bool:
+        """`is_short_plan` for a cached text."""
+        return self.is_short_plan(self._planned.get(sql), parameters, index_reads=index_reads)
+
+    def is_short_plan(
+        self, planned: PlannedStatement | None, parameters: Parameters, *, index_reads: bool = False
+    ) -> bool:
         """Whether the statement may run in a fiber of an event loop: it is brief, and all its waits yield.
 
         With `index_reads`, this includes queries whose duration depends on the size of one index range.
         """
-        planned, block = self._planned.get(sql), self.block
+        block = self.block
         return (
             planned is not None
             and planned.dictionary is self._catalog.dictionary
@@ -494,3 +510,10 @@ class Session(SessionDefinitions):
         if self.settings.reports(level or ("warning" if text.startswith("WARNING") else "notice")):
             self._notices.append(text)
             del self._notices[:-KEPT_NOTICES]
+
+
+def _find_shape(statements: StatementCache, sql: str) -> PlannedStatement | None:
+    try:
+        return statements.find_shape(sql)
+    except Exception:  # noqa: BLE001 - running the statement reports it
+        return None
