@@ -143,7 +143,8 @@ class Database(EngineState):
             write_set = write_set_of(replicated, transaction.position, serialize_reads(transaction.reads))
             prepared = PreparedCommit(write_set, local, local_part(transaction.reads))
         else:
-            prepared = PreparedCommit(write_set_of(replicated, transaction.position), local)
+            shared = () if transaction.shared is None else serialize_reads(transaction.shared)
+            prepared = PreparedCommit(write_set_of(replicated, transaction.position, shared), local)
         if announce is not None:
             announce(prepared)
         try:

@@ -21,6 +21,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 from exdbsql.engine.mvcc.catalog import Catalog, definitions_in_force
 from exdbsql.engine.mvcc.definition_compiler import register_compiler
 from exdbsql.engine.query.bind_statement import bind_statement
+from exdbsql.engine.query.binder.locking_clauses import locked_tables
 from exdbsql.engine.query.codegen.bulk import BulkChange, compile_bulk
 from exdbsql.engine.query.codegen.function import compile_statement
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath, compile_read
@@ -37,6 +38,7 @@ from exdbsql.engine.query.parser.literal_lists import NotUsable, Runs, shortened
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.parser.parse import CALLED_PLAINLY, ParsedStatement, Placeholders, parse_statement
 from exdbsql.engine.query.replanning import ReplanningFunction, Run, depends_on_sizes
+from exdbsql.engine.query.runtime.row_locks import with_row_locks
 from exdbsql.engine.query.semantics.context import Slot, StatementContext
 from exdbsql.engine.query.semantics.parameter_types import ParameterTypes, generic_converter, groups_to_try
 from exdbsql.engine.query.semantics.parameters import Converter, Parameters, bind_values, converter
@@ -286,6 +288,7 @@ class _Plans:
         parsed, context, bound = self._bound(sql, lifted, types)
         function = compile_statement(bound, self.database)
         count = len(lifted.literals)
+        call = self._watched(function.call, bound, context, sql, lifted, types)
         returns_rows = bound.query is not None or bound.columns
         statement = PreparedStatement(
             kind=bound.kind,
@@ -293,18 +296,18 @@ class _Plans:
             parameters=parsed.placeholders,
             source=function.source,
             explanation=Lazy(partial(plan_lines, bound, self.database.dictionary)),
-            writes=bool(bound.changes),
+            writes=bool(bound.changes or locked_tables(context)),
             tables=tuple(context.tables),
             requirements=tuple(context.requirements),
             dictionary=self.database.dictionary,
             kinds=frozenset(t.kind for t in context.tables.values()),
-            written_table=_written(bound),
+            written_table=_written(bound, context),
             converters=tuple(converter(slot) for slot in context.slots[count:]),
             generic_converters=tuple(map(generic_converter, context.slots[count:])),
             slots=tuple(context.slots[count:]),
             prepare_typed=self.prepare,
             literal_types=tuple(slot.type for slot in context.slots[:count]),
-            call=self._watched(function.call, bound, context, sql, lifted, types),
+            call=with_row_locks(call) if locked_tables(context) else call,
             read=self._fast_path(_read_fast_path, bound, parsed.placeholders, context.slots, count, self.database),
             bulk=self._fast_path(
                 compile_bulk,
@@ -441,9 +444,9 @@ def _literal_values(statement: PreparedStatement, literals: Sequence[Literal], s
     return tuple(values)
 
 
-def _written(bound: BoundStatement) -> str | None:
+def _written(bound: BoundStatement, context: StatementContext) -> str | None:
     """The table that a statement changes; of several, a replicated one if there is one."""
-    tables = [change.row.table for change in bound.changes]
+    tables = [change.row.table for change in bound.changes] + locked_tables(context)
     replicated = [t for t in tables if t.kind is TableKind.REPLICATED]
     return (replicated or tables)[0].name if tables else None
 

@@ -26,6 +26,7 @@ from exdbsql.engine.txn.deferral import AS_DEFINED, Deferral, named_constraints
 from exdbsql.engine.txn.foreign_key_actions import check_all, settle_statement
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
 from exdbsql.engine.txn.overlay import ABSENT, Overlay
+from exdbsql.engine.txn.read_set import ReadSet
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.engine.txn.row_rules import row_rules
 from exdbsql.engine.txn.session_sequences import NO_SESSION_VALUES, Sequences, SessionValues
@@ -67,6 +68,7 @@ class Transaction(Reads):
         temporary: its view of the session's temporary tables, or None.
         deferral: the deferred constraints.
         former: the transaction whose statements it is re-executing and whose row claims it shares, or None.
+        shared: the rows selected FOR SHARE, which certification validates, or None.
         given_values: the session's sequence values and settings.
         arbiters: the tables and unique constraints that ON CONFLICT consulted. No names means all constraints.
         began_at: the value of now(); None until first use.
@@ -88,6 +90,7 @@ class Transaction(Reads):
         "is_open",
         "is_read_only",
         "isolation",
+        "shared",
         "temporary",
         "temporary_before",
     )
@@ -98,6 +101,7 @@ class Transaction(Reads):
         self.isolation = isolation
         self.is_open = True
         self.began_at: datetime | None = None
+        self.shared: ReadSet | None = None
         self.former: Transaction | None = None
         self.catalog: PrivateCatalog | None = None
         self.temporary: PrivateCatalog | None = None
@@ -319,6 +323,13 @@ class Transaction(Reads):
         written: dict[Overlay, dict[Key, None]] = {}
         for overlay, keys, _ in self._undo[self._statement_start :]:
             written.setdefault(overlay, {}).update(dict.fromkeys(keys))
+        return written
+
+    def written_since(self, mark: Savepoint) -> dict[TableStore, set[Key]]:
+        """The keys written since a savepoint, by table."""
+        written: dict[TableStore, set[Key]] = {}
+        for overlay, keys, _ in self._undo[mark.length :]:
+            written.setdefault(overlay.store, set()).update(keys)
         return written
 
     def savepoint(self) -> Savepoint:

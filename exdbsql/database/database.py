@@ -27,6 +27,7 @@ from exdbsql.schema.base.locks import new_reentrant_lock
 from exdbsql.schema.ddl.features import new_feature
 from exdbsql.schema.errors import IntegrityError, InterfaceError
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.session.lock_manager import LockManager
 from exdbsql.session.session import Session
 from exdbsql.session.watchdog import Watchdog
 
@@ -41,6 +42,7 @@ class Database:
         name: the `dbname`.
         engine: the tables and transactions.
         statements: the statement cache.
+        locks: the lock manager.
         watch: the watchdog that enforces statement limits.
         replication: the node's replicator, or None.
         storage: the durable storage, or None for an in-memory database.
@@ -57,6 +59,7 @@ class Database:
         self.engine = engine
         engine.name = name
         self.statements = StatementCache(engine)
+        self.locks = LockManager(replication)
         self.watch = Watchdog()
         self.replication = replication
         self.storage = storage

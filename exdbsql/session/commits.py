@@ -5,9 +5,10 @@ from exdbsql.commands.settings import Settings
 from exdbsql.common.cancellation import BUSY
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import Error, OperationalError
+from exdbsql.schema.errors import ConflictError, Error, OperationalError
 from exdbsql.session.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.consistency import Consistency
+from exdbsql.session.locks import SessionLocks
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.transaction_block import TransactionBlock
 
@@ -26,7 +27,8 @@ class SessionCommits(ConcurrencyGuard):
         self._replication = database.replication
         self.consistency = Consistency(database)
         self.settings = Settings()
-        self.block = TransactionBlock(database.engine, self.settings)
+        locks = SessionLocks(database.locks, database.engine, self._running)
+        self.block = TransactionBlock(database.engine, self.settings, locks)
         self.block.early = None if database.replication is None else database.replication.log.early
 
     def commit(self) -> None:
@@ -78,18 +80,27 @@ class SessionCommits(ConcurrencyGuard):
                     self.settings.go_back(before)
                 raise
             finally:
-                if transaction.is_open:  # interrupted before it began
+                if transaction.is_open:  # interrupted, or refused by a lock
                     transaction.rollback()
+                    if block.early is not None:
+                        block.early.drop(block.early.take(transaction))
+                if block.locks.active:
+                    block.locks.end()
 
     def _commit_transaction(self, transaction: Transaction) -> None:
         """Every commit of a session passes through this method."""
-        temporary = self.block.temporary
+        temporary, locks = self.block.temporary, self.block.locks
         before = temporary.catalog
-        if before is None and transaction.temporary is None:
-            self.consistency.commit(transaction)
-            return
         try:
-            temporary.commit(transaction, self.consistency.commit)
+            if locks.guarded:
+                locks.before_commit(transaction)
+            if before is None and transaction.temporary is None:
+                self.consistency.commit(transaction)
+            else:
+                temporary.commit(transaction, self.consistency.commit)
+        except ConflictError as conflict:
+            locks.lost(transaction, conflict)
+            raise
         finally:
             if temporary.catalog is not before:
                 try:

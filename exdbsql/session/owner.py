@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
     from exdbsql.replication.node_storage import NodeStorage
     from exdbsql.schema.model.dictionary import Dictionary
+    from exdbsql.session.lock_manager import LockManager
     from exdbsql.session.session import Session
     from exdbsql.session.watchdog import Watchdog
 
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
 class SessionOwner(CommandDatabase, Protocol):
     """The database of a session."""
 
+    locks: LockManager
     watch: Watchdog
     storage: Storage | NodeStorage | None
 

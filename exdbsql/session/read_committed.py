@@ -1,4 +1,4 @@
-"""Implements READ COMMITTED by replaying statements instead of locking rows.
+"""Implements READ COMMITTED by replaying statements. With waiting row locks, a replay follows only a lost lock.
 
 Each statement sees the data committed before it began. PostgreSQL waits for a concurrent writer and then uses the
 latest row. Here a concurrent commit can make a write stale. The transaction then replays its statements in order on a
@@ -16,7 +16,6 @@ IntegrityError. An autocommit statement has returned no result yet, so it can al
 write and reads of other tables are not replayed, because this level does not promise repeatable reads.
 """
 
-import random
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, time, timedelta
@@ -25,19 +24,18 @@ from itertools import chain
 from typing import TYPE_CHECKING, Any, Final
 from uuid import UUID
 
-from exdbsql.cluster.threads import fibers
 from exdbsql.common.statement_arguments import sendable
 from exdbsql.engine.txn.deferral import Deferral
 from exdbsql.engine.txn.session_sequences import SessionValues
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.session.locks import ATTEMPTS
 
 if TYPE_CHECKING:
     from exdbsql.commands.statement_cache import PlannedStatement
     from exdbsql.session.transaction_block import TransactionBlock
 
-ATTEMPTS: Final = 100
 SHORT_REPLAY: Final = 50
 MAX_ROWS: Final = 1000
 """Rows of an answer that are kept for comparison."""
@@ -69,12 +67,6 @@ def _kept(value: Any) -> Any:
         case bytearray() | memoryview():
             return bytes(value)
     return value
-
-
-def pause(attempt: int) -> None:
-    """Let the others finish: not at all at first, then up to 20 ms."""
-    if attempt > 2:
-        fibers.sleep(random.uniform(0, min(0.0005 * 2 ** min(attempt, 10), 0.02)))
 
 
 @dataclass(slots=True)  # not frozen: one is made for each statement, and would take three times as long
@@ -126,25 +118,28 @@ class StatementLog:
             ConflictError: what was run before cannot be repeated; see the module.
         """
         self.follow()
-        for attempt in range(ATTEMPTS):
+        locks, session = self._block.locks, self._block.given_values
+        for attempt in range(1, ATTEMPTS + 1):
             if planned.dictionary is not self._dictionary():
                 return STALE
-            session = self._block.given_values
-            before = session.copy()
+            transaction, before = self._transaction, session.copy()
             given = session.statement = {}
+            waits = planned.writes and locks.waits
             try:
-                outcome = call(self._transaction, values)
+                outcome = locks.run(transaction, call, values, False) if waits else call(transaction, values)
+                if planned.writes and not waits:
+                    transaction.refresh()
+                break
+            except ConflictError as conflict:
+                if attempt == ATTEMPTS:
+                    raise
+                if not waits:
+                    locks.lost(transaction, conflict)
+                elif planned.dictionary is not self._dictionary():
+                    return STALE  # the statement has been undone
+                self._repeat(conflict)
             finally:
                 session.statement = None
-            try:
-                if planned.writes:
-                    self._transaction.refresh()
-            except ConflictError as conflict:
-                if attempt == ATTEMPTS - 1:
-                    raise
-                self._repeat(conflict)
-                continue
-            break
         self._note(_Entry(planned, call, values, outcome, before, given, self._transaction.deferral))
         return outcome
 
@@ -170,6 +165,7 @@ class StatementLog:
         try:
             self._transaction.refresh()
         except ConflictError as conflict:
+            self._block.locks.lost(self._transaction, conflict)
             self._repeat(conflict)
 
     def _repeat(self, conflict: ConflictError) -> None:
@@ -194,8 +190,10 @@ class StatementLog:
                 if entry.call(transaction, entry.values) != entry.outcome:
                     raise conflict
                 marks.append(transaction.savepoint())
-        except BaseException:
+        except BaseException as problem:
             transaction.rollback()
+            if problem is conflict:
+                self._block.locks.lost(former, conflict)
             raise
         transaction.given_values = self._block.given_values
         transaction.deferral, transaction.is_read_only = former.deferral, former.is_read_only
@@ -215,9 +213,8 @@ class StatementLog:
                 commit(self._transaction)
             except ConflictError as conflict:
                 attempt += 1
-                if attempt == ATTEMPTS:
+                if not self._block.locks.retries(conflict, attempt):
                     raise
-                pause(attempt)
                 self._repeat(conflict)
             else:
                 return

@@ -9,6 +9,7 @@
 The base classes are in :mod:`.concurrency_guard`, :mod:`.commits` and :mod:`.definitions`.
 """
 
+import itertools
 from _thread import start_new_thread
 from collections.abc import Callable, Sequence
 from contextvars import Context
@@ -20,7 +21,7 @@ from typing import Any, Final, TypeVar
 
 from exdbsql.cluster.threads.callbacks import inside as in_callbacks
 from exdbsql.commands.cluster_calls import NodeCalls
-from exdbsql.commands.control import Begin, Commit, Control, Modes, Rollback, RollbackTo
+from exdbsql.commands.control import READ_COMMITTED, Begin, Commit, Control, Modes, Rollback, RollbackTo
 from exdbsql.commands.copy.copy_in import CopyIn
 from exdbsql.commands.copy.copy_out import CopyOut
 from exdbsql.commands.copy.statement import Copy
@@ -47,7 +48,7 @@ from exdbsql.schema.values.date_style import DEFAULT, parse_date_style
 from exdbsql.schema.values.date_style import current as current_date_style
 from exdbsql.session.definitions import SessionDefinitions
 from exdbsql.session.owner import SessionOwner
-from exdbsql.session.read_committed import ATTEMPTS, STALE, kept_rows, pause
+from exdbsql.session.read_committed import STALE, kept_rows
 from exdbsql.session.setting_functions import SettingFunctions
 from exdbsql.session.watchdog import Limits, default_work_memory
 
@@ -138,6 +139,7 @@ class Session(SessionDefinitions):
         if copying is not None:
             copying.cancel()
         self._cluster.cancel()
+        self.block.locks.cancel()
         self._running.cancel()
 
     def begin_shutdown(self) -> bool:
@@ -166,13 +168,15 @@ class Session(SessionDefinitions):
     def abandon(self) -> None:
         """`close` for a destructor. Where this very thread may have a lock that closing takes, another one does it."""
         may_have_sent = self.block.early is not None and self.block.transaction is not None
-        if may_have_sent or self.engine.commit_lock.locked() or self.engine.recent.lock.locked():
+        is_locked = self.engine.commit_lock.locked() or self.engine.recent.lock.locked()
+        if may_have_sent or is_locked or self.block.locks.may_block_close:
             start_new_thread(self.close, ())  # Thread.start takes locks itself
         else:
             self.close()
 
     def _close(self) -> None:
         self.block.rollback()
+        self.block.locks.close()
         self.block.temporary.forget()
         self._running.end()
         self._database.watch.set(self._running, Limits())
@@ -292,7 +296,8 @@ class Session(SessionDefinitions):
 
     def answers_at_once(self, sql: str, parameters: Parameters = None) -> bool:
         """Whether running this text surely ends soon, and waits for nothing at all."""
-        return not (self.block.autocommitting or self.consistency.linearizable) and self.is_short(sql, parameters)
+        may_wait = self.block.autocommitting or self.consistency.linearizable or self.block.locks.may_wait
+        return not may_wait and self.is_short(sql, parameters)
 
     @property
     def commits_soon(self) -> bool:
@@ -343,7 +348,10 @@ class Session(SessionDefinitions):
             if block.log is None:
                 if transaction.snapshot < self.engine.rebuilt_at:
                     transaction.check_tables(planned.tables)
-                outcome = call(planned.run, transaction, values)
+                if block.locks.waits and planned.writes:
+                    outcome = call(block.locks.run, transaction, planned.run, values, False)
+                else:
+                    outcome = call(planned.run, transaction, values)
             else:
                 outcome = call(block.log.run, planned, planned.run, values)
             if block.early is not None and planned.writes:
@@ -358,13 +366,16 @@ class Session(SessionDefinitions):
         self, call: Callable[..., Any], planned: PlannedStatement, values: tuple[Any, ...], attempt: int = 1
     ) -> Any:
         """One statement as a transaction of its own; again where another commit came first."""
-        running = self._running
+        locks, running = self.block.locks, self._running
         transaction = self.block.start()
         try:
             if planned.dictionary is not self._catalog.dictionary:
                 return STALE
             running.thread = get_ident()
-            outcome = call(planned.run, transaction, values)
+            if locks.waits and planned.writes:
+                outcome = call(locks.run, transaction, planned.run, values, True)
+            else:
+                outcome = call(planned.run, transaction, values)
             running.thread = BUSY
             if running.requested:
                 running.settle()
@@ -375,8 +386,9 @@ class Session(SessionDefinitions):
             if self.settings.before is not None:  # the statement called set_config
                 self.settings.end_transaction(undo=False)
             return outcome
-        except ConflictError:
-            if attempt == ATTEMPTS or not planned.writes:
+        except ConflictError as conflict:
+            running.shield()
+            if not (planned.writes and locks.retries(conflict, attempt)):
                 raise
         finally:
             running.thread = BUSY
@@ -393,7 +405,8 @@ class Session(SessionDefinitions):
                     raise
             if self.settings.before is not None:
                 self.settings.end_transaction(undo=True)
-        pause(attempt)
+            if locks.active:
+                locks.end()
         return self._run_autocommit(call, planned, values, attempt + 1)
 
     def run_many(self, sql: str, rows: Sequence[Any]) -> Answer:
@@ -401,7 +414,16 @@ class Session(SessionDefinitions):
         planned = self._prepare(sql, rows[0] if rows else None)
         if not isinstance(planned, PlannedStatement) or planned.gives_rows:
             raise InterfaceError("executemany requires a data-modifying statement that returns no rows")
-        count = self.run_guarded(partial(self._run_planned_many, planned), rows, planned.run_many)
+        for attempt in itertools.count(1):
+            try:
+                count = self.run_guarded(partial(self._run_planned_many, planned), rows, planned.run_many)
+                break
+            except ConflictError as conflict:
+                block = self.block  # under READ COMMITTED, the statement log has retried
+                if not block.autocommitting or block.modes.isolation == READ_COMMITTED:
+                    raise
+                if not block.locks.retries(conflict, attempt):
+                    raise
         if count is STALE:
             return self.run_many(sql, rows)
         return planned.shape, None, count, None
@@ -446,9 +468,13 @@ class Session(SessionDefinitions):
         if log is None:
             transaction.check_tables(planned.tables)
         self._running.thread = get_ident()
-        count: int | object = (
-            run_many(transaction, rows) if log is None else log.run(planned, run_many, kept_rows(rows))
-        )
+        count: int | object
+        if log is not None:
+            count = log.run(planned, run_many, kept_rows(rows))
+        elif block.locks.waits:
+            count = block.locks.run(transaction, run_many, rows, block.autocommitting)
+        else:
+            count = run_many(transaction, rows)
         self._running.shield()
         if block.autocommitting:
             self._commit_block()
@@ -487,6 +513,7 @@ class Session(SessionDefinitions):
         if not self.block.is_open:  # what is set for transactions is for the next one
             self.block.modes.refresh()
         self.consistency.refresh(self.settings)
+        self.block.locks.refresh(self.settings)
         style = parse_date_style(self.settings.get("datestyle"))
         if style != self.date_style:
             self.date_style = style

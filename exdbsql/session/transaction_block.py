@@ -18,6 +18,7 @@ from exdbsql.replication.early_data import EarlyData
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.session.locks import Mark, SessionLocks
 from exdbsql.session.read_committed import StatementLog
 from exdbsql.session.temporary_tables import TemporaryTables
 from exdbsql.session.transaction_modes import UNSPECIFIED, TransactionModes
@@ -33,6 +34,7 @@ class NamedSavepoint:
     values: Values
     cursors: frozenset[str]
     read_only: bool
+    locks: Mark
 
 
 class TransactionBlock:
@@ -50,6 +52,7 @@ class TransactionBlock:
         dictionary: gives the definitions that the session sees.
         temporary: the session's temporary tables.
         cursors: those that were declared and are open.
+        locks: the session's locks.
         log: under READ COMMITTED, what the transaction has run; else None.
     """
 
@@ -65,10 +68,10 @@ class TransactionBlock:
             "dictionary",
             "early",
         ),
-        *("failed", "given_values", "is_explicit", "log", "modes", "temporary", "transaction"),
+        *("failed", "given_values", "is_explicit", "locks", "log", "modes", "temporary", "transaction"),
     )
 
-    def __init__(self, engine: Engine, settings: Settings) -> None:
+    def __init__(self, engine: Engine, settings: Settings, locks: SessionLocks) -> None:
         self._engine = engine
         self.definitions_changed: Callable[[], None] = lambda: None
         self.dictionary: Callable[[], Dictionary] = lambda: engine.dictionary
@@ -82,6 +85,8 @@ class TransactionBlock:
         self.failed = False
         self.modes = TransactionModes(settings)
         self.given_values = SessionValues()
+        self.locks = locks
+        self.given_values.locker = locks
         self.temporary = TemporaryTables(engine)
         self.cursors: dict[str, DeclaredCursor] = {}
         self._settings = settings
@@ -122,6 +127,8 @@ class TransactionBlock:
 
     def start(self) -> Transaction:
         """An engine's transaction with the block's modes."""
+        if self.locks.active:
+            self.locks.before_snapshot()
         transaction = self._engine.begin(self.modes.read_only, self.modes.isolation)
         transaction.given_values = self.given_values
         if self.temporary.catalog is not None:
@@ -211,12 +218,16 @@ class TransactionBlock:
         self.failed = self.failed and self.is_open
         if transaction is not None:
             self._undo(transaction)
+        if self.locks.active:
+            self.locks.end()
 
     def finish(self, *, undo: bool = False) -> None:
         """End the block; its transaction is rolled back unless it was committed, and `undo` what it has set."""
         transaction = self.take(undo=undo)
         if transaction is not None:
             self._undo(transaction)
+        if self.locks.active:
+            self.locks.end()
 
     def _undo(self, transaction: Transaction) -> None:
         """Roll it back, unless it was committed; and nobody keeps what has gone ahead of it."""
@@ -229,6 +240,8 @@ class TransactionBlock:
         if self.autocommitting and self.transaction is not None:
             self.rollback()
         self.failed = self.is_open
+        if self.locks.active:
+            self.locks.rollback_to(self._savepoints[-1].locks if self._savepoints else (0, 0))
 
     def check_not_failed(self) -> None:
         """Refuse a statement in a failed block.
@@ -298,6 +311,7 @@ class TransactionBlock:
                 self._settings.values,
                 frozenset(self.cursors),
                 self.modes.read_only,
+                self.locks.mark(),
             )
         )
 
@@ -325,6 +339,7 @@ class TransactionBlock:
                 self.definitions_changed()
         if self.modes.read_only is not savepoint.read_only:
             self._set_read_only(savepoint.read_only)
+        self.locks.rollback_to(savepoint.locks)
         self._settings.go_back(savepoint.values)
         for declared in self.cursors.keys() - savepoint.cursors:
             del self.cursors[declared]
