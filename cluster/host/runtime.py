@@ -18,7 +18,7 @@ from exdbsql.cluster.core import ready as core_ready
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.message_codec import from_wire
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
-from exdbsql.cluster.features import MemberLevels
+from exdbsql.cluster.features import EXTENDED_DDL, ExtendedCommand, MemberLevels
 from exdbsql.cluster.host.admission import Admission
 from exdbsql.cluster.host.apply_wait import ApplyWait
 from exdbsql.cluster.host.departure import Departure
@@ -416,8 +416,8 @@ class Runtime:
                 self.finish(error)
                 return
             if command is not None:
-                self._propose_first(command, leads=status.leader == self.node_id)
-                status = replace(status, ready=False, waiting_for="the seed rows to be committed")
+                awaited = self._propose_first(command, status)
+                status = replace(status, ready=False, waiting_for=awaited)
         if status.ready:
             if not self.was_ready:
                 self._compare_rank(status)
@@ -439,16 +439,24 @@ class Runtime:
                 *(self.node_id, counted, self.rank, self.node_id),
             )
 
-    def _propose_first(self, command: bytes, *, leads: bool) -> None:
-        """Propose the first command of a new cluster.
+    def _propose_first(self, command: bytes, status: ReplicaStatus) -> str:
+        """Propose the first command of a new cluster, and return what the node waits for.
 
         A follower waits for the leader's, as the command may be large.
         """
+        leads = status.leader == self.node_id
+        propose = partial(self.replica.submit, command)
+        if isinstance(command, ExtendedCommand) and self.replica.feature_level < EXTENDED_DDL:
+            lacking = self.levels.lacking(EXTENDED_DDL, [member.node_id for member in status.members])
+            if lacking:
+                return f"nodes {lacking} to connect with a version that supports the roles of the schema"
+            propose = partial(self.replica.submit_feature_level, EXTENDED_DDL)
         if self._first_due is None:
             self._first_due = self._ticks + int(FIRST_COMMAND_S / TICK_S)
         if (leads or self._ticks >= self._first_due) and not (self._is_proposing_first or self.ready_loop.ended):
             self._is_proposing_first = True
-            self.ask(partial(self.replica.submit, command), self._first_settled)
+            self.ask(propose, self._first_settled)
+        return "the seed rows to be committed"
 
     def _first_settled(self, result: object) -> None:
         log.debug("node %d: outcome of its first command: %s", self.node_id, result)
