@@ -4,6 +4,7 @@ Names use regclass syntax: ``seq``, ``"Seq"``, ``public.seq``.
 """
 
 from collections.abc import Iterator
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any, Final, Protocol
 from uuid import UUID, uuid4
 
@@ -216,6 +217,8 @@ class Sequences:
         catalog, temporary = self._transaction.catalog, self._transaction.temporary
         dictionary = self._database.dictionary if catalog is None else catalog.dictionary
         name = plain_name(text)
+        if temporary is None and "." not in name and name in dictionary.sequences:
+            return dictionary.sequences[name]
         schema, dot, own_name = text.strip().partition(".")
         if dot and fold(schema) == TEMPORARY_SCHEMA:
             own = {} if temporary is None else temporary.dictionary.sequences
@@ -237,6 +240,7 @@ class Sequences:
         raise ProgrammingError(f'relation "{name}" does not exist', sqlstate=UNDEFINED_TABLE, hint=hint)
 
 
+@lru_cache(1024)
 def plain_name(text: str) -> str:
     """The name that a text means: folded unless quoted, ``public.`` taken away."""
     name = text.strip().removeprefix("public.").removeprefix('"public".')
