@@ -91,6 +91,6 @@ def galera(count: int, disk: bool) -> Iterator[list[Connect]]:
             options.append(f"--innodb-flush-log-at-trx-commit={int(disk)}")
             stack.callback(Galera(node, peers, f"{folder}/node{node}", options).close)
 
-        with ThreadPoolExecutor(count) as pool:
-            list(pool.map(start, range(count)))
+        pool = stack.enter_context(ThreadPoolExecutor(count))  # a server ends with the thread that started it
+        list(pool.map(start, range(count)))
         yield [partial(connect, port=port, autocommit=True) for port in ports]

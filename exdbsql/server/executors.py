@@ -34,18 +34,21 @@ class ExecutorPolicy:
     def __init__(self, session: Session) -> None:
         self._session = session
         self._probation: dict[int, int] = {}
-        """The quick runs that a statement still needs, by the hash of its text."""
-        self._is_measured = False
+        """The quick runs that a statement still needs, by the identity of its plan."""
+        self._measured = 0
 
     def for_statement(self, sql: str, parameters: Parameters) -> Executor:
         """Choose the executor for the next call of `run`."""
-        self._is_measured = False
-        if self._session.is_short(sql, parameters):
-            return "loop"
+        self._measured, session = 0, self._session
         if len(sql) <= _MAX_CONTROL_LENGTH and _TRANSACTION_CONTROL.match(sql):
             return self.for_commit()
-        self._is_measured = self._session.is_short(sql, parameters, index_reads=True)
-        return "loop" if self._is_measured and self._probation.get(hash(sql)) == 0 else "pool"
+        planned = session.known_plan(sql)
+        if session.is_short_plan(planned, parameters):
+            return "loop"
+        if planned is None or not session.is_short_plan(planned, parameters, index_reads=True):
+            return "pool"
+        self._measured = id(planned.statement)
+        return "loop" if self._probation.get(self._measured) == 0 else "pool"
 
     def for_commit(self) -> Executor:
         """Choose the event loop for a small commit that does not flush the disk itself."""
@@ -53,9 +56,9 @@ class ExecutorPolicy:
 
     def run(self, sql: str, parameters: Parameters) -> Answer:
         """Run a statement in the session."""
-        if not self._is_measured:
+        if not self._measured:
             return self._session.run(sql, parameters)
-        probation, key = self._probation, hash(sql)
+        probation, key = self._probation, self._measured
         if len(probation) > KEPT_STATEMENTS:
             probation.clear()
         needed, probation[key] = probation.get(key, 0), PROBATION_RUNS

@@ -50,6 +50,20 @@ def test_repeated_statements(run, sql, executor):
     assert run(sql, 3) == executor
 
 
+def test_texts_that_differ_in_literals_share_the_choice(run, database):
+    assert [run(f"INSERT INTO t (id) VALUES ({i})") for i in range(3)] == ["pool", "loop", "loop"]
+    assert [run(f"SELECT * FROM t WHERE id > {i}") for i in range(3)] == ["pool", "pool", "loop"]
+    run("COMMIT")
+    assert database.open_session().execute("SELECT id FROM t ORDER BY id").rows == [(0,), (1,), (2,)]
+
+
+def test_choosing_for_an_invalid_text_leaves_the_transaction_open(database):
+    session = database.open_session()
+    session.run("SELECT 1")
+    assert ExecutorPolicy(session).for_statement("SELECT 'open", None) == "pool"
+    assert session.transaction_state == "open"
+
+
 def test_a_slow_index_read_returns_to_the_pool(run, monkeypatch):
     run(RANGE, 3)
     monkeypatch.setattr(executors, "thread_time", itertools.count().__next__)
