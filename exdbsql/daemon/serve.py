@@ -94,7 +94,7 @@ class NodeProcess:
         pending = self.service.authenticator.pending
         sockets = allow_clients(wanted + pending.limit)
         pending.limit = min(pending.limit, max(sockets - wanted, sockets // 8, 1))
-        self.service.max_connections = min(wanted, sockets - pending.limit)
+        self.service.max_connections = min(wanted, max(sockets - pending.limit, 1))
         with _signals(self._stop_on_signal):
             self.service.start()
             self._greet()
