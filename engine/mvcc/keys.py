@@ -42,7 +42,7 @@ class _Top:
 
 
 TOP: Final = _Top()
-_AFTER: Final = (TOP,)
+AFTER: Final = (TOP,)
 
 
 class _Null:
@@ -112,7 +112,7 @@ class KeyOrder:
         nulls_low: the NULLs of a single-column index precede the stored entries.
     """
 
-    __slots__ = ("_may_be_nan", "_nulls", "descending", "flipped", "nulls_low", "uniform_from", "width")
+    __slots__ = ("_nulls", "descending", "flipped", "may_be_nan", "nulls_low", "uniform_from", "width")
 
     def __init__(self, parts: Sequence[KeyPart]) -> None:
         self.width = len(parts)
@@ -121,7 +121,7 @@ class KeyOrder:
         self.uniform_from = max((at + 1 for at, part in enumerate(parts) if part.descending != self.flipped), default=0)
         self.nulls_low = self.width == 1 and parts[0].nulls_swapped
         self._nulls = tuple(_NULL_LOW if part.nulls_swapped else _NULL_HIGH for part in parts)
-        self._may_be_nan = any(part.may_be_nan for part in parts)
+        self.may_be_nan = any(part.may_be_nan for part in parts)
 
     def entry(self, value: Any) -> Any:
         """Return the entry for an index value or a prefix of one."""
@@ -160,20 +160,20 @@ class KeyOrder:
         most; a prefix stands for all values that begin with it.
         """
         if self.width == 1:
-            if self._may_be_nan:
+            if self.may_be_nan:
                 low, high = canonical(low), canonical(high)
             return None if low is None else (low, not low_inclusive), None if high is None else (high, high_inclusive)
-        if self._may_be_nan or (low and None in low) or (high and None in high):
+        if self.may_be_nan or (low and None in low) or (high and None in high):
             low, high = [bound and self.entry(tuple(map(canonical, bound))) for bound in (low, high)]
         return (
-            None if low is None else (low if low_inclusive else low + _AFTER, False),
-            None if high is None else (high + _AFTER if high_inclusive else high, False),
+            None if low is None else (low if low_inclusive else low + AFTER, False),
+            None if high is None else (high + AFTER if high_inclusive else high, False),
         )
 
     def without_nulls(self, start: Bound, stop: Bound, prefix: tuple[Any, ...]) -> tuple[Bound, Bound]:
         """Narrow multicolumn bounds so that they exclude NULL in the column after `prefix`."""
         null = self._nulls[len(prefix)]
-        if self._may_be_nan:
+        if self.may_be_nan:
             prefix = tuple(map(canonical, prefix))
         if null.is_low:
             bound = ((*prefix, null, TOP), False)

@@ -10,13 +10,15 @@ One atomic C call builds a list (:mod:`exdbsql.engine.mvcc.table`). The list is 
 `changed_at` on, provided that this version was published before the call and is unchanged after it. The recorded
 changes are then complete, because commits record before they publish.
 
-Numbers are copied for memory locality (measured: 14 ns per row instead of 28). NaN is not copied, because it is found
+When a column is read again, its numbers are copied for memory locality (measured: 14 ns per row instead of 28).
+NaN is not copied, because it is found
 by identity (:mod:`exdbsql.engine.mvcc.keys`). A numeric column takes 32 bytes per row, and any other list 8. The lists
 count towards the memory limit, are cached only if they fit, and are evicted when rows need the space.
 """
 
 from array import array
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from math import isnan
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Final
@@ -51,15 +53,17 @@ class ScanCache:
         keys: the row keys in list order; None if later changes cannot be applied.
         steps: the row changes since the oldest list was built.
         lists: by column position, the number of steps applied and the list.
+        read_once: the positions of columns whose numbers have not been copied yet.
         fixed: by column position, a numeric list, its scaled integers, and whether conversion was attempted.
     """
 
-    __slots__ = ("fixed", "keys", "lists", "steps", "version")
+    __slots__ = ("fixed", "keys", "lists", "read_once", "steps", "version")
 
     def __init__(self, version: int, keys: list[Key] | None, steps: tuple[Step, ...] = ()) -> None:
         self.version = version
         self.keys = keys
         self.steps = steps
+        self.read_once: dict[int, bool] = {}
         self.lists: dict[int, tuple[int, list[Any]]] = {}
         self.fixed: dict[int, tuple[list[Any], list[int] | None, bool]] = {}
 
@@ -159,6 +163,8 @@ def _shared(
     found = []
     for position in positions:
         kept = scans.lists.get(position)
+        if kept is not None and scans.read_once.pop(position, False):
+            _copy_numbers(store, position, kept[1])
         if kept is not None and kept[0] == len(scans.steps):
             found.append(kept[1])
             continue
@@ -166,11 +172,13 @@ def _shared(
             made = applied(kept[1], scans.steps[kept[0] :], position)
         else:
             try:
-                made = list(store.rows.values()) if position == ROWS else _column(store, position)
+                rows = store.rows.values()
+                made = list(rows if position == ROWS else map(itemgetter(position), rows))
             except RuntimeError:  # a commit came between the making of the iterator and the first row
                 return None
             if store.changed_at != changed_at:
                 return None
+            scans.read_once[position] = position != ROWS
             if room is not None:
                 room -= len(made) * (_POINTER if position == ROWS else _NUMBER)
         untrack(made)  # it may be long, and stay
@@ -217,20 +225,18 @@ def _replayed(store: "TableStore", scans: ScanCache | None, changed_at: int) -> 
     else:
         made = ScanCache(changed_at, keys, scans.steps + steps)
         made.lists = copy_of(scans.lists)
+    made.read_once = copy_of(scans.read_once)
     return made
 
 
-def _column(store: "TableStore", position: int) -> list[Any]:
-    values = list(map(itemgetter(position), store.rows.values()))
+def _copy_numbers(store: "TableStore", position: int, values: list[Any]) -> None:
+    """Replace the numbers of a shared list by equal ones, in one step that other readers cannot observe."""
     kind = store.definition.columns[position].type
-    try:
+    with suppress(TypeError):  # a NULL
         if kind.is_integer:
-            return array("q", values).tolist()
-        if kind.is_float and has_no_nan(values):
-            return array("d", values).tolist()
-    except TypeError:  # a NULL
-        pass
-    return values
+            values[:] = array("q", values).tolist()
+        elif kind.is_float and has_no_nan(values):
+            values[:] = array("d", values).tolist()
 
 
 def has_no_nan(values: Sequence[float]) -> bool:

@@ -89,6 +89,11 @@ class SortedBlocks:
             del found[(bisect_right if far[1] else bisect_left)(found, far[0]) :]
         return found
 
+    def estimate(self, low: Any, high: Any) -> int:
+        """Count the entries of the blocks that lie wholly between two probes."""
+        blocks, fences = self.top
+        return sum(map(len, blocks[bisect_left(fences, low) + 1 : bisect_left(fences, high)]))
+
     def add(self, entry: Any) -> None:
         """Insert an entry that is not in the set."""
         blocks, fences = self.top

@@ -2,24 +2,25 @@
 
 A scan reads batches of index entries, and searches again from the last entry for each batch. A batch merges three
 sources: the committed entries, those that commits after the snapshot have removed, and those of the transaction's own
-rows. It thus contains every entry that has a visible row, whatever commits follow. Rows are fetched on demand and
+rows. It thus contains every entry that has a visible row, whatever commits follow. Rows are then fetched and
 validated as in :mod:`exdbsql.engine.mvcc.table`.
 """
 
-from collections.abc import Iterator
-from itertools import islice
+from collections.abc import Iterable, Iterator
+from itertools import chain, filterfalse, islice
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.atomic import last_of
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.keys import TOP, same
 from exdbsql.engine.mvcc.sorted_set import Bound, SortedBlocks
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.versions import Key
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.reads import Reads
 
-_FIRST_BATCH: Final = 12
+FIRST_BATCH: Final = 12
+_BULK_BATCH: Final = 32
 _GROWTH: Final = 4
 _LARGEST_BATCH: Final = 1024
 _NOTHING: Final[dict[Any, Any]] = {}
@@ -52,58 +53,84 @@ class RemovedEntries:
         return self._entries
 
 
-def scan(txn: "Reads", index: Index, start: Bound, stop: Bound, reverse: bool, with_keys: bool) -> Iterator[Any]:
-    """Yield the visible rows between two bounds, or their (key, row) pairs, in the stored order or its reverse."""
+def collect(
+    txn: "Reads", index: Index, near: Bound, far: Bound, reverse: bool, with_keys: bool, wanted: int
+) -> tuple[list[Any], Bound]:
+    """Read at least `wanted` visible rows, or (key, row) pairs, from `near` towards `far`.
+
+    Returns:
+        The rows, and the bound at which to continue. The bound is None if the range is exhausted.
+    """
     store, snapshot = index.store, txn.snapshot
     rows = store.rows
-    is_primary = index.is_primary
+    buckets = None if index.is_primary else index.buckets
     writes = own = _NOTHING
-    near, far = (stop, start) if reverse else (start, stop)
-    own_near, origin = near, None
+    own_near, origin, size = near, None, wanted
     overlay = txn.by_table.get(store)
     if overlay is not None:
         writes = overlay.writes
+        size += 1
         if overlay.indexed:
-            origin = (index, near, reverse, min(snapshot, store.changed_at))
+            origin = (index, near, reverse, min(store.changed_at, snapshot))
             skips = overlay.skips
             near = skips.get(origin, near)
-    size = _FIRST_BATCH
+    found: list[Any] = []
     while True:
         entries = index.sorted_part.batch(near, far, reverse, size)
         if store.changed_at > snapshot:
             entries = _entries_at_snapshot(txn, index, near, far, reverse, size)
-        if overlay is not None:
-            own = overlay.batch(index, own_near, far, reverse, size)
-            if own:
-                entries = _merged(entries, list(own), reverse, size)
-        if size > _FIRST_BATCH and not own and (found := _fetch(index, entries, writes, snapshot, with_keys)):
+        if overlay is not None and (own := overlay.batch(index, own_near, far, reverse, size)):
+            entries = _merged(entries, own, reverse, size)
+        elif (
+            wanted >= _BULK_BATCH
+            and _has_small_buckets(index)
+            and (fetched := _fetch(index, entries, writes, snapshot, with_keys))
+        ):
+            found += fetched
             origin = None
-            yield from found
-        else:
-            for entry in entries:
-                bucket = entry if is_primary else index.buckets.get(entry)
-                is_shared = type(bucket) is dict
-                row = None if is_shared else rows.get(bucket)
-                if is_shared or store.changed_at > snapshot:
-                    for item in committed_items(index, entry, writes, snapshot):
-                        origin = None
-                        yield item if with_keys else item[1]
-                elif row is not None and (overlay is None or bucket not in writes):
-                    origin = None
-                    yield (bucket, row) if with_keys else row
-                if own and entry in own:
-                    bucket = own[entry]
-                    for key in list(bucket) if type(bucket) is dict else (bucket,):
-                        yield (key, writes[key]) if with_keys else writes[key]
-                elif origin is not None:
-                    skips[origin] = (entry, not reverse)
+            if len(entries) < size:
+                return found, None
+            near = own_near = (entries[-1], not reverse)
+            if len(found) >= wanted:
+                return found, near
+            continue
+        for entry in entries:
+            key = entry if buckets is None else buckets.get(entry)
+            row = _NOTHING if type(key) is dict else rows.get(key)
+            if row is _NOTHING or store.changed_at > snapshot:
+                found += committed(index, entry, writes, snapshot, with_keys)
+            elif row is not None and key not in writes:
+                found.append((key, row) if with_keys else row)
+            if own and entry in own:
+                bucket = own[entry]
+                for key in bucket if type(bucket) is dict else (bucket,):
+                    found.append((key, writes[key]) if with_keys else writes[key])
+            if len(found) >= wanted:
+                return found, (entry, not reverse)
+            if origin is not None and not found:
+                skips[origin] = (entry, not reverse)
         if len(entries) < size:
-            return
+            return found, None
         near = own_near = (entries[-1], not reverse)
         size = min(size * _GROWTH, _LARGEST_BATCH)
 
 
-def _merged(entries: list[Any], others: list[Any], reverse: bool, size: int) -> list[Any]:
+def scan(txn: "Reads", index: Index, near: Bound, far: Bound, reverse: bool, with_keys: bool) -> Iterator[Any]:
+    """Iterate lazily over what `collect` reads."""
+
+    def batches(near: Bound) -> Iterator[list[Any]]:
+        wanted = FIRST_BATCH
+        while True:
+            found, near = collect(txn, index, near, far, reverse, with_keys, wanted)
+            yield found
+            if near is None:
+                return
+            wanted = min(wanted * _GROWTH, _LARGEST_BATCH)
+
+    return chain.from_iterable(batches(near))
+
+
+def _merged(entries: list[Any], others: Iterable[Any], reverse: bool, size: int) -> list[Any]:
     entries += others
     entries.sort(reverse=reverse)
     return list(dict.fromkeys(entries))[:size]
@@ -123,6 +150,10 @@ def _entries_at_snapshot(txn: "Reads", index: Index, near: Bound, far: Bound, re
     return _merged(entries, others, reverse, size) if others else entries
 
 
+def _has_small_buckets(index: Index) -> bool:
+    return index.is_primary or len(index.store.rows) <= len(index.buckets) * _BULK_BATCH
+
+
 def _fetch(index: Index, entries: list[Any], writes: dict[Key, Any], snapshot: int, with_keys: bool) -> list[Any]:
     """Fetch the committed rows of a whole batch. Return nothing if the table has changed since the snapshot."""
     store = index.store
@@ -137,23 +168,21 @@ def _fetch(index: Index, entries: list[Any], writes: dict[Key, Any], snapshot: i
     return list(zip(keys, rows, strict=True)) if with_keys else rows
 
 
-def committed_items(index: Index, value: Any, writes: dict[Key, Any], snapshot: int) -> Iterator[tuple[Key, Row]]:
-    """Yield the keys and rows that have an index value at `snapshot`, except for the keys in `writes`."""
+def committed(index: Index, value: Any, writes: dict[Key, Any], snapshot: int, with_keys: bool) -> list[Any]:
+    """Return the rows, or (key, row) pairs, that have an index value at `snapshot` and whose keys are not in `writes`."""
     store = index.store
-    rows = store.rows
     keys = index.keys(value)
-    if store.changed_at > snapshot:
-        keys = list(dict.fromkeys(keys + index.gone_keys(value)))
-    for key in keys:
-        if key in writes:
-            continue
-        row = rows.get(key)
-        if store.changed_at > snapshot:
-            row = store.row_at(key, row, snapshot)
-            if row is not None and not same(index.value_of(row), value):
-                continue
-        if row is not None:
-            yield key, row
+    if writes:
+        keys = list(filterfalse(writes.__contains__, keys))
+    rows = list(map(store.rows.get, keys))
+    if store.changed_at <= snapshot and all(rows):
+        return list(zip(keys, rows, strict=True)) if with_keys else rows
+    found = []
+    for key in dict.fromkeys(keys + index.gone_keys(value)):
+        row = store.row_at(key, store.rows.get(key), snapshot)
+        if row is not None and key not in writes and same(index.value_of(row), value):
+            found.append((key, row) if with_keys else row)
+    return found
 
 
 def scan_mixed(
@@ -166,12 +195,13 @@ def scan_mixed(
     """
     order = index.order
     backwards = reverse is not order.descending[fixed]
+    near, far = (stop, start) if backwards else (start, stop)
     if fixed >= order.uniform_from:
-        yield from scan(txn, index, start, stop, backwards, with_keys)
+        yield from scan(txn, index, near, far, backwards, with_keys)
         return
-    size = _FIRST_BATCH
+    size = FIRST_BATCH
     while True:
-        found = islice(scan(txn, index, start, stop, backwards, with_keys), size)
+        found = islice(scan(txn, index, near, far, backwards, with_keys), size)
         batch = [(*order.entry(index.value_of(item[1] if with_keys else item)), item) for item in found]
         last = batch[-1][: fixed + 1] if len(batch) == size else None
         while batch and batch[-1][: fixed + 1] == last:
@@ -182,5 +212,5 @@ def scan_mixed(
             return
         before, after = (last, False), ((*last, TOP), False)
         yield from scan_mixed(txn, index, before, after, fixed + 1, reverse, with_keys)
-        start, stop = (start, before) if backwards else (after, stop)
+        near = before if backwards else after
         size = min(size * _GROWTH, _LARGEST_BATCH)

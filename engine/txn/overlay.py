@@ -144,7 +144,7 @@ class Overlay:
             start, stop = (far, near) if reverse else (near, far)
             for key, row in self.writes.items():
                 if row is not None and (value := index.value_of(row)) is not None and value is not OUTSIDE:
-                    entry = index.order.entry(value)
+                    entry = value if index.width == 1 or None not in value else index.order.entry(value)
                     if within(entry, start, stop):
                         add_to_bucket(found, entry, key)
             return found

@@ -5,22 +5,28 @@ remaining code handles tables that changed after the snapshot or have buffered w
 """
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
-from itertools import chain
+from itertools import chain, islice
 from operator import itemgetter
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.fixed_point import integers
 from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.keys import AFTER, canonical
 from exdbsql.engine.mvcc.scan_cache import ROWS, columns_with, shared_columns
+from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.txn.index_scan import RemovedEntries, committed_items, scan, scan_mixed
+from exdbsql.engine.txn.index_scan import FIRST_BATCH, RemovedEntries, collect, committed, scan, scan_mixed
 from exdbsql.engine.txn.overlay import ABSENT, Overlay
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
+
+
+_INDEX_ROW_COST: Final = 12
+"""A row from a multicolumn index costs about as much as this many rows of a table scan."""
 
 
 class Reads:
@@ -102,14 +108,6 @@ class Reads:
         found = [integers(store, position, values, scale, room) for position, values, scale in lists]
         made = [numbers for numbers in found if numbers is not None]
         return made if len(made) == len(found) else None
-
-    def rows_and_column(self, store: TableStore, position: int) -> tuple[Sequence[Row], list[Any]]:
-        """All rows, and the values of one column of theirs in the same order; both may be shared."""
-        lists = self._lists(store, (ROWS, position))
-        if lists is not None:
-            return lists[0], lists[1]
-        rows = list(self._merged(store).values())
-        return rows, list(map(itemgetter(position), rows))
 
     def _lists(self, store: TableStore, positions: Sequence[int]) -> list[list[Any]] | None:
         """Rows and columns from lists that the table keeps; None if they do not have what this transaction sees."""
@@ -200,7 +198,7 @@ class Reads:
 
     def _sought(self, index: Index, value: Any) -> list[tuple[Key, Row]]:
         overlay = self.by_table.get(index.store)
-        found = list(committed_items(index, value, {} if overlay is None else overlay.writes, self.snapshot))
+        found = committed(index, value, {} if overlay is None else overlay.writes, self.snapshot, True)
         if overlay is not None:
             for key in overlay.own_keys(index, value):
                 own = overlay.writes[key]
@@ -217,7 +215,10 @@ class Reads:
         high_inclusive: bool = True,
         reverse: bool = False,
         nulls: bool = True,
-    ) -> Iterable[Row]:
+        limit: int | None = None,
+        any_order: bool = False,
+        with_keys: bool = False,
+    ) -> Iterable[Any]:
         """Rows whose key in `index` (a table: its primary key) lies between `low` and `high`, lazily, in the index's
         order.
 
@@ -225,8 +226,52 @@ class Reads:
         they are tuples: prefixes of its columns, equal except in their last part. A row with NULL in a column that a
         bound speaks of is out; without bounds, NULLs sort last, or first where descending. `reverse` reads the index
         backwards. Without `nulls`, rows with NULL in the column behind the common prefix are left out.
+
+        At most `limit` rows are returned. With `any_order`, the caller reads all rows and ignores their order.
         """
-        return self._range(index, low, high, low_inclusive, high_inclusive, reverse, nulls, False)
+        if isinstance(index, TableStore):
+            index = index.primary or primary_of(index)
+        order = index.order
+        backwards = reverse is not order.flipped
+        if order.width > 1:
+            prefix = low or ()
+            if low != high:
+                prefix, nulls = max(prefix, high or (), key=len)[:-1], False
+            if None in prefix:
+                return ()
+            if nulls and prefix and low_inclusive and high_inclusive and not order.may_be_nan:
+                start: Bound = (prefix, False)
+                stop: Bound = (prefix + AFTER, False)
+            else:
+                start, stop = order.bounds(low, high, low_inclusive, high_inclusive)
+                if not (nulls or index.is_primary or len(prefix) == order.width):
+                    start, stop = order.without_nulls(start, stop, prefix)
+            if len(prefix) < order.uniform_from and not any_order:
+                return islice(scan_mixed(self, index, start, stop, len(prefix), reverse, with_keys), limit)
+        elif low is None and high is None and nulls and not index.is_primary:
+            parts = [scan(self, index, None, None, backwards, with_keys), self._nulls(index, with_keys)]
+            return islice(chain.from_iterable(parts if backwards is order.nulls_low else reversed(parts)), limit)
+        else:
+            start, stop = order.bounds(low, high, low_inclusive, high_inclusive)
+        if backwards:
+            start, stop = stop, start
+        found, rest = collect(self, index, start, stop, backwards, with_keys, limit or FIRST_BATCH)
+        if limit is not None:
+            return found if len(found) <= limit else found[:limit]
+        if rest is None:
+            return found
+        if any_order and nulls and self._is_frequent(index, low):
+            position, value = index.positions[0], canonical(low[0])
+            return [row for row in self.scan(index.store) if row[position] == value]
+        return chain(found, scan(self, index, rest, stop, backwards, with_keys))
+
+    @staticmethod
+    def _is_frequent(index: Index, prefix: Any) -> bool:
+        """Whether `prefix` is one column value of so many rows that a table scan finds them faster than the index."""
+        if len(index.positions) < 2 or prefix is None or len(prefix) != 1:
+            return False
+        prefix = (canonical(prefix[0]),)
+        return index.sorted_part.estimate(prefix, prefix + AFTER) * _INDEX_ROW_COST > len(index.store.rows)
 
     def range_items(
         self,
@@ -239,38 +284,7 @@ class Reads:
         nulls: bool = True,
     ) -> Iterable[tuple[Key, Row]]:
         """As `range`, with the keys."""
-        return self._range(index, low, high, low_inclusive, high_inclusive, reverse, nulls, True)
-
-    def _range(
-        self,
-        index: Index | TableStore,
-        low: Any,
-        high: Any,
-        low_inclusive: bool,
-        high_inclusive: bool,
-        reverse: bool,
-        nulls: bool,
-        with_keys: bool,
-    ) -> Iterable[Any]:
-        if isinstance(index, TableStore):
-            index = index.primary or primary_of(index)
-        order = index.order
-        start, stop = order.bounds(low, high, low_inclusive, high_inclusive)
-        backwards = reverse is not order.flipped
-        if order.width > 1:
-            prefix = low or ()
-            if low != high:
-                prefix, nulls = max(prefix, high or (), key=len)[:-1], False
-            if None in prefix:
-                return ()
-            if not (nulls or index.is_primary or len(prefix) == order.width):
-                start, stop = order.without_nulls(start, stop, prefix)
-            if len(prefix) < order.uniform_from:
-                return scan_mixed(self, index, start, stop, len(prefix), reverse, with_keys)
-        elif low is None and high is None and nulls and not index.is_primary:
-            parts = [scan(self, index, None, None, backwards, with_keys), self._nulls(index, with_keys)]
-            return chain.from_iterable(parts if backwards is order.nulls_low else reversed(parts))
-        return scan(self, index, start, stop, backwards, with_keys)
+        return Reads.range(self, index, low, high, low_inclusive, high_inclusive, reverse, nulls, None, False, True)
 
     def _nulls(self, index: Index, with_keys: bool) -> Iterator[Any]:
         for item in self._sought(index, None):

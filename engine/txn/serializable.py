@@ -11,6 +11,7 @@ SERIALIZABLE transaction is open.
 
 from collections import deque
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.index import Index
@@ -150,11 +151,6 @@ class SerializableTransaction(Transaction):
         self._reads_of(store).read_all()
         return super().scan(store)
 
-    def rows_and_column(self, store: TableStore, position: int) -> tuple[Sequence[Row], list[Any]]:
-        """All rows and one column of theirs."""
-        self._reads_of(store).read_all()
-        return super().rows_and_column(store, position)
-
     def columns(self, store: TableStore, *positions: int) -> list[list[Any]]:
         """Some columns of all rows."""
         self._reads_of(store).read_all()
@@ -206,9 +202,13 @@ class SerializableTransaction(Transaction):
         high_inclusive: bool = True,
         reverse: bool = False,
         nulls: bool = True,
-    ) -> Iterable[Row]:
+        limit: int | None = None,
+        any_order: bool = False,
+        with_keys: bool = False,
+    ) -> Iterable[Any]:
         """Rows whose key in `index` lies between `low` and `high`; all of the range counts as read."""
-        return (row for _, row in self.range_items(index, low, high, low_inclusive, high_inclusive, reverse, nulls))
+        items = islice(self.range_items(index, low, high, low_inclusive, high_inclusive, reverse, nulls), limit)
+        return items if with_keys else (row for _, row in items)
 
     def range_items(
         self,

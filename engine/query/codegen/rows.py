@@ -10,6 +10,7 @@ from exdbsql.engine.query.codegen.iterators import IteratorCompiler, united
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.streams import StreamCompiler
 from exdbsql.engine.query.codegen.subqueries import SubqueryCompiler
+from exdbsql.engine.query.codegen.top_rows import top_rows
 from exdbsql.engine.query.codegen.windows import WindowColumns
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import (
@@ -162,15 +163,6 @@ class RowsCompiler:
     def _keys(self, plan: Sort) -> str:
         return self.module.bind("keys", tuple((k.index, k.descending, k.nulls_first) for k in plan.keys))
 
-    def _first_rows(self, plan: Sort, stop: str, frame: Frame) -> str:
-        """The first rows in order; of a table, the values of the first key are there as a list."""
-        keys = self._keys(plan)
-        scan = self._plain_scan(plan.child)
-        if scan is None:
-            return f"first_rows({self.rows(plan.child, frame)}, {stop}, {keys})"
-        found = f"txn.rows_and_column({self.module.store(scan.table)}, {plan.keys[0].index})"
-        return f"first_rows(*{found}, {stop}, {keys})"
-
     def _count(self, count: Expr, clause: str, frame: Frame) -> str:
         return f"limit_count({self.streams.expressions(frame).value(count)}, {self.module.constant(clause)})"
 
@@ -191,12 +183,14 @@ class RowsCompiler:
             rows = self.generator(child, frame) if isinstance(child, Project) else self.iterators.iterator(child, frame)
             return f"{bind('lock_rows', lock_rows)}(txn, {rows}, {bind('locks', plan.locks)}, {stop})[{offset}:]"
         if isinstance(plan.child, Project):
+            if plan.offset is None and self.streams.scans.push_limit(plan.child.child, stop):
+                return self._project(plan.child, frame)
             return f"list(islice({self.generator(plan.child, frame)}, {offset}, {stop}))"
         if plan.child in self.module.pipelined:
             return f"list(islice({self.iterators.iterator(plan.child, frame)}, {offset}, {stop}))"
         if isinstance(plan.child, Sort) and plan.limit is not None:
             cut = f"[{offset}:]" if plan.offset is not None else ""
-            return f"{self._first_rows(plan.child, stop, frame)}{cut}"
+            return f"{top_rows(self, plan.child, stop, self._keys(plan.child), frame)}{cut}"
         return f"{self.rows(plan.child, frame)}[{offset if offset != 'None' else ''}:{stop if stop != 'None' else ''}]"
 
     def _limit_with_ties(self, plan: LimitWithTies, frame: Frame) -> str:

@@ -11,12 +11,14 @@ from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import (
     HashAccess,
     ListAccess,
+    Plan,
     PointAccess,
     RangeAccess,
     Scan,
     SeekAccess,
     used_rels,
 )
+from exdbsql.engine.query.rules.index_order import leading_scan
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.streams import StreamCompiler
@@ -28,6 +30,18 @@ class ScanCompiler:
     def __init__(self, module: Module, streams: StreamCompiler) -> None:
         self.module = module
         self.streams = streams
+        self._hinted: tuple[Scan | None, str] = (None, "")
+
+    def ignore_order(self, stream: Plan) -> None:
+        """Declare that the stream that is compiled next is read completely, and that its order does not matter."""
+        self._hinted = leading_scan(stream), ", None, True"
+
+    def push_limit(self, stream: Plan, limit: str) -> bool:
+        """Make the stream that is compiled next end after `limit` rows, if it is an index range without filters."""
+        if not isinstance(stream, Scan) or stream.filters or stream.keyed or not isinstance(stream.access, RangeAccess):
+            return False
+        self._hinted = stream, f", {limit}"
+        return not stream.access.lists and stream.access.pattern is None
 
     def clauses(self, plan: Scan, frame: Frame) -> list[str]:
         """The clauses of a scan."""
@@ -139,6 +153,8 @@ class ScanCompiler:
     def _range(self, plan: Scan, access: RangeAccess, compiler: ExpressionCompiler, *, items: bool) -> str:
         """The call that reads a range of an index; a NULL bound finds nothing."""
         index = self.module.index(plan.table, access.index)
+        hint = self._hinted[1] if self._hinted[0] is plan else ""
+        self._hinted = None, ""
         bounds = [e for e in (access.low, access.high, access.pattern) if e is not None]
         if access.lists:
             call = self._ranges(access, index, compiler, items=items)
@@ -154,6 +170,8 @@ class ScanCompiler:
             flags = f"{access.low_inclusive}, {access.high_inclusive}"
             rest = f", {access.reverse}" if access.reverse or not access.nulls else ""
             rest += "" if access.nulls else ", False"
+            if hint and not items:
+                rest = f", {access.reverse}, {access.nulls}{hint}"
             call = f"txn.range{'_items' if items else ''}({index}, {low}, {high}, {flags}{rest})"
         return self._unless_null(call, [*access.prefix, *bounds], compiler)
 

@@ -349,10 +349,11 @@ class OrderColumn:
 
 @dataclass(frozen=True, slots=True)
 class Sort(Plan):
-    """Rows in order; then cut to `visible` columns."""
+    """Rows in order. The child's rows are already ordered by the first `presorted` keys."""
 
     child: Plan
     keys: tuple[OrderColumn, ...]
+    presorted: int = 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -60,8 +60,7 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
     def change(node: Plan) -> Plan:
         match node:
             case Limit(child=Sort(child=Project() as project, keys=keys)):
-                found = _ordered(project, keys, _wanted(node, statistics), statistics)
-                return node if found is None else replace(node, child=found)
+                return _limit_by_index(node, project, keys, statistics)
             case Limit(child=Project(child=Join() as join) as project) if node.limit is not None:
                 wanted = _wanted(node, statistics)
                 return replace(node, child=replace(project, child=_with_leading(join, None, wanted, statistics)))
@@ -82,6 +81,20 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
         return changed
     ordered: Plan = map_plans(changed, lambda node: node if id(node) in decided else _without_sort(node, statistics))
     return ordered
+
+
+def _limit_by_index(limit: Limit, project: Project, keys: tuple[OrderColumn, ...], statistics: Statistics) -> Limit:
+    """Use an index for all sort keys, or else for as many leading ones as possible."""
+    wanted = _wanted(limit, statistics)
+    found = _ordered(project, keys, wanted, statistics)
+    if found is not None:
+        return replace(limit, child=found)
+    if wanted is not None and not limit.locks:
+        for width in range(len(keys) - 1, 0, -1):
+            found = _ordered(project, keys[:width], wanted, statistics)
+            if found is not None:
+                return replace(limit, child=Sort(found, keys, width))
+    return limit
 
 
 def _without_sort(node: Plan, statistics: Statistics) -> Plan:

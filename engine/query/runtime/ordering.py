@@ -7,10 +7,12 @@ numbers but raises no error, so it is detected by summing the floats.
 Top-N selection uses the best value of each chunk to skip chunks that cannot contribute.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from decimal import InvalidOperation
+from functools import partial
+from itertools import islice
 from math import isnan
-from operator import itemgetter
+from operator import is_, itemgetter
 from typing import Any, Final
 
 Key = tuple[int, bool, bool]
@@ -48,27 +50,65 @@ def _sorted_by(rows: Sequence[Any], at: int, descending: bool, nulls_first: bool
     return nulls + ordered if nulls_first else ordered + nulls
 
 
-def first_rows(rows: Sequence[Any], *rest: Any) -> list[Any]:
-    """The first rows in order: ``first_rows(rows, count, keys)``; None for all.
+class _NoCutoff:
+    """Compares neither below nor above any value."""
 
-    Or ``first_rows(rows, column, count, keys)`` where somebody has the values of the first key, row by row.
-    """
-    column: Any = rest[0] if len(rest) == 3 else None
-    count, keys = rest[-2:]
+    __lt__ = __gt__ = staticmethod(partial(is_, None))
+
+
+class TopRows:
+    """Top-N selection from a generator that skips the rows whose first key is beyond `cutoff`."""
+
+    __slots__ = ("cutoff",)
+
+    def __init__(self) -> None:
+        self.cutoff: Any = _NoCutoff()
+
+    def select(self, rows: Iterator[Any], count: int | None, keys: Sequence[Key]) -> list[Any]:
+        """Return the first `count` rows in order, or all for None."""
+        if not count:
+            return first_rows(list(rows), count, keys)
+        best: list[Any] = []
+        size = max(count, _PIECE)
+        while True:
+            batch = list(islice(rows, size))
+            best = first_rows(best + batch, count, keys)
+            if len(batch) < size:
+                return best
+            last = best[-1][keys[0][0]]
+            if last is not None:
+                self.cutoff = last
+            size += size // 2
+
+
+def first_of_presorted(rows: Iterator[Any], count: int | None, keys: Sequence[Key], presorted: int) -> list[Any]:
+    """Like `first_rows`, for rows that are ordered by the first `presorted` keys. It reads only as far as ties go."""
+    found = list(islice(rows, count))
+    if found:
+        leading = itemgetter(*[key[0] for key in keys[:presorted]])
+        last = leading(found[-1])
+        for row in rows:
+            if leading(row) != last:
+                break
+            found.append(row)
+    return first_rows(found, count, keys)
+
+
+def first_rows(rows: Sequence[Any], count: int | None, keys: Sequence[Key]) -> list[Any]:
+    """Return the first `count` rows in order, or all for None."""
     if count is None or len(rows) < _FEW or count * 20 > len(rows):
         return sorted_rows(rows, keys)[:count]
-    return sorted_rows(_candidates(rows, count, keys[0], column), keys)[:count] if count else []
+    return sorted_rows(_candidates(rows, count, keys[0]), keys)[:count] if count else []
 
 
-def _candidates(rows: Sequence[Any], count: int, key: Key, column: Sequence[Any] | None) -> Sequence[Any]:
+def _candidates(rows: Sequence[Any], count: int, key: Key) -> Sequence[Any]:
     """Rows among which the first `count` are, found at C speed.
 
     The values are cut into pieces, and of each the best one is taken. The `count`-th best of these is a bound: so many values
     at least are as good. Only pieces whose best one is are looked through.
     """
     at, descending, _ = key
-    if column is None:
-        column = list(map(itemgetter(at), rows))
+    column = list(map(itemgetter(at), rows))
     size = max(16, min(_PIECE, len(rows) // (8 * count)))
     starts = range(0, len(column), size)
     best = max if descending else min
@@ -88,4 +128,9 @@ def _candidates(rows: Sequence[Any], count: int, key: Key, column: Sequence[Any]
     return [rows[i] for i in found if column[i] <= bound]
 
 
-NAMES: Final[dict[str, object]] = {"sorted_rows": sorted_rows, "first_rows": first_rows}
+NAMES: Final[dict[str, object]] = {
+    "sorted_rows": sorted_rows,
+    "first_rows": first_rows,
+    "first_of_presorted": first_of_presorted,
+    "TopRows": TopRows,
+}

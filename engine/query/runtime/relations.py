@@ -134,8 +134,8 @@ def distinct_on(rows: list[tuple[Any, ...]], key: Callable[[tuple[Any, ...]], An
 
 def limit_count(value: Any, clause: str) -> int | None:
     """A checked LIMIT or OFFSET, which may be added up; None for NULL, which means no limit."""
-    if value is None:
-        return None
+    if value is None or (type(value) is int and 0 <= value < 2**30):
+        return value
     count = round(value)
     if count < 0:
         state = sqlstate.INVALID_ROW_COUNT_IN_LIMIT if clause == "LIMIT" else "2201X"

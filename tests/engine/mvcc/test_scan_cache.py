@@ -92,7 +92,7 @@ def test_own_writes_are_in_the_lists(database: Database) -> None:
     values, keys = transaction.columns(store, 1, 0)
     assert (50, 99) in zip(values, keys, strict=True)
     assert 1 not in keys
-    rows, column = transaction.rows_and_column(store, 0)
+    rows, column = transaction.scan(store), keys
     assert [row[0] for row in rows] == column
     assert 99 in column
 
@@ -107,7 +107,6 @@ def test_nothing_is_kept_while_a_commit_is_under_way(database: Database) -> None
     store.rows[5] = (5, 100, 0.0)
     assert reader.columns(store, 1)[0][5] == 2
     assert reader.scan(store)[5] == (5, 2, 2.5)
-    assert reader.rows_and_column(store, 1)[1][5] == 2
     assert not store.scans
 
 

@@ -50,7 +50,7 @@ def change(rng: random.Random, transaction: Transaction, store: TableStore) -> N
 def check(transaction: Transaction, store: TableStore) -> None:
     """The lists are the rows; each list as often as not, so that some stay behind."""
     expected = sorted(transaction.rows(store))
-    rows, a = transaction.rows_and_column(store, 1)
+    rows, a = transaction.scan(store), transaction.columns(store, 1)[0]
     b, keys = transaction.columns(store, 2, 0)
     assert list(zip(keys, a, b, strict=True)) == list(rows)
     assert sorted(rows) == expected

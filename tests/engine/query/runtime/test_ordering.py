@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from exdbsql.engine.query.runtime.ordering import first_rows, sorted_rows
+from exdbsql.engine.query.runtime.ordering import TopRows, first_rows, sorted_rows
 
 POOLS: dict[str, list[Any]] = {
     "integers": [-3, 0, 1, 1, 7, 10**12],
@@ -74,7 +74,7 @@ def test_the_first_rows(pool: str, descending: bool, nulls_first: bool, count: i
     keys = [(0, descending, nulls_first), (1, False, False)]
     whole = sorted_rows(rows, keys)[:count]
     assert first_rows(rows, count, keys) == whole
-    assert first_rows(rows, [row[0] for row in rows], count, keys) == whole
+    assert TopRows().select(iter(rows), count, keys) == whole
 
 
 @pytest.mark.parametrize("descending", [False, True])

@@ -1,0 +1,148 @@
+"""Index scans against a table without indexes, with commits at every step, and their growth in long transactions."""
+
+import sys
+from itertools import count
+from random import Random
+
+import pytest
+
+import exdbsql
+from exdbsql.engine.mvcc import index, sorted_set, table
+from exdbsql.engine.txn import index_scan
+
+DDL = "CREATE TABLE t (id integer PRIMARY KEY, a integer, b integer); CREATE INDEX t_ab ON t (a, b)"
+FILES = {module.__file__ for module in (index, sorted_set, table, index_scan)}
+ROWS = [(i, i % 3, i // 2 % 7 or None) for i in range(24)]
+
+
+@pytest.fixture(autouse=True)
+def small_blocks(monkeypatch):
+    monkeypatch.setattr(sorted_set, "BLOCK_ENTRIES", 2)
+
+
+def traced(work, at_line):
+    """Run `work`, and call `at_line` before each line of the index modules."""
+
+    def trace(frame, event, _):
+        if frame.f_code.co_filename not in FILES:
+            return None
+        if event == "line":
+            at_line()
+        return trace
+
+    previous = sys.gettrace()
+    sys.settrace(trace)
+    try:
+        return work()
+    finally:
+        sys.settrace(previous)
+
+
+def changed(database, rng, number):
+    """Return an open transaction that has changed `number` random keys."""
+    txn, store = database.begin(), database.tables["t"]
+    for key in rng.sample(range(40), number):
+        row = (key, rng.randrange(3), rng.randrange(20) or None)
+        if txn.get(store, key) is None:
+            txn.insert(store, row)
+        elif rng.random() < 0.6:
+            txn.delete(store, key)
+        else:
+            txn.update(store, key, row)
+    txn.end_statement()
+    return txn
+
+
+def check(reader, store, rows, reverse):
+    assert list(reader.range(store, 3, reverse=reverse)) == sorted((r for r in rows if r[0] >= 3), reverse=reverse)
+    found = list(reader.range(store.indexes["t_ab"], (1,), (2,), reverse=reverse))
+    assert sorted(found) == sorted(row for row in rows if row[1] >= 1)
+    assert found == sorted(found, key=lambda row: (row[1], row[2] or 99), reverse=reverse)
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_commits_between_the_lines_of_a_scan(make_database, write, seed):
+    database, rng = make_database(DDL), Random(seed)
+    write(database, "t", *ROWS)
+    store, reader = database.tables["t"], changed(database, rng, rng.choice((0, 2, 10)))
+    rows, lines = reader.rows(store), count()
+
+    def commit():
+        if next(lines) >= seed * 5 and rng.random() < 0.04:
+            changed(database, rng, rng.choice((1, 4, 30))).commit()
+
+    traced(lambda: check(reader, store, rows, seed % 2 == 1), commit)
+    assert store.changed_at > reader.snapshot
+
+
+@pytest.mark.parametrize("number", [5, 30])
+def test_scans_between_the_lines_of_a_commit(make_database, write, number):
+    database, rng = make_database(DDL), Random(number)
+    write(database, "t", *ROWS)
+    database.is_debug = False
+    store, reader = database.tables["t"], database.begin()
+    traced(changed(database, rng, number).commit, lambda: check(reader, store, ROWS, rng.random() < 0.5))
+    store.check()
+
+
+@pytest.mark.parametrize("beside_commits", [False, True])
+def test_a_transaction_that_fills_and_consumes_a_queue_is_linear(make_database, write, beside_commits):
+    def lines(size):
+        database, counter = make_database(DDL), count()
+        database.is_debug = False
+        write(database, "t", *[(i, i // size, i) for i in range(2 * size)])
+        store, txn = database.tables["t"], database.begin()
+
+        def work():
+            for i in range(size):
+                assert list(txn.range(store.indexes["t_ab"], (0,), (0,), limit=1)) == [(i, 0, i)]
+                txn.delete(store, i)
+                txn.insert(store, (-1 - i, 0, size + i))
+                txn.end_statement()
+                if beside_commits:
+                    write(database, "t", delete=(size + i,))
+
+        traced(work, counter.__next__)
+        return next(counter)
+
+    assert lines(300) < 12 * lines(30)
+
+
+@pytest.mark.parametrize("order", ["a, b, c", "a, b DESC, c", "a DESC NULLS LAST, b NULLS FIRST, c DESC"])
+def test_an_index_changes_no_answer(order):
+    rng = Random(order)
+    connection = exdbsql.connect()
+    execute = connection.execute
+    for name in "tu":
+        execute(f"CREATE TABLE {name} (id integer PRIMARY KEY, a integer, b numeric, c integer)")
+    execute(f"CREATE INDEX ON t ({order})")
+    numbers = [None, "NaN", "Infinity", *map(str, range(9))]
+    rows = [(i, rng.choice([None, 1, 1, 2, 3]), rng.choice(numbers), rng.randrange(30) or None) for i in range(1200)]
+    for name in "tu":
+        connection.cursor().executemany(f"INSERT INTO {name} VALUES (?, ?, CAST(? AS text)::numeric, ?)", rows)
+    connection.commit()
+    assert "presorted" in str(execute(f"EXPLAIN PYTHON SELECT * FROM t ORDER BY {order}, id LIMIT 3").fetchall())
+
+    def compare():
+        for where in ("true", "a = 1", "a > 1", "a = 2 AND b > 6", "a = 1 AND b <= 2", "a = 3 AND b IS NOT NULL"):
+            for columns, keys in (("a, b, c", order), ("*", f"{order}, id DESC"), ("*", "b DESC, id"), ("*", "c, id")):
+                expected = execute(f"SELECT {columns} FROM u WHERE {where} ORDER BY {keys}").fetchall()
+                for limit in (0, 2, 70):
+                    found = execute(f"SELECT {columns} FROM t WHERE {where} ORDER BY {keys} LIMIT {limit}").fetchall()
+                    assert found == expected[:limit], (where, keys, limit)
+            sums = [execute(f"SELECT count(*), sum(id) FROM {name} WHERE {where}").fetchall() for name in "tu"]
+            assert sums[0] == sums[1]
+
+    def change(statement):
+        for name in "tu":
+            execute(statement.format(name))
+        compare()
+
+    compare()
+    change("UPDATE {} SET a = 1, b = NULL WHERE id < 3")
+    change("UPDATE {} SET c = c + 1 WHERE id % 7 = 0")
+    execute("SAVEPOINT s")
+    change("DELETE FROM {} WHERE a = 1 AND (b < 2 OR b > 7 OR b IS NULL)")
+    execute("ROLLBACK TO s")
+    compare()
+    connection.close()
