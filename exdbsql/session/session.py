@@ -251,9 +251,9 @@ class Session(SessionDefinitions):
             planned = self.run_guarded(_find_shape, self._statements, sql)
         return planned
 
-    def is_short(self, sql: str, parameters: Parameters = None, *, index_reads: bool = False) -> bool:
+    def is_short(self, sql: str, parameters: Parameters = None) -> bool:
         """`is_short_plan` for a cached text."""
-        return self.is_short_plan(self._planned.get(sql), parameters, index_reads=index_reads)
+        return self.is_short_plan(self._planned.get(sql), parameters)
 
     def is_short_plan(
         self, planned: PlannedStatement | None, parameters: Parameters, *, index_reads: bool = False
