@@ -5,16 +5,17 @@ A value that passes its type's guard needs no call. Unusual containers and all e
 
 from collections.abc import Callable, Sequence
 from functools import lru_cache, partial
+from operator import call
 from typing import Any, Final
 
-from exdbsql.common.result import Parameters
 from exdbsql.engine.mvcc.generated_code import define_cached, indented
 from exdbsql.engine.query.prepare import Bound
 from exdbsql.engine.query.semantics.parameters import Converter, bind_values
 from exdbsql.schema.errors import Error
 from exdbsql.schema.types.sql_types import GUARD_NAMES
 
-Binder = Callable[[Parameters], tuple[Any, ...]]
+Binder = Callable[..., tuple[Any, ...]]
+"""``bind(parameters[, call])``. Conversions go through `call`, which may supply their context variables."""
 
 _MOST_PARAMETERS: Final = 100
 """Longer parameter lists are rarely repeated often enough to repay their compilation."""
@@ -24,10 +25,10 @@ def fast_binder(bound: Bound, converters: Sequence[Converter | None]) -> Binder:
     """A faster ``bound.bind`` that uses the given converters."""
     literals, placeholders = bound.literals, bound.statement.parameters
     if not converters:
-        return lambda parameters: bound.bind(parameters) if parameters else literals
+        return lambda parameters, call=call: bound.bind(parameters) if parameters else literals
     general = partial(bind_values, placeholders, converters)
     if len(converters) > _MOST_PARAMETERS:
-        return lambda parameters: literals + general(parameters)
+        return lambda parameters, call=call: literals + call(general, parameters)
     guards = tuple(
         "True" if convert is None else slot.type and slot.type.guard(f"p{number}")
         for number, (slot, convert) in enumerate(zip(bound.statement.slots, converters, strict=True))
@@ -48,18 +49,18 @@ def _factory(guards: tuple[str | None, ...], is_named: bool) -> Callable[..., Bi
     for number, guard in enumerate(guards):
         body += [
             f"if not ({guard or False}) and p{number} is not None:",
-            f"    p{number} = converters[{number}](p{number})",
+            f"    p{number} = call(converters[{number}], p{number})",
         ]
     lines = [
         "def make(literals, converters, names, general):",
-        "    def bind(given):",
+        "    def bind(given, call=call):",
         f"        if {usual}:",
         "            try:",
         *indented(body, 4),
         f"                return literals + ({values})",
         "            except Error:",
         "                pass",
-        "        return literals + general(given)",
+        "        return literals + call(general, given)",
         "    return bind",
     ]
-    return define_cached("make", lines, {**GUARD_NAMES, "Error": Error})
+    return define_cached("make", lines, {**GUARD_NAMES, "Error": Error, "call": call})

@@ -17,6 +17,7 @@ from exdbsql.common.result import ColumnInfo, Parameters, Row, Shape
 from exdbsql.common.statement_arguments import check_text
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
+from exdbsql.engine.query.codegen.write_fast_path import WriteFastPath
 from exdbsql.engine.query.definitions.date_literals import with_iso_dates
 from exdbsql.engine.query.functions.reals import with_shortest_reals
 from exdbsql.engine.query.functions.user_functions import UserFunctions
@@ -60,6 +61,7 @@ class PlannedStatement:
         run: the compiled statement, called with a transaction and its values.
         bind: the user's parameters to those values; in a generic plan it may raise NeedsTypedPlan.
         read: the fast path of a small query: rows from the user's parameters and a snapshot, or None; none on the first run.
+        write: the autocommit form of a single-row change, compiled on its second use.
         literals: what the fast paths want to know of the text.
         shape: kind and columns.
         gives_rows: whether `run` gives rows rather than a count.
@@ -87,6 +89,7 @@ class PlannedStatement:
         "statement",
         "tables",
         "uses_replicated",
+        "write",
         "writes",
         "writes_replicated",
         "writes_temporary",
@@ -104,6 +107,7 @@ class PlannedStatement:
         self.literals = bound.literals
         self.read: ReadFastPath | None = self._first_read if columns is not None and not statement.writes else None
         self._lazy_read = statement.read
+        self.write: WriteFastPath | None = self._first_write if statement.writes else None
         self._lazy_bulk = statement.bulk
         self._lazy_short = statement.is_short
         self._call: Callable[[Any, tuple[Any, ...]], Any] = statement.call
@@ -128,6 +132,7 @@ class PlannedStatement:
         other.bind = fast_binder(bound, bound.statement.generic_converters)
         other.literals = bound.literals
         other.read = None if self.read is None else self._lazy_read.get()
+        other.write = None if self.write is None else other._second_write
         return other
 
     def typed_for(self, parameters: Parameters) -> "PlannedStatement":
@@ -158,10 +163,17 @@ class PlannedStatement:
             return True
         return True
 
-    def _first_read(self, literals: tuple[Any, ...], parameters: Any, snapshot: int) -> list[Row] | None:
+    def _first_read(self, literals: tuple[Any, ...], parameters: Any, snapshot: int, own: Any) -> list[Row] | None:
         """Stands in the place of the fast path until a text comes again: then it is worth compiling."""
         self.read = self._lazy_read.get()
-        return None if self.read is None else self.read(literals, parameters, snapshot)
+        return None if self.read is None else self.read(literals, parameters, snapshot, own)
+
+    def _first_write(self, engine: object, values: tuple[Any, ...]) -> None:
+        self.write = self._second_write
+
+    def _second_write(self, engine: object, values: tuple[Any, ...]) -> int | None:
+        write = self.write = self.statement.write.get()
+        return None if write is None else write(engine, values)
 
     @property
     def is_short(self) -> bool:
@@ -200,7 +212,7 @@ class PlannedStatement:
 
 
 _SHARED: Final = tuple(
-    name for name in PlannedStatement.__slots__ if name not in ("_bound", "_typed", "bind", "literals", "read")
+    name for name in PlannedStatement.__slots__ if name not in ("_bound", "_typed", "bind", "literals", "read", "write")
 )
 """What does not depend on the literals."""
 

@@ -66,8 +66,9 @@ class Cursor:
         Raises:
             Error: the statement failed; see :mod:`exdbsql.schema.errors`.
         """
+        run = self._run  # faster than a method call on a slot
         try:
-            self._answer = self._run(sql, parameters)
+            self._answer = run(sql, parameters)
         except BaseException:
             self._forget()
             raise

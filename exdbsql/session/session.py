@@ -87,6 +87,9 @@ class Session(SessionDefinitions):
         self.prepared: dict[str, Prepare] = {}
         self._boundaries: dict[str, bool] = {}
         """The texts of plain BEGIN (True) and COMMIT (False) that the session has parsed."""
+        self._commits_at_once = (
+            database.replication is None and database.storage is None and database.engine.memory_limit is None
+        )
         self._functions = database.statements.user_functions
         self._in_own_context: Callable[..., Any] = with_exact_numerics(Context()).run
         super().__init__(database)
@@ -191,7 +194,7 @@ class Session(SessionDefinitions):
     def run(self, sql: str, parameters: Parameters = None) -> Answer:
         """Run one statement. This is the only entry point, apart from the batches of `run_many`.
 
-        A small query before the first write needs no registered snapshot
+        A small query of a table without newer rows needs no registered snapshot
         (:mod:`exdbsql.engine.query.codegen.read_fast_path`).
         """
         planned = self._planned.get(sql)
@@ -211,9 +214,9 @@ class Session(SessionDefinitions):
             transaction, rows = block.transaction, None
             if transaction is None:
                 if block.autocommitting and not self.consistency.linearizable:
-                    rows = read(planned.literals, parameters, self.engine.head[0])
-            elif transaction.isolation == REPEATABLE_READ and not (transaction.by_table or block.failed):
-                rows = read(planned.literals, parameters, transaction.snapshot)
+                    rows = read(planned.literals, parameters, self.engine.head[0], ())
+            elif transaction.isolation == REPEATABLE_READ and not block.failed:
+                rows = read(planned.literals, parameters, transaction.snapshot, transaction.by_table)
             if rows is not None:
                 return planned.shape, rows, len(rows), None
         while True:
@@ -325,20 +328,27 @@ class Session(SessionDefinitions):
         block, functions = self.block, self._functions
         # Only user-defined functions need the caller's context variables.
         call = self._in_callers_context if functions.functions or functions.aggregates else self._in_own_context
+        bind = planned.bind
         try:
-            values = call(planned.bind, parameters)
+            values = bind(parameters, call)
         except NeedsTypedPlan:
             values = None
         if values is None:
             self._running.thread = get_ident()
             planned = call(planned.typed_for, parameters)
             self._running.shield()
-            values = call(planned.bind, parameters)
+            values = planned.bind(parameters, call)
         if block.failed or block.modes.read_only or self._in_cluster:
             self.check_may_run(planned)
             if self.consistency.linearizable:
                 self.consistency.before_statement(block, uses_replicated=planned.uses_replicated)
         if block.autocommitting:
+            write, locks = planned.write, block.locks
+            if write is not None and self._commits_at_once and not (locks.guarded or locks.waits):
+                in_own_context = self._in_own_context
+                count = in_own_context(write, self.engine, values)
+                if count is not None:
+                    return planned.shape, None, count, None
             outcome = self._run_autocommit(call, planned, values)
         else:
             transaction = block.transaction or block.enter()

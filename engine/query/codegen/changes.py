@@ -47,12 +47,15 @@ def assigned_columns(new_row: Sequence[Expr], old_rel: int) -> frozenset[int]:
     return frozenset(at for at, value in enumerate(new_row) if not is_column(value, old_rel, at))
 
 
-def _is_one_row(source: Plan) -> bool:
+def is_one_row(source: Plan) -> bool:
+    """Whether a plan is a VALUES list of one row."""
     return isinstance(source, Values) and len(source.rows) == 1
 
 
 class ChangeCompiler:
     """Compiles one statement that changes a table."""
+
+    end_statement: tuple[str, ...] = ("txn.end_statement()",)
 
     def __init__(self, module: Module, rows: RowsCompiler) -> None:
         self.module = module
@@ -68,7 +71,7 @@ class ChangeCompiler:
         """
         self.is_only_change = len(bound.changes) == 1
         only = None if bound.tables else bound.change
-        if isinstance(only, Insert) and _is_one_row(only.source):
+        if isinstance(only, Insert) and is_one_row(only.source):
             return self._insert_row(only)
         if isinstance(only, (Update, Delete)) and is_by_key(only.source):
             return self._change_row(only)
@@ -98,14 +101,13 @@ class ChangeCompiler:
         store = self.module.store(table.name)
         self._fold_only_for_subqueries((values, *(conflict and conflict.new_row or ())))
         lines = self._new_row(change.row, values, self.frame)
-        insert = f"txn.insert({store}, row)"
+        insert = self._add(change.row)
         if conflict is None:
-            lines.append(insert)
+            lines += insert
         else:
             old, excluded, key = self.module.name("old"), self.module.name("excluded"), self.module.name("key")
             if conflict.arbiters == (table.primary_key,):
-                key_of = self.module.bind("key_of", self.module.database.table(table.name).key_of)
-                lines += [f"{key} = {key_of}(row)", f"{old} = txn.get({store}, {key})"]
+                lines += [f"{key} = {self._key_of(change.row)}", f"{old} = {self._get(table.name, key)}"]
                 insert = self._write(change.row, key, "None", "row")
             else:
                 arbiters = self.module.bind("arbiters", tuple(k.name for k in conflict.arbiters))
@@ -118,8 +120,8 @@ class ChangeCompiler:
             update = [skip]
             if conflict.new_row is not None:
                 update = self._replace_row(change.row, key, conflict.old_rel, conflict.new_row, body)
-            lines += [f"if {old} is None:", f"    {insert}", "else:", *indented(body.lines + update)]
-        self.frame.lines += [*lines, "txn.end_statement()"]
+            lines += [f"if {old} is None:", *indented(insert), "else:", *indented(body.lines + update)]
+        self.frame.lines += [*lines, *self.end_statement]
         return self._row_result(change, "row")
 
     def _change_row(self, change: Update | Delete) -> str:
@@ -127,7 +129,7 @@ class ChangeCompiler:
         assert isinstance(scan, Scan) and isinstance(scan.access, PointAccess)
         self._fold_only_for_subqueries((scan.filters, change.new_row if isinstance(change, Update) else ()))
         self.module.scanned[scan.rel] = scan.table
-        found = f"txn.get({self.module.store(scan.table)}, {self._key(scan.access.key)})"
+        found = self._get(scan.table, self._key(scan.access.key))
         old = self.rows.streams.variable(scan.rel, scan.alias, self.frame)
         compiler = self.rows.streams.expressions(self.frame)
         unmatched = " or ".join([f"{old} is None", *(f"not ({compiler.true(test)})" for test in scan.filters)])
@@ -135,8 +137,8 @@ class ChangeCompiler:
         if isinstance(change, Update):
             lines += self._replace_row(change.row, self._key(change.key), scan.rel, change.new_row, self.frame)
         else:
-            lines.append(self._write(change.row, self._key(change.key), old, "None"))
-        self.frame.lines += [*lines, "txn.end_statement()"]
+            lines += self._write(change.row, self._key(change.key), old, "None")
+        self.frame.lines += [*lines, *self.end_statement]
         return self._row_result(change, "row" if isinstance(change, Update) else old)
 
     def _fold_only_for_subqueries(self, expressions: object) -> None:
@@ -155,12 +157,23 @@ class ChangeCompiler:
         assigned = self._assigned(row, values, old_rel)
         lines = self._new_row(row, values, frame, assigned)
         if assigned.isdisjoint(row.table.key_positions):
-            return [*lines, self._write(row, key, frame.env[old_rel], "row")]
+            return [*lines, *self._write(row, key, frame.env[old_rel], "row", assigned)]
         return [*lines, f"txn.update({self.module.store(row.table.name)}, {key}, row)"]
 
-    def _write(self, row: CheckedRow, key: str, old: str, new: str) -> str:
+    def _key_of(self, row: CheckedRow) -> str:
+        return f"{self.module.bind('key_of', self.module.database.table(row.table.name).key_of)}(row)"
+
+    def _get(self, table: str, key: str) -> str:
+        return f"txn.get({self.module.store(table)}, {key})"
+
+    def _add(self, row: CheckedRow) -> list[str]:
+        return [f"txn.insert({self.module.store(row.table.name)}, row)"]
+
+    def _write(
+        self, row: CheckedRow, key: str, old: str, new: str, assigned: frozenset[int] | None = None
+    ) -> list[str]:
         store = self.module.store(row.table.name)
-        return f"txn._database.code[{store}].write(txn, {store}, {key}, {old}, {new})"
+        return [f"write = txn._database.code[{store}].write", f"write(txn, {store}, {key}, {old}, {new})"]
 
     def _row_result(self, change: Change, row: str) -> str:
         if change.returning is None:

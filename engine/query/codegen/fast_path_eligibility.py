@@ -10,7 +10,21 @@ import re
 from dataclasses import fields
 from typing import Any, Final
 
-from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, InList, IsNull, Logical, Not, Param
+from exdbsql.engine.query.ir.expressions import (
+    Call,
+    Case,
+    Clock,
+    Coalesce,
+    Column,
+    Compare,
+    Const,
+    Expr,
+    InList,
+    IsNull,
+    Logical,
+    Not,
+    Param,
+)
 from exdbsql.engine.query.ir.plan import Scan, walk
 from exdbsql.engine.query.ir.statements import CheckedRow, Delete, Insert, Update
 from exdbsql.schema.model.table import Column as TableColumn
@@ -20,6 +34,7 @@ HARMLESS: Final = (Column, Param, Const, Compare, Logical, Not, IsNull)
 """Expressions that cannot fail and look at nothing but rows and parameters."""
 
 _ARITHMETIC: Final = re.compile(r"\(\{0\} [-+*] \{1\}\)|\(-\{0\}\)")
+_CONVERSION: Final = re.compile(r"(coerce_numeric\w*|numeric|float|Decimal|without_zone)\(\{0\}\)|\{0\}")
 _KNOWN: Final[dict[type, frozenset[str]]] = {
     Table: frozenset(("id", "name", "kind", "columns", "primary_key", "uniques", "checks")),
     TableColumn: frozenset(("name", "type", "not_null", "default")),
@@ -45,6 +60,17 @@ def is_harmless(parts: Any) -> bool:
             if not _ARITHMETIC.fullmatch(part.template) or part.names:
                 return False
         elif isinstance(part, Expr) and not isinstance(part, (*HARMLESS, InList)):
+            return False
+    return True
+
+
+def is_brief(parts: Any) -> bool:
+    """Like `is_harmless`, but also accepts conditionals, clocks and conversions of numbers."""
+    for part in walk(parts):
+        if isinstance(part, Call):
+            if not (_ARITHMETIC.fullmatch(part.template) or _CONVERSION.fullmatch(part.template)):
+                return False
+        elif isinstance(part, Expr) and not isinstance(part, (*HARMLESS, InList, Case, Coalesce, Clock)):
             return False
     return True
 

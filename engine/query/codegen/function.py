@@ -41,7 +41,7 @@ def compile_statement(bound: BoundStatement, database: Catalog) -> CompiledFunct
     body = _body(module, result)
     if bound.changes:
         body = ["try:", *indented(body), "except BaseException:", "    txn.abort_statement()", "    raise"]
-    head = _parameters(module.slots)
+    head = parameter_lines(module.slots)
     if module.numeric:
         head = ["if type(getcontext()) is not NumericContext:", "    return in_numeric_context(run, txn, p)", *head]
     lines = ["def run(txn, p):", *indented([*head, *body])]
@@ -61,7 +61,7 @@ def _in_numeric_context(run: Callable[..., Any], *arguments: Any) -> Any:
     return with_exact_numerics(copy_context()).run(run, *arguments)
 
 
-def _parameters(slots: Collection[int]) -> list[str]:
+def parameter_lines(slots: Collection[int]) -> list[str]:
     """Lines that put the parameters into variables."""
     if len(slots) > _MANY and max(slots) < 2 * len(slots):
         count = max(slots) + 1
@@ -78,7 +78,12 @@ def compile_function(module: Module, arguments: Sequence[str], result: str) -> C
 
 
 def _body(module: Module, result: str) -> list[str]:
-    body = [*module.root.lines, f"return {result}"]
+    return [*clock_lines(module), *module.root.lines, f"return {result}"]
+
+
+def clock_lines(module: Module) -> list[str]:
+    """Lines that read the clocks which a function uses."""
+    body: list[str] = []
     if "statement_start" in module.clocks:
         body.insert(0, "statement_start = now()")
     if "transaction_start" in module.clocks:  # comes first: no statement starts before its transaction

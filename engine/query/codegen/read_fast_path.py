@@ -3,11 +3,11 @@
 Parameter binding and transaction setup dominate the cost of such a query. The fast path replaces them with one
 function. None selects the general path, which also reports all errors.
 
-    read(literals, parameters, snapshot) -> rows or None
+    read(literals, parameters, snapshot, own) -> rows or None
 
 The function follows the protocol of :mod:`exdbsql.engine.mvcc.table`: it reads the newest rows with atomic calls and
 checks `changed_at` *afterwards*. It returns the rows visible to `snapshot`. The snapshot need not be registered,
-because older versions are never read. The caller must have no uncommitted writes and must not track reads.
+because older versions are never read. `own` has the caller's write buffers by table. The caller must not track reads.
 
 Only columns, parameters, comparisons and logical operators are accepted, because they cannot fail.
 """
@@ -26,7 +26,7 @@ from exdbsql.engine.query.ir.plan import Plan, PointAccess, Project, Scan, SeekA
 from exdbsql.engine.query.parser.parse import Placeholders
 from exdbsql.engine.query.semantics.context import COMPARE, Slot
 
-ReadFastPath = Callable[[tuple[Any, ...], Any, int], list[tuple[Any, ...]] | None]
+ReadFastPath = Callable[[tuple[Any, ...], Any, int, Any], list[tuple[Any, ...]] | None]
 
 
 def compile_read(
@@ -56,7 +56,7 @@ def compile_read(
     body = writer.body()
     if body is None or writer.module.numeric or writer.module.root.lines:
         return None
-    lines = parameter_lines("read", "snapshot", placeholders.count, literals)
+    lines = parameter_lines("read", "snapshot, own", placeholders.count, literals)
     if any(tests):
         lines += [f"    if not ({' and '.join(t for t in tests if t)}):", "        return None"]
     return writer.module.function("read", [*lines, *indented(body)])
@@ -104,9 +104,16 @@ class _FastPathWriter:
         """Lines after the parameters are there; None where the access path has no short way."""
         access = self.scan.access
         if isinstance(access, PointAccess):
-            return [f"{self.row} = {self.table}.rows.get({self._key(access.key)})", *self._changed(), *self._one_row()]
+            key = self._key(access.key)
+            return [
+                f"{self.row} = {self.table}.rows.get({key})",
+                *self._changed(),
+                f"if {self.table} in own:",
+                f"    {self.row} = own[{self.table}].writes.get({key}, {self.row})",
+                *self._one_row(),
+            ]
         if isinstance(access, SeekAccess) and len(access.key) == 1:
-            return self._seek(access)
+            return [f"if {self.table} in own:", "    return None", *self._seek(access)]
         return None
 
     def _key(self, key: Sequence[Expr]) -> str:
