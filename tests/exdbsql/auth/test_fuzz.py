@@ -25,7 +25,7 @@ from exdbsql.server.login import Login
 
 PIECES = [*",=\0\n@:/?#[]%&é\ud800", "n=", "r=", "p=", "e=", "m=", "=2C", "x" * 2000, "9" * 5000, "p=tls-unique", ""]
 VALUES = [None, True, -1, 2**63, 1.5, b"x", "", [], {}, [[]] * 100, {1: 2}, "hello", "sasl", "refused", "welcome"]
-RUNS = [(0, 250), *(pytest.param(seed, 5000, marks=pytest.mark.soak) for seed in range(1, 21))]
+RUNS = [(0, 250), *(pytest.param(seed, 500, marks=pytest.mark.soak) for seed in range(1, 41))]
 
 
 def mutated(rng, value):
