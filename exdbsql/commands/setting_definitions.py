@@ -173,7 +173,6 @@ _HONOURED: Final = {
     "default_transaction_read_only": Setting("off", _boolean),
     "idle_in_transaction_session_timeout": Setting("0", _duration),
     "lock_timeout": Setting("0", _duration),
-    "idle_in_transaction_session_timeout": Setting("0", _duration),
     "read_consistency": Setting("local", _one_of("local", "linearizable")),
     "row_locks": Setting("optimistic", _one_of("optimistic", "wait")),
     "statement_timeout": Setting("0", _duration),
