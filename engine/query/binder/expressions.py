@@ -18,7 +18,6 @@ from exdbsql.engine.query.binder import (
     conditional,
     datetimes,
     role_functions,
-    row_locks,
     rows,
     structures,
     texts,
@@ -584,5 +583,4 @@ _METHODS: Final[dict[type[exp.Expr], Callable[[ExpressionBinder, Any], Expr]]] =
     **texts.METHODS,
     **conditional.METHODS,
     **datetimes.METHODS,
-    **row_locks.METHODS,
 }
