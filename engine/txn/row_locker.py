@@ -23,8 +23,10 @@ class RowLocker(Protocol):
     def begin_statement(self) -> None:
         """Prepare for the requests of a new statement."""
 
-    def claim(self, transaction: "Transaction", store: TableStore, keys: Sequence[Key], shared: bool) -> bool:
-        """Lock all the rows without waiting, or return False and lock none."""
+    def claim(
+        self, transaction: "Transaction", store: TableStore, keys: Sequence[Key], shared: bool, skips: bool
+    ) -> bool:
+        """Lock all the rows without waiting, or return False and lock none. `skips` means SKIP LOCKED."""
 
     def share(self, transaction: "Transaction", store: TableStore, keys: Sequence[Key]) -> None:
         """Require that the rows stay unchanged until the commit."""

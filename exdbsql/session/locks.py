@@ -63,6 +63,7 @@ class SessionLocks(LockOwner):
         self._engine = engine
         self._shared: dict[tuple[TableStore, Key], Row | None] = {}
         self._stale: ConflictError | None = None
+        self._skipped: ConflictError | None = None
         self._losses: Losses | None = None
         self._has_lost = False
         self._refusal: ConflictError | None = None
@@ -88,20 +89,22 @@ class SessionLocks(LockOwner):
         """
         self.begin_statement()
         engine, mark = self._engine, transaction.savepoint()
-        dictionary = engine.dictionary
+        dictionary, may_refresh = engine.dictionary, alone or transaction.isolation == READ_COMMITTED
         while True:
-            self._stale = None
+            self._stale = self._skipped = None
             outcome = call(transaction, values)
             for store, keys in transaction.written_since(mark).items():
                 if not store.definition.is_temporary:
                     self._lock_writes(transaction, store, keys)
+            if self._skipped is not None and may_refresh and not outcome:  # the changed row may still qualify
+                self._stale = self._skipped
             if self._stale is None:
                 return outcome
             transaction.rollback_to(mark)
             snapshot, given = transaction.snapshot, transaction.given_values.statement
             if given:
                 given.clear()
-            if alone or transaction.isolation == READ_COMMITTED:
+            if may_refresh:
                 with engine.commit_lock:  # the conflicting commit may not have published its version yet
                     pass
                 transaction.refresh()
@@ -120,8 +123,14 @@ class SessionLocks(LockOwner):
 
     def _lock_unique_values(self, transaction: Transaction, store: TableStore, keys: Collection[Key]) -> None:
         writes = transaction.by_table[store].writes
-        values = set(constraints.claimed_values(store, filter(None, map(writes.get, keys))))
-        values.difference_update(constraints.claimed_values(store, filter(None, map(store.rows.get, keys))))
+        values = []
+        for index in store.unique_indexes:
+            for key in keys:
+                row, old = writes.get(key), store.rows.get(key)
+                if row is not None:
+                    value = index.value_of(row)
+                    if (old is None or index.value_of(old) != value) and not index.is_null(value):
+                        values.append((index.name, value))
         if not values:
             return
         self.acquire(("unique", store.definition.id), values, EXCLUSIVE, cluster_wide=store.kind is REPLICATED)
@@ -134,7 +143,9 @@ class SessionLocks(LockOwner):
             if isinstance(violation, IntegrityError) and violation.constraint not in deferred:
                 self._stale = constraints.unique_conflict(violation)
 
-    def claim(self, transaction: Transaction, store: TableStore, keys: Sequence[Key], shared: bool) -> bool:
+    def claim(
+        self, transaction: Transaction, store: TableStore, keys: Sequence[Key], shared: bool, skips: bool
+    ) -> bool:
         """Lock all the rows without waiting, or return False and lock none."""
         if store.definition.is_temporary:
             return True
@@ -142,30 +153,36 @@ class SessionLocks(LockOwner):
         keys = [key for key in keys if not (self.holds(space, key, mode) or self.holds(space, key, EXCLUSIVE))]
         if not keys or transaction.former is not None:  # a replay must select the same rows
             return not keys
-        if _first_conflict(transaction, store, keys) is not None:
+        if is_written_by_others(self._engine.snapshots, transaction, store, keys):
             return False
-        if not shared and is_written_by_others(self._engine.snapshots, transaction, store, keys):
+        refuses_changed = skips or not self.waits  # otherwise `run` executes the statement again
+        if refuses_changed and self._has_changed(transaction, store, keys):
             return False
         length = len(self._journal)
         if not self.acquire(space, keys, mode, cluster_wide=store.kind is REPLICATED, waits=False):
             return False
-        if _first_conflict(transaction, store, keys) is not None:  # the previous holder has just committed
+        if refuses_changed and self._has_changed(transaction, store, keys):  # the previous holder has just committed
             self._unlock_from(length)
             return False
         return True
 
+    def _has_changed(self, transaction: Transaction, store: TableStore, keys: Sequence[Key]) -> bool:
+        conflict = _first_conflict(transaction, store, keys)
+        self._skipped = conflict or self._skipped
+        return conflict is not None
+
     def share(self, transaction: Transaction, store: TableStore, keys: Sequence[Key]) -> None:
         """Require that rows selected FOR SHARE stay unchanged until the commit."""
+        is_replay = transaction.former is not None
+        if self.waits and not is_replay:
+            self.acquire(rows_of(store), keys, SHARED, cluster_wide=store.kind is REPLICATED)
+            self._stale = self._stale or _first_conflict(transaction, store, keys)
+            if self._stale is not None:
+                return
         self.active = self.guarded = True
         for key in keys:
-            self._shared[store, key] = transaction.get(store, key)
-        if self.waits:
-            self.acquire(rows_of(store), keys, SHARED, cluster_wide=store.kind is REPLICATED)
-            stale = _first_conflict(transaction, store, keys)
-            if stale is not None:
-                self._stale = stale
-                for key in keys:
-                    self._shared.pop((store, key), None)
+            if is_replay or (store, key) not in self._shared:
+                self._shared[store, key] = transaction.get(store, key)
 
     # Transactions
 

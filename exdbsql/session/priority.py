@@ -24,7 +24,7 @@ MANY_ROWS: Final = 1000
 
 RETRY_WITHIN_S: Final = 2.0
 LEASE_S: Final = 0.1
-LEASE_PER_ROW_S: Final = 0.00005
+LEASE_PER_ROW_S: Final = 0.00002
 LONGEST_LEASE_S: Final = 60.0
 EXPIRED_LEASES: Final = 3
 """A session that has outlasted this many leases gets no more until it commits."""

@@ -74,6 +74,7 @@ class Client(threading.Thread):
         self.number = number
         self.target = nodes[node]
         self.level = order["level"]
+        self.waits = number < order.get("waiting", 0)
         self.random = random.Random(order["seed"] * 1000 + number)
         self.end = end
         self.fresh = count(number, 1000)
@@ -93,6 +94,9 @@ class Client(threading.Thread):
                     connection.cursor().execute(
                         f"SET SESSION CHARACTERISTICS AS TRANSACTION ISOLATION LEVEL {self.level}"
                     )
+                    if self.waits:
+                        connection.execute("SET row_locks = wait")
+                        connection.commit()
                     while not self.end.is_set():
                         self.one_transaction(connection)
             except exdbsql.Error:
@@ -147,7 +151,11 @@ class Client(threading.Thread):
             (total,) = cursor.fetchone() or (None,)
             if total != ACCOUNTS * OPENING_BALANCE:
                 self.surprises.append(f"{self.name} at {self.target}: the balances sum to {total}")
-            cursor.execute("UPDATE account SET balance = balance - 1 WHERE id = ?", (source,))
+            if self.waits:  # a lost lock must not become a lost update
+                (balance,) = cursor.execute("SELECT balance FROM account WHERE id = ? FOR UPDATE", (source,)).fetchone()
+                cursor.execute("UPDATE account SET balance = ? WHERE id = ?", (balance - 1, source))
+            else:
+                cursor.execute("UPDATE account SET balance = balance - 1 WHERE id = ?", (source,))
             cursor.execute("UPDATE account SET balance = balance + 1 WHERE id = ?", (target,))
 
         self.outcome_of(connection, work)

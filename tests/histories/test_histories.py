@@ -54,7 +54,7 @@ def leave_out(folder: Path, later: int) -> None:
 
 @contextmanager
 def clients_at_work(
-    cluster: LocalCluster, nodes: int, level: str, seed: int, clients: int = 2
+    cluster: LocalCluster, nodes: int, level: str, seed: int, clients: int = 2, waiting: int = 0
 ) -> Iterator[dict[str, Any]]:
     """The founders are started, and clients of all nodes work; the record is filled in at the end."""
     for node in range(NODES):
@@ -67,6 +67,7 @@ def clients_at_work(
         "nodes": [cluster.address(node) for node in range(nodes)],
         "clients": clients,
         "level": level,
+        "waiting": waiting,
         "seed": seed,
         "definers": 1,
         "output": str(output),
@@ -94,11 +95,13 @@ def wait_for_appends(cluster: LocalCluster, node: int, count: int) -> None:
         cluster.wait_for(node, lambda: appended() >= wanted, 60)
 
 
-def short_run(cluster: LocalCluster, faults: Sequence[str], sql_level: str, level: Level, seed: int) -> None:
-    """These faults, one after another."""
+def short_run(
+    cluster: LocalCluster, faults: Sequence[str], sql_level: str, level: Level, seed: int, waiting: int = 0
+) -> None:
+    """These faults, one after another. The first `waiting` clients use waiting row locks."""
     rng = random.Random(seed)
     luck = Faults(cluster, rng, NODES)
-    with clients_at_work(cluster, NODES, sql_level, seed) as record:
+    with clients_at_work(cluster, NODES, sql_level, seed, waiting=waiting) as record:
         wait_for_appends(cluster, 0, 100)
         for fault in faults:
             time.sleep(rng.uniform(0.5, 1.5))
@@ -124,6 +127,12 @@ def test_killed_and_paused_nodes(tmp_path: Path, sql_level: str, level: Level) -
 
 
 @pytest.mark.timeout(400)
+def test_waiting_locks_beside_optimistic_clients(tmp_path: Path) -> None:
+    with loopback_cluster(tmp_path / "cluster") as cluster:
+        short_run(cluster, ["kill", "kill"], *LEVELS[2], seed=3, waiting=5)
+
+
+@pytest.mark.timeout(400)
 @pytest.mark.skipif(not CAN_CUT, reason="network namespaces need root and iproute2")
 def test_nodes_that_are_cut_off(tmp_path: Path) -> None:
     with namespaces.namespace_cluster(tmp_path / "cluster") as cluster:
@@ -145,7 +154,7 @@ def test_a_long_mixed_run(tmp_path: Path, sql_level: str, level: Level) -> None:
         leave_out(cluster.folder, NODES)
         faults = Faults(cluster, rng, NODES)
         end = time.monotonic() + seconds
-        with clients_at_work(cluster, NODES + 1, sql_level, seed, clients=4) as record:
+        with clients_at_work(cluster, NODES + 1, sql_level, seed, clients=4, waiting=4) as record:
             while time.monotonic() < end:
                 time.sleep(rng.uniform(0.2, 2.0))
                 faults.happen(rng.choice(faults.all()))

@@ -34,7 +34,7 @@ def lock_rows(transaction: Transaction, rows: Iterable[Row], locks: Sequence[Row
 def _locked(transaction: Transaction, locker: RowLocker, rows: list[Row], lock: RowLock) -> list[Row]:
     store = transaction.table(lock.table)
     keys = list(map(value_reader(lock.key, True), rows))
-    if not lock.option or locker.claim(transaction, store, keys, lock.shared):
+    if not lock.option or locker.claim(transaction, store, keys, lock.shared, lock.skips):
         locker.selected.append((store, keys, lock.shared))
         return rows
     if not lock.skips:

@@ -15,6 +15,7 @@ from exdbsim.durable_exchanges import DurableExchanges
 from exdbsim.engine_machine import EngineMachine
 from exdbsim.exchange_world import ExchangeWorld
 from exdbsim.explorer import Wanderings
+from exdbsim.lock_world import LockWorld
 from exdbsim.long_snapshots import Cramped, Paced
 from exdbsim.machine import Machine, Model
 from exdbsim.reads import Reads
@@ -53,6 +54,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "regrets": lambda seed, trace: Regrets(seed, trace=trace),
     "cramped": lambda seed, trace: Cramped(seed, trace=trace),
     "paced": lambda seed, trace: Paced(seed, trace=trace),
+    "locks": LockWorld,
     "scopes": Wanderings,
     "blackouts": lambda seed, trace: Blackouts(seed, trace=trace),
 }
