@@ -57,7 +57,7 @@ def split_seed(dictionary: Dictionary) -> tuple[Dictionary, Seed | None]:
     """The definitions alone, and the seed data if there is any."""
     seed = None
     if isinstance(dictionary, SeededDictionary):
-        dictionary, seed = Dictionary(**_definitions(dictionary)), dictionary.seed
+        seed, dictionary = dictionary.seed, Dictionary(**_definitions(dictionary))
     if dictionary.access != INITIAL_ACCESS:
         seed = replace(seed or Seed({}, {}), access=dictionary.access)
     return dictionary, seed

@@ -255,7 +255,9 @@ class SessionDefinitions(SessionCommits):
             change(self.enter_statement(replicated=replicated))
             if autocommitting:
                 self._commit_block()
-        except BaseException:
+        except BaseException as problem:
+            if isinstance(problem, Error):
+                self.redact(problem)
             if autocommitting:
                 block.rollback()
             raise

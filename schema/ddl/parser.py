@@ -133,6 +133,10 @@ def read_ddl(reader: TokenReader) -> DdlStatement:
         if is_access_statement(reader):
             return AccessParser(reader, role, role).statement()
         return replace(read_ddl(reader), role=role)
+    if is_access_statement(reader):
+        raise reader.not_supported(
+            "a statement on roles or privileges in a list of definitions", hint="Execute each statement separately."
+        )
     start = reader.peek()
     if start is None or not start.is_word(*(word.lower() for word in _DDL_WORDS)):
         raise _not_ddl(reader)

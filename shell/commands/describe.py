@@ -1,4 +1,4 @@
-r"""Commands that describe the schema: ``\d``, ``\dt``, ``\di``, ``\dv``, ``\ds``, ``\sql``.
+r"""Commands that describe the schema: ``\d``, ``\dt``, ``\di``, ``\dv``, ``\ds``, ``\du``, ``\dp``, ``\sql``.
 
 They use SHOW and catalog queries, so they work on both local and remote databases.
 """
@@ -37,6 +37,17 @@ _SEQUENCES = _Kind(
     "sequence",
     "SELECT sequencename AS sequence, data_type AS type, start_value AS start, increment_by AS increment, "
     "last_value AS last FROM pg_sequences ORDER BY sequencename",
+)
+_ROLES = _Kind(
+    "role",
+    "SELECT rolname AS role, rolcanlogin AS login, rolsuper AS superuser, rolcreaterole AS createrole, "
+    "(SELECT string_agg(pg_get_userbyid(roleid), ', ') FROM pg_auth_members WHERE member = r.oid) AS member_of "
+    "FROM pg_roles r ORDER BY rolname",
+)
+_PRIVILEGES = _Kind(
+    "relation",
+    "SELECT relname AS relation, pg_get_userbyid(relowner) AS owner, array_to_string(relacl, ', ') AS privileges "
+    "FROM pg_class WHERE relkind <> 'i' ORDER BY relname",
 )
 _KINDS = (_TABLES, _VIEWS, _SEQUENCES, _INDEXES)
 
@@ -102,6 +113,16 @@ def list_views(context: Context, argument: str) -> None:
 def list_sequences(context: Context, argument: str) -> None:
     """``\\ds [PATTERN]``"""
     _list(context, _SEQUENCES, argument)
+
+
+def list_roles(context: Context, argument: str) -> None:
+    """``\\du [PATTERN]``"""
+    _list(context, _ROLES, argument)
+
+
+def list_privileges(context: Context, argument: str) -> None:
+    """``\\dp [PATTERN]``"""
+    _list(context, _PRIVILEGES, argument)
 
 
 def show_sql(context: Context, argument: str) -> None:
@@ -218,5 +239,7 @@ COMMANDS = (
     Command("di", "[PATTERN]", "list indexes", _GROUP, list_indexes, ("indexes",), "index"),
     Command("dv", "[PATTERN]", "list views", _GROUP, list_views, ("views",), "table"),
     Command("ds", "[PATTERN]", "list sequences", _GROUP, list_sequences, ("sequences",)),
+    Command("du", "[PATTERN]", "list roles", _GROUP, list_roles),
+    Command("dp", "[PATTERN]", "list owners and privileges", _GROUP, list_privileges, (), "table"),
     Command("sql", "NAME", "show the DDL of a table or view", _GROUP, show_sql, ("schema",), "table"),
 )

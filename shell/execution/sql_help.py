@@ -179,8 +179,31 @@ SET SESSION CHARACTERISTICS AS TRANSACTION mode, ...
 SET CONSTRAINTS {ALL | name, ...} {DEFERRED | IMMEDIATE}
     mode: ISOLATION LEVEL level | READ ONLY | READ WRITE""",
     ),
-    "GRANT": ("accepted with a notice; there are no roles", "GRANT privilege, ... ON object, ... TO role, ..."),
-    "REVOKE": ("accepted with a notice; there are no roles", "REVOKE privilege, ... ON object, ... FROM role, ..."),
+    "CREATE ROLE": (
+        "define a role",
+        """CREATE {ROLE | USER} name [option ...] [IN ROLE role, ...]
+    option: [NO]LOGIN | [NO]SUPERUSER | [NO]CREATEROLE | [NO]INHERIT | PASSWORD 'text' | VALID UNTIL 'time'""",
+    ),
+    "ALTER ROLE": (
+        "change a role",
+        "ALTER {ROLE | USER} name {option ... | RENAME TO name | SET setting = value | RESET {setting | ALL}}",
+    ),
+    "DROP ROLE": (
+        "remove a role, or its objects and privileges",
+        "DROP {ROLE | USER} [IF EXISTS] name, ...\nDROP OWNED BY role, ... [CASCADE]",
+    ),
+    "REASSIGN": ("give the objects of roles to another role", "REASSIGN OWNED BY role, ... TO role"),
+    "GRANT": (
+        "give privileges or membership",
+        """GRANT {privilege, ... | ALL} ON objects TO {role | PUBLIC}, ... [WITH GRANT OPTION]
+GRANT role, ... TO role, ... [WITH ADMIN OPTION]
+    objects: [TABLE | SEQUENCE | SCHEMA | DATABASE] name, ... | ALL {TABLES | SEQUENCES} IN SCHEMA name""",
+    ),
+    "REVOKE": (
+        "remove privileges or membership",
+        """REVOKE [GRANT OPTION FOR] {privilege, ... | ALL} ON objects FROM {role | PUBLIC}, ... [CASCADE]
+REVOKE [ADMIN OPTION FOR] role, ... FROM role, ...""",
+    ),
     "VACUUM": ("accepted; has no effect", "VACUUM [FULL] [FREEZE] [VERBOSE] [ANALYZE] [table, ...]"),
     "ANALYZE": ("accepted; has no effect", "ANALYZE [VERBOSE] [table [(column, ...)], ...]\nor  ANALYSE ..."),
     "REINDEX": ("accepted; has no effect", "REINDEX {INDEX | TABLE | SCHEMA | DATABASE} name"),

@@ -94,6 +94,9 @@ class ModelNode:
     def ask(self, command: bytes) -> object:
         return self.submit(command)
 
+    def read_mark(self) -> None:
+        self.catch_up()
+
     def require_quorum(self) -> None:
         pass
 

@@ -63,6 +63,8 @@ class PrivilegeInquiry:
         if self._kind == "table" and self._is_catalog(target):
             return access.is_superuser(name) or ("SELECT", False) in wanted
         key = self._object(target)
+        if key is not None and key.kind == "table" and self._dictionary.tables[key.name].is_temporary:
+            return True
         return None if key is None else any(access.allows(name, key, one, grantable=option) for one, option in wanted)
 
     def _role(self, role: str | int) -> str:

@@ -120,6 +120,18 @@ def test_errors_and_show_reveal_only_readable_rows(admin, app):
     assert "4711" not in f"{conflict} {conflict!r} {conflict.key}"
 
 
+def test_truncate_does_not_reveal_a_conflicting_key(database, admin, app, monkeypatch):
+    admin.execute("REVOKE SELECT ON pay FROM app")
+
+    def commit_second(*arguments, **options):
+        monkeypatch.undo()
+        admin.execute("UPDATE pay SET amount = 2")
+        database.commit(*arguments, **options)
+
+    monkeypatch.setattr(database, "commit", commit_second)
+    assert "4711" not in str(fails(app.execute, "TRUNCATE pay", sqlstate="40001"))
+
+
 def test_server_files_need_a_superuser(admin, app, tmp_path):
     sql = f"COPY pay TO '{tmp_path}/pay'"
     fails(app.execute, sql)

@@ -104,6 +104,15 @@ def test_sequences(bench):
     assert "visits_id_seq" in bench.written()
 
 
+def test_roles_and_privileges(bench):
+    for sql in ("CREATE ROLE staff;", "CREATE USER ann IN ROLE staff;", "GRANT SELECT ON rough TO staff;"):
+        bench.run(sql)
+    bench.run("\\du ann")
+    assert "| staff" in bench.written()
+    bench.run("\\dp rough")
+    assert "staff=r/exdb" in bench.written()
+
+
 def test_the_list_of_everything_and_patterns(bench):
     bench.run("\\d")
     text = bench.written()
