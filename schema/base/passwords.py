@@ -47,13 +47,14 @@ def parse_verifier(text: str) -> tuple[bytes, bytes, bytes, int] | None:
 
 
 def redact(sql: str) -> str:
-    """Mask the strings and passwords of the role statements in a script. Positions stay valid."""
+    """Mask the strings and passwords of the role statements in a script, even if misspelt. Positions stay valid."""
     parts: list[str] = []
     end, previous, in_role, after_password = 0, "", False, False
     for token in scan(sql):
+        is_string = token.kind in (TokenKind.STRING, TokenKind.UNFINISHED)
         if token.is_symbol(";"):
             in_role = after_password = False
-        elif in_role and (after_password or token.kind in (TokenKind.STRING, TokenKind.UNFINISHED)):
+        elif after_password or (is_string and (in_role or previous == "password")):
             parts += [sql[end : token.start], re.sub(r".", "*", sql[token.start : token.end])]
             end = token.end
         in_role |= previous in ("create", "alter") and token.is_word("role", "user", "group")
