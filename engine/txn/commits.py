@@ -111,6 +111,9 @@ def check_commit(
         ConflictError: a key was changed since, is reserved by another holder, or its table is gone.
         IntegrityError: another row has one of the unique values; a foreign key would be broken.
     """
+    if transaction.shared is not None:
+        for store, reads in transaction.shared.items():
+            check_first_committer(store, dict.fromkeys(reads.keys), transaction.snapshot)
     snapshot, has_one_snapshot = transaction.snapshot, transaction.isolation != READ_COMMITTED
     is_proven = (snapshot == version and has_one_snapshot and not code.has_deferrable) or code.proves(changes)
     has_node_local_rows = False

@@ -300,7 +300,7 @@ class Session(SessionDefinitions):
     def answers_at_once(self, sql: str, parameters: Parameters = None) -> bool:
         """Whether running this text surely ends soon, and waits for nothing at all."""
         may_wait = self.block.autocommitting or self.consistency.linearizable or self.block.locks.may_wait
-        return not may_wait and self.is_short(sql, parameters)
+        return not may_wait and self.block.log is None and self.is_short(sql, parameters)
 
     @property
     def commits_soon(self) -> bool:
