@@ -14,7 +14,7 @@ from exdbsql.engine.ddl.transactional import drop_temporary, execute_in_transact
 from exdbsql.engine.replication import replicated_state
 from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.engine.txn import commits, constraints
-from exdbsql.engine.txn.certification import certify, resolve
+from exdbsql.engine.txn.certification import certify, proven_changes, resolve
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.serializable import (
     SerializableTransaction,
@@ -206,10 +206,11 @@ class Database(EngineState):
     def _certify_and_publish(
         self, position: int, origin_node: int, write_set: WriteSet, prepared: PreparedCommit | None
     ) -> Error | None:
-        outcome = certify(self, position, write_set, self.code)
+        proven = proven_changes(self, position, write_set, self.code)
+        outcome = certify(self, position, write_set) if proven is None else None
         changes: Changes = []
         if outcome is None:
-            changes = resolve(self, write_set)
+            changes = proven or resolve(self, write_set)
             self.certification.remember(position, origin_node, changes)
             if prepared is not None and prepared.is_open and prepared.local_changes:
                 changes = changes + [change for change in prepared.local_changes if not change[0].dropped]

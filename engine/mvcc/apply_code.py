@@ -28,7 +28,7 @@ def apply(store, version, writes):
     else:
         note_changes(store, version, writes)
     if len(writes) > {_BATCH}:
-        return store.apply_many(version, writes)
+        return store.apply_many(version, writes, changes_indexes)
     rows, chains, growth = store.rows, store.chains, 0
     for key in writes:
         old, row = rows.get(key), writes[key]
@@ -52,9 +52,26 @@ _STORE_ROW: Final = """\
     return growth"""
 
 
+def _compile_changes_indexes(store: "TableStore") -> Callable[..., bool]:
+    """Generate a test of whether a batch of updates may change a secondary index."""
+    indexes = store.secondary_indexes()
+    if not indexes or any(index.is_computed for index in indexes):
+        return lambda former, rows: True
+    positions = sorted({at for index in indexes for at in index.positions})
+    lines = [
+        "def changes_indexes(former, rows):",
+        "    for old, row in zip(former, rows):",
+        f"        if {' or '.join(f'old[{at}] != row[{at}]' for at in positions)}:",
+        "            return True",
+        "    return False",
+    ]
+    return define_cached("changes_indexes", lines, {})
+
+
 def compile_and_apply(store: "TableStore", version: int, writes: Mapping[Key, Row | None]) -> int:
     """Generate the function for the table's current indexes, and call it. The caller holds the commit lock."""
     scope: dict[str, Any] = {"note_changes": note_changes, "untrack": untrack, "wants_thinning": wants_thinning}
+    scope["changes_indexes"] = _compile_changes_indexes(store)
     body = []
     for number, index in enumerate([*store.indexes.values(), *filter(None, [store.primary])]):
         scope[f"index{number}"] = index

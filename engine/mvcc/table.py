@@ -220,7 +220,7 @@ class TableStore:
                     index.note_gone(index.value_of(before), key, version)
             index.rebuild()
 
-    def apply_many(self, version: int, writes: Mapping[Key, Any]) -> int:
+    def apply_many(self, version: int, writes: Mapping[Key, Any], changes_indexes: Callable[..., bool]) -> int:
         """Apply the deletions, updates and inserts among `writes` as one batch each."""
         rows = self.rows
         self.credit += len(writes)
@@ -245,8 +245,9 @@ class TableStore:
             # With chains, many copies of the table might have to be kept.
             is_most = not self.chains and len(rows) <= len(updated) * _COPY_SHARE
             self._lengthen_chains(version, updated, rows.copy() if is_most else dict(zip(updated, former, strict=True)))
-            for index in self.secondary_indexes():
-                index.replace_many(former, updated, version)
+            if changes_indexes(former, updated.values()):
+                for index in self.secondary_indexes():
+                    index.replace_many(former, updated, version)
             growth -= self._size(former)
         if inserted:
             self._lengthen_chains(version, inserted, None)

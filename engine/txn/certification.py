@@ -161,9 +161,7 @@ class CertificationHistory:
             self._held, self._place = self._kept, -1
 
 
-def certify(
-    database: CertifiedTables, position: int, write_set: WriteSet, code: SchemaCode | None = None
-) -> Error | None:
+def certify(database: CertifiedTables, position: int, write_set: WriteSet) -> Error | None:
     """Certify `write_set` after all earlier entries. Return None to commit, or the error that aborts it."""
     if write_set.snapshot_position >= position:
         return ProtocolError(f"a transaction at log position {position} read position {write_set.snapshot_position}")
@@ -176,8 +174,6 @@ def certify(
         )
         if conflict is not None:
             return conflict
-    if code is not None and _is_proven(database, write_set, code):
-        return None
     for table in write_set.tables:
         store = database.tables_by_id.get(table.table_id)
         if store is None:
@@ -198,17 +194,21 @@ def certify(
     return None
 
 
-def _is_proven(database: CertifiedTables, write_set: WriteSet, code: SchemaCode) -> bool:
-    """Whether rules 1, 3, 4 and 5 certainly hold. Otherwise `certify` finds the first error in its fixed order."""
+def proven_changes(
+    database: CertifiedTables, position: int, write_set: WriteSet, code: SchemaCode
+) -> list[tuple[TableStore, Mapping[Key, Row | None]]] | None:
+    """Return the changes if the tables' generated checks prove that `certify` accepts them. Otherwise it must decide."""
+    if write_set.read_set or not position - WINDOW <= write_set.snapshot_position < position:
+        return None
     changes = []
     for table in write_set.tables:
         store = database.tables_by_id.get(table.table_id)
         if store is None or store.shape != table.shape or store.kind is not REPLICATED or len(table.rows) >= BULK:
-            return False
+            return None
         if _lost_against(store, table.rows, write_set.snapshot_position) is not None:
-            return False
+            return None
         changes.append((store, table.rows))
-    return code.proves(changes)
+    return changes if code.proves(changes) else None
 
 
 def _lost_against(store: TableStore, writes: Mapping[Key, Row | None], position: int) -> ConflictError | None:

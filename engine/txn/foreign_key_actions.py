@@ -52,10 +52,10 @@ def settle_statement(transaction: "Transaction", links: ForeignKeyGraph, undo: S
     for reference, gone in left.items():
         if gone and not transaction.deferral.is_deferred(reference.key):
             check_children(transaction, reference, gone)
-    written: dict[Overlay, dict[Key, None]] = {}
+    written: dict[Overlay, list[Key]] = {}
     for overlay, keys, _ in undo[start:]:
         if overlay.store in links.outgoing:
-            written.setdefault(overlay, {}).update(dict.fromkeys(keys))
+            written.setdefault(overlay, []).extend(keys)
     for overlay, wanted in written.items():
         for reference in links.outgoing[overlay.store]:
             if not transaction.deferral.is_deferred(reference.key):
@@ -101,6 +101,12 @@ def changed_rows(
         if store not in wanted:
             continue
         known = seen.setdefault(overlay, set())
+        if previous is ABSENT and not known:
+            rows = list(map(store.rows.get, keys))
+            if store.changed_at <= transaction.snapshot:
+                known.update(keys)
+                found[overlay] = {key: row for key, row in zip(keys, rows, strict=True) if row} if any(rows) else {}
+                continue
         for key in keys:
             if key in known:
                 continue

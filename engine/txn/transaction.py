@@ -145,6 +145,10 @@ class Transaction(Reads):
     def insert_many(self, store: TableStore, rows: Sequence[Row]) -> None:
         """Add many rows; as `insert`, but at bulk speed."""
         overlay = self._writable(store)
+        if len(rows) <= _FEW:
+            for row in rows:
+                self.insert(store, row)
+            return
         if len(rows) >= BULK:
             untrack_rows(rows)
         if store.key_of is None:

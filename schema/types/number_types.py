@@ -128,8 +128,11 @@ def numeric_conversions(precision: int | None, scale: int | None) -> Conversions
         return rounded if places >= 0 else Decimal(int(rounded))  # 12300, not 1.23E+4, which counts digits otherwise
 
     def coerce(value: Any) -> Decimal | None:
-        if type(value) is Decimal and value.same_quantum(step) and value.adjusted() < digits and value and places >= 0:
-            return value
+        if type(value) is Decimal and value and NUMERIC_MIN_EXPONENT <= value.adjusted() < digits:
+            if places >= 0 and value.same_quantum(step):
+                return value
+            if value.is_finite():
+                return fit(value)
         number = _coerce_numeric(value)
         if number is None or number is DECIMAL_NAN:
             return number

@@ -131,12 +131,15 @@ def generic_converter(slot: Slot) -> Converter | None:
         low, high = -_EXACT_IN_REAL, _EXACT_IN_REAL
     usual = _fitting_classes(slot)
     unchanged = str if t == TEXT else None
+    is_exact_operand = t == NUMERIC and slot.mode == OPERAND
     unfit = float if t is not None and t.is_numeric and not t.is_float and slot.mode != COMPARE else None
 
     def checked(value: Any) -> Any:
         kind = type(value)
         if (kind is int and low <= value <= high) or kind is unchanged:
             return value
+        if kind is int and is_exact_operand and value.bit_length() <= 64:
+            return Decimal(value)
         if kind not in usual and (kind is unfit or not _fits(slot, value)):
             raise NeedsTypedPlan
         return value if convert is None else convert(value)
