@@ -39,18 +39,23 @@ def access_text(text: str, first: Token) -> AccessText | None:
     return AccessText(text) if is_access_statement(TokenReader(text, list(islice(scan(text), LOOKAHEAD)))) else None
 
 
+def hide_passwords(error: Error) -> None:
+    """Remove passwords from an error."""
+    text, at = error.statement, error.position
+    if text is not None:
+        error.statement = redact(text)
+        if error.sqlstate == SYNTAX_ERROR and at is not None and error.statement[at : at + 1] != text[at : at + 1]:
+            error.message = "syntax error at or after the password"
+            error.args = (error.message,)
+
+
 @contextmanager
 def hiding_passwords() -> Iterator[None]:
     """Remove passwords from an error that the block raises."""
     try:
         yield
     except Error as error:
-        text, at = error.statement, error.position
-        if text is not None:
-            error.statement = redact(text)
-            if error.sqlstate == SYNTAX_ERROR and at is not None and error.statement[at : at + 1] != text[at : at + 1]:
-                error.message = "syntax error at or after the password"
-                error.args = (error.message,)
+        hide_passwords(error)
         raise
 
 

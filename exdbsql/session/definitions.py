@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from exdbsql.commands.control import Control, Truncate
 from exdbsql.commands.copy.statement import Copy
+from exdbsql.commands.roles import hide_passwords
 from exdbsql.commands.statement_cache import DdlText, PlannedStatement, StatementCache
 from exdbsql.commands.truncate import named_table
 from exdbsql.engine.ddl.new_columns import needs_transaction
@@ -80,7 +81,9 @@ class SessionDefinitions(SessionCommits):
         self._authorization.access().require(self.settings.current_user, key, privilege)
 
     def redact(self, error: Error) -> None:
-        """Remove from an error the row values that the current role may not read."""
+        """Remove from an error passwords and the row values that the current role may not read."""
+        if error.statement and "password" in error.statement.lower():
+            hide_passwords(error)
         redact_values(error, self.dictionary, self.settings.current_user)
 
     def _follow_identity(self) -> None:
