@@ -133,7 +133,7 @@ def read_ddl(reader: TokenReader) -> DdlStatement:
         if is_access_statement(reader):
             return AccessParser(reader, role, role).statement()
         return replace(read_ddl(reader), role=role)
-    if is_access_statement(reader):
+    if is_access_statement(reader) and not reader.next_is("alter", "table"):
         raise reader.not_supported(
             "a statement on roles or privileges in a list of definitions", hint="Execute each statement separately."
         )

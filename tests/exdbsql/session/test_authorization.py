@@ -4,6 +4,7 @@ import pytest
 
 import exdbsql as exdb
 from exdbsql.client.remote_session import connect_remote
+from exdbsql.commands.truncate import truncate
 from exdbsql.dbapi.connection import Connection
 
 from ..real_nodes import nodes
@@ -120,15 +121,14 @@ def test_errors_and_show_reveal_only_readable_rows(admin, app):
     assert "4711" not in f"{conflict} {conflict!r} {conflict.key}"
 
 
-def test_truncate_does_not_reveal_a_conflicting_key(database, admin, app, monkeypatch):
+def test_truncate_does_not_reveal_a_conflicting_key(admin, app, monkeypatch):
     admin.execute("REVOKE SELECT ON pay FROM app")
 
-    def commit_second(*arguments, **options):
-        monkeypatch.undo()
+    def truncate_and_lose(*arguments):
+        truncate(*arguments)
         admin.execute("UPDATE pay SET amount = 2")
-        database.commit(*arguments, **options)
 
-    monkeypatch.setattr(database, "commit", commit_second)
+    monkeypatch.setattr("exdbsql.commands.utility.truncate", truncate_and_lose)
     assert "4711" not in str(fails(app.execute, "TRUNCATE pay", sqlstate="40001"))
 
 
