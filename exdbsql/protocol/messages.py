@@ -22,7 +22,8 @@ A frame is a four-byte big-endian length followed by a msgpack list.
    ``columnar``, the client may negate the page size to accept columnar pages (:mod:`.pages`).
 6. An error is sent with its class and all fields, and the client raises the same class.
 
-The node caches prepared statements by text, so there is no prepare operation. Version 3 has no authentication or TLS.
+The node caches prepared statements by text, so there is no prepare operation.
+:mod:`exdbsql.protocol.login_messages` adds TLS and passwords to the handshake.
 """
 
 import struct
