@@ -102,6 +102,8 @@ def _is_short_plan(plan: Plan) -> bool:
         match part:
             case Scan(access=PointAccess(), keyed=False):
                 pass
+            case Limit(locks=locks) if any(lock.option for lock in locks):  # it asks the leader in either lock mode
+                return False
             case Values(rows=rows) if len(rows) <= MAX_ROWS:
                 pass
             case Plan() if not isinstance(part, _PLANS):
