@@ -235,7 +235,7 @@ class Index:
     def replace(self, key: Key, before: Row | None, after: Row | None, version: int) -> None:
         """One row changed, appeared (`before` is None) or vanished (`after` is None)."""
         value_of, buckets = self.value_of, self.buckets
-        new = OUTSIDE if after is None else value_of(after)
+        new: Any = OUTSIDE if after is None else value_of(after)
         if before is not None and (old := value_of(before)) is not OUTSIDE:
             if old == new:
                 return

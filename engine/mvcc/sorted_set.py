@@ -28,7 +28,7 @@ Bound: TypeAlias = tuple[Any, bool] | None
 
 
 _MERGE_SHARE: Final = 8
-"""A block is rewritten if more than one in this many of its entries change. Fewer changes are made by bisection."""
+"""A block is sorted again if it grows by more than one entry in this many. Fewer are inserted by bisection."""
 
 
 def within(entry: Any, start: Bound, stop: Bound) -> bool:
@@ -157,9 +157,8 @@ class SortedBlocks:
                 replaced[at] = []
                 continue
             position = 0
-            is_dense = len(part) * 2 * _MERGE_SHARE > len(block)
             for entry in part:
-                position = block.index(entry, position) if is_dense else bisect_left(block, entry, position)
+                position = bisect_left(block, entry, position)
                 del block[position]
         if replaced:
             self._replace_blocks(replaced)

@@ -54,9 +54,18 @@ class RemovedEntries:
 
 
 def collect(
-    txn: "Reads", index: Index, near: Bound, far: Bound, reverse: bool, with_keys: bool, wanted: int
+    txn: "Reads",
+    index: Index,
+    near: Bound,
+    far: Bound,
+    reverse: bool,
+    with_keys: bool,
+    wanted: int,
+    is_final: bool = False,
 ) -> tuple[list[Any], Bound]:
     """Read at least `wanted` visible rows, or (key, row) pairs, from `near` towards `far`.
+
+    With `is_final`, the caller does not continue, so the result may end among the rows of one entry.
 
     Returns:
         The rows, and the bound at which to continue. The bound is None if the range is exhausted.
@@ -95,9 +104,11 @@ def collect(
                 return found, near
             continue
         for entry in entries:
-            key = entry if buckets is None else buckets.get(entry)
+            key: Any = entry if buckets is None else buckets.get(entry)
             row = _NOTHING if type(key) is dict else rows.get(key)
             if row is _NOTHING or store.changed_at > snapshot:
+                if is_final and row is _NOTHING and (first := first_committed(index, key, writes, snapshot, wanted)):
+                    return [*found, *(first.items() if with_keys else first.values())], None
                 found += committed(index, entry, writes, snapshot, with_keys)
             elif row is not None and key not in writes:
                 found.append((key, row) if with_keys else row)
@@ -168,6 +179,19 @@ def _fetch(index: Index, entries: list[Any], writes: dict[Key, Any], snapshot: i
     return list(zip(keys, rows, strict=True)) if with_keys else rows
 
 
+def first_committed(index: Index, bucket: Any, writes: dict[Key, Any], snapshot: int, count: int) -> dict[Key, Any]:
+    """Return the first `count` results of `committed` by key, without copying the bucket.
+
+    Return nothing if there are fewer, or if the table has changed since the snapshot.
+    """
+    store = index.store
+    try:
+        found = {key: store.rows.get(key) for key in islice(filterfalse(writes.__contains__, bucket), count)}
+    except RuntimeError:  # a concurrent commit resized the bucket
+        return {}
+    return found if len(found) == count and store.changed_at <= snapshot else {}
+
+
 def committed(index: Index, value: Any, writes: dict[Key, Any], snapshot: int, with_keys: bool) -> list[Any]:
     """Return the rows, or (key, row) pairs, that have an index value at `snapshot` and whose keys are not in `writes`."""
     store = index.store
@@ -175,7 +199,7 @@ def committed(index: Index, value: Any, writes: dict[Key, Any], snapshot: int, w
     if writes:
         keys = list(filterfalse(writes.__contains__, keys))
     rows = list(map(store.rows.get, keys))
-    if store.changed_at <= snapshot and all(rows):
+    if store.changed_at <= snapshot and not index.is_primary:
         return list(zip(keys, rows, strict=True)) if with_keys else rows
     found = []
     for key in dict.fromkeys(keys + index.gone_keys(value)):

@@ -16,7 +16,15 @@ from exdbsql.engine.mvcc.scan_cache import ROWS, columns_with, shared_columns
 from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.txn.index_scan import FIRST_BATCH, RemovedEntries, collect, committed, scan, scan_mixed
+from exdbsql.engine.txn.index_scan import (
+    FIRST_BATCH,
+    RemovedEntries,
+    collect,
+    committed,
+    first_committed,
+    scan,
+    scan_mixed,
+)
 from exdbsql.engine.txn.overlay import ABSENT, Overlay
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT
@@ -25,6 +33,7 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
 
 
+_LARGE_BUCKET: Final = 256
 _INDEX_ROW_COST: Final = 12
 """A row from a multicolumn index costs about as much as this many rows of a table scan."""
 
@@ -132,11 +141,11 @@ class Reads:
 
     def count(self, store: TableStore) -> int:
         """How many rows there are."""
-        if store not in self.by_table:
-            number = len(store.rows)
-            if store.changed_at <= self.snapshot:
-                return number
-        return len(self._merged(store))
+        rows, overlay = store.rows, self.by_table.get(store)
+        number = len(rows)
+        if overlay is not None:
+            number += sum(map(bool, overlay.writes.values())) - sum(map(rows.__contains__, overlay.writes))
+        return number if store.changed_at <= self.snapshot else len(self._merged(store))
 
     def _merged(self, store: TableStore) -> dict[Key, Row]:
         rows = store.rows_at(self.snapshot)
@@ -149,14 +158,16 @@ class Reads:
                     rows[key] = row
         return rows
 
-    def seek(self, index: Index, value: Any) -> list[Row]:
+    def seek(self, index: Index, value: Any) -> Iterable[Row]:
         """Rows whose key in `index` equals `value`: bare for one column, else a tuple.
 
         A None in `value` finds rows with NULL there, for IS NULL; `=` never finds them, so its caller must not ask.
         """
         store = index.store
+        bucket = index.buckets.get(value)
+        if type(bucket) is dict and len(bucket) > _LARGE_BUCKET:
+            return chain.from_iterable(self._seek_lazily(index, value, bucket))
         if store not in self.by_table and not index.is_primary:
-            bucket = index.buckets.get(value)
             if type(bucket) is dict:
                 rows = list(map(store.rows.get, list(bucket)))
             elif bucket is None:
@@ -166,6 +177,19 @@ class Reads:
             if store.changed_at <= self.snapshot:
                 return rows  # type: ignore[return-value]  # a None could only come from a newer commit
         return [row for _, row in self._sought(index, value)]
+
+    def _seek_lazily(self, index: Index, value: Any, bucket: dict[Key, None]) -> Iterator[Iterable[Row]]:
+        """Yield a few rows before the rest, because LIMIT and EXISTS may need no more."""
+        overlay, snapshot = self.by_table.get(index.store), self.snapshot
+        writes = {} if overlay is None else overlay.writes
+        first = first_committed(index, bucket, writes, snapshot, FIRST_BATCH)
+        yield first.values()
+        if overlay is None and first:
+            rows = committed(index, value, writes, snapshot, False)
+            if index.store.changed_at <= snapshot:
+                yield islice(rows, len(first), None)
+                return
+        yield [row for key, row in self._sought(index, value) if key not in first]
 
     def seek_many(self, index: Index, values: Collection[Any]) -> list[Row]:
         """As `seek`, for several distinct values."""
@@ -248,14 +272,14 @@ class Reads:
                     start, stop = order.without_nulls(start, stop, prefix)
             if len(prefix) < order.uniform_from and not any_order:
                 return islice(scan_mixed(self, index, start, stop, len(prefix), reverse, with_keys), limit)
-        elif low is None and high is None and nulls and not index.is_primary:
+        elif low is None and high is None and nulls and self._may_see_null(index):
             parts = [scan(self, index, None, None, backwards, with_keys), self._nulls(index, with_keys)]
             return islice(chain.from_iterable(parts if backwards is order.nulls_low else reversed(parts)), limit)
         else:
             start, stop = order.bounds(low, high, low_inclusive, high_inclusive)
         if backwards:
             start, stop = stop, start
-        found, rest = collect(self, index, start, stop, backwards, with_keys, limit or FIRST_BATCH)
+        found, rest = collect(self, index, start, stop, backwards, with_keys, limit or FIRST_BATCH, limit is not None)
         if limit is not None:
             return found if len(found) <= limit else found[:limit]
         if rest is None:
@@ -285,6 +309,11 @@ class Reads:
     ) -> Iterable[tuple[Key, Row]]:
         """As `range`, with the keys."""
         return Reads.range(self, index, low, high, low_inclusive, high_inclusive, reverse, nulls, None, False, True)
+
+    def _may_see_null(self, index: Index) -> bool:
+        """Whether a visible row may have NULL in a single-column index."""
+        overlay = self.by_table.get(index.store)
+        return None in index.buckets or None in index.gone or bool(overlay and overlay.own_keys(index, None))
 
     def _nulls(self, index: Index, with_keys: bool) -> Iterator[Any]:
         for item in self._sought(index, None):

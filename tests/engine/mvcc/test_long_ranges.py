@@ -104,11 +104,15 @@ def test_the_first_rows_cost_no_more_with_own_writes(monkeypatch: pytest.MonkeyP
     txn.update(table, 4000, (4000, -1, 0))
     txn.end_statement()
     looked_up: list[Any] = []
-    sought = Transaction._sought
-    monkeypatch.setattr(
-        Transaction, "_sought", lambda self, index, value: looked_up.append(value) or sought(self, index, value)
-    )
+    batch = sorted_set.SortedBlocks.batch
+
+    def counted(*arguments: Any) -> list[Any]:
+        found = batch(*arguments)
+        looked_up.extend(found)
+        return found
+
+    monkeypatch.setattr(sorted_set.SortedBlocks, "batch", counted)
     rows = txn.range(table.indexes["t_a"])
     assert [next(iter(rows))[0] for _ in range(3)] == [4000, 0, 1]
+    assert 0 < len(looked_up) < 100
     assert len(list(rows)) == 4997
-    assert len(looked_up) < 100

@@ -108,6 +108,25 @@ def test_a_transaction_that_fills_and_consumes_a_queue_is_linear(make_database, 
     assert lines(300) < 12 * lines(30)
 
 
+@pytest.mark.parametrize("has_writes", [False, True])
+@pytest.mark.parametrize("has_commit", [False, True])
+def test_a_frequent_value_is_read_in_two_steps(make_database, write, has_writes, has_commit):
+    database = make_database(DDL)
+    write(database, "t", *[(i, 1, 1) for i in range(400)])
+    store, txn = database.tables["t"], database.begin()
+    if has_writes:
+        txn.delete(store, 0)
+        txn.insert(store, (400, 1, 1))
+    expected = [(i + has_writes, 1, 1) for i in range(400)]
+    assert txn.range(store.indexes["t_ab"], limit=3) == expected[:3]
+    rows = txn.seek(store.indexes["t_ab"], (1, 1))
+    first = next(rows)
+    if has_commit:
+        write(database, "t", (500, 1, 1), delete=(2, 300))
+    assert sorted([first, *rows]) == expected
+    assert txn.count(store) == 400
+
+
 @pytest.mark.parametrize("order", ["a, b, c", "a, b DESC, c", "a DESC NULLS LAST, b NULLS FIRST, c DESC"])
 def test_an_index_changes_no_answer(order):
     rng = Random(order)
