@@ -86,7 +86,7 @@ def test_a_fetch_that_is_cancelled_leaves_no_gap(service: SqlService) -> None:
 
     async def run() -> None:
         async with await exdb.connect_async(f"exdb://{service.address}/") as con:
-            cursor = await con.execute("SELECT generate_series(1, 9000)")
+            cursor = await con.execute("SELECT generate_series(1, 60000)")
             assert len(await cursor.fetchmany(3000)) == 3000
             session: Any = con._connection.session
             next_page, begun, gate = session.next_page, threading.Event(), threading.Event()
@@ -98,7 +98,7 @@ def test_a_fetch_that_is_cancelled_leaves_no_gap(service: SqlService) -> None:
                 return page
 
             session.next_page = slow
-            fetching = asyncio.create_task(cursor.fetchmany(3000))
+            fetching = asyncio.create_task(cursor.fetchmany(30_000))
             await asyncio.to_thread(begun.wait, DEADLINE_S)
             fetching.cancel()
             gate.set()

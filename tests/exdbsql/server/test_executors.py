@@ -3,6 +3,7 @@
 import asyncio
 import itertools
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -10,6 +11,7 @@ import exdbsql
 from exdbsql.cluster.threads.fibers import Fibers, offload
 from exdbsql.server import executors
 from exdbsql.server.executors import PROBATION_RUNS, ExecutorPolicy
+from waiting import eventually
 
 RANGE = "SELECT name FROM t WHERE id > 5 ORDER BY name LIMIT 3"
 
@@ -103,3 +105,32 @@ def test_an_offloaded_call_leaves_the_loop_free():
             fibers.close()
 
     asyncio.run(main())
+
+
+@pytest.mark.parametrize("condition", ["id = 1", "name IS NULL"], ids=["loop", "pool"])
+def test_more_lock_waiters_than_workers_do_not_stop_the_holder(service, condition):
+    update = f"UPDATE t SET price = price + 1 WHERE {condition}"
+
+    def begin():
+        con = exdbsql.connect(f"exdb://{service.address}")
+        con.autocommit = True
+        for sql in ("SET row_locks = wait", "SET lock_timeout = '30s'", "BEGIN ISOLATION LEVEL READ COMMITTED"):
+            con.execute(sql)
+        return con
+
+    def increment(con):
+        with con:
+            con.execute(update)
+            con.execute("COMMIT")
+
+    with service.database.connect() as con:
+        con.execute("INSERT INTO t (id, price) VALUES (1, 0)")
+        con.commit()
+    with ThreadPoolExecutor(6) as pool, begin() as holder:
+        holder.execute(update)
+        waiters = pool.map(increment, [begin() for _ in range(6)])
+        eventually(lambda: sum(link._is_running for link in list(service.links)) == 6)
+        assert holder.execute("SELECT sum(price) FROM t").fetchall() == [(1,)]
+        holder.execute("COMMIT")
+        list(waiters)
+        assert holder.execute("SELECT price FROM t").fetchall() == [(7,)]
