@@ -9,7 +9,7 @@ replace commit-time validation, so a lost lock can cause a conflict but no anoma
 """
 
 import random
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from math import inf
 from time import monotonic
@@ -44,6 +44,11 @@ Mark = tuple[int, int]
 def rows_of(store: TableStore) -> Space:
     """The lock space of a table's rows."""
     return ("row", store.definition.id)
+
+
+def unique_values_of(store: TableStore) -> Space:
+    """The lock space of a table's unique values. A key is an index name and a value."""
+    return ("unique", store.definition.id)
 
 
 class SessionLocks(LockOwner):
@@ -123,17 +128,10 @@ class SessionLocks(LockOwner):
 
     def _lock_unique_values(self, transaction: Transaction, store: TableStore, keys: Collection[Key]) -> None:
         writes = transaction.by_table[store].writes
-        values = []
-        for index in store.unique_indexes:
-            for key in keys:
-                row, old = writes.get(key), store.rows.get(key)
-                if row is not None:
-                    value = index.value_of(row)
-                    if (old is None or index.value_of(old) != value) and not index.is_null(value):
-                        values.append((index.name, value))
+        values = _new_unique_values(store, writes, keys)
         if not values:
             return
-        self.acquire(("unique", store.definition.id), values, EXCLUSIVE, cluster_wide=store.kind is REPLICATED)
+        self.acquire(unique_values_of(store), values, EXCLUSIVE, cluster_wide=store.kind is REPLICATED)
         if store.changed_at > transaction.snapshot:
             with self._engine.commit_lock:
                 violation = constraints.newest_violation(store, {key: writes[key] for key in keys if key in writes})
@@ -209,16 +207,23 @@ class SessionLocks(LockOwner):
         if not self.waits and (guarded := self.manager.guarded()):
             self.begin_statement()
             for store in sorted(transaction.by_table, key=rows_of):
-                if rows_of(store) in guarded and not store.definition.is_temporary:
-                    self._lock_for_commit(transaction, store)
+                if not store.definition.is_temporary:
+                    self._lock_for_commit(transaction, store, guarded)
         if self._shared:
             transaction.shared = self._shared_reads()
 
-    def _lock_for_commit(self, transaction: Transaction, store: TableStore) -> None:
-        space, keys = rows_of(store), transaction.by_table[store].writes
-        own = self._held.get((space, PRIORITY), set())
-        if ALL in own or own.issuperset(keys) or _first_conflict(transaction, store, keys) is not None:
-            return
+    def _lock_for_commit(self, transaction: Transaction, store: TableStore, guarded: Collection[Space]) -> None:
+        space, writes = rows_of(store), transaction.by_table[store].writes
+        if space in guarded:
+            if _first_conflict(transaction, store, writes) is not None:  # the commit fails without waiting
+                return
+            own = self._held.get((space, PRIORITY), set())
+            if not (ALL in own or own.issuperset(writes)):
+                self._await_holders(store, space, writes)
+        if unique_values_of(store) in guarded:
+            self._await_holders(store, unique_values_of(store), _new_unique_values(store, writes, writes))
+
+    def _await_holders(self, store: TableStore, space: Space, keys: Collection[Key]) -> None:
         began = monotonic()
         if not self.acquire(space, keys, COMMIT, cluster_wide=store.kind is REPLICATED):
             conflict = ConflictError(
@@ -277,6 +282,18 @@ class SessionLocks(LockOwner):
         if not self._has_lost:
             self._losses = None
             self.active = False
+
+
+def _new_unique_values(store: TableStore, writes: Mapping[Key, Row | None], keys: Collection[Key]) -> list[Key]:
+    values: list[Key] = []
+    for index in store.unique_indexes:
+        for key in keys:
+            row, old = writes.get(key), store.rows.get(key)
+            if row is not None:
+                value = index.value_of(row)
+                if (old is None or index.value_of(old) != value) and not index.is_null(value):
+                    values.append((index.name, value))
+    return values
 
 
 def _first_conflict(transaction: Transaction, store: TableStore, keys: Collection[Key]) -> ConflictError | None:

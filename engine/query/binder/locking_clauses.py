@@ -1,6 +1,6 @@
 """Binds the locking clauses of a SELECT, at any depth of a statement.
 
-The primary key of each locked table becomes hidden output columns. FOR NO KEY UPDATE is treated as FOR UPDATE, and FOR
+The key of each locked table becomes hidden output columns. FOR NO KEY UPDATE is treated as FOR UPDATE, and FOR
 KEY SHARE as FOR SHARE. DISTRIBUTED tables are rejected, because their unchanged rows would be sent to other nodes. As
 in PostgreSQL, so are grouped queries and the nullable side of an outer join.
 """
@@ -12,13 +12,15 @@ from typing import Final
 
 from sqlglot import exp
 
-from exdbsql.engine.query.ir.plan import Limit, LimitWithTies, Plan, RowLock
+from exdbsql.engine.query.ir.expressions import Column
+from exdbsql.engine.query.ir.plan import Filter, Join, Limit, LimitWithTies, Plan, ProjectSet, RowLock, Scan
 from exdbsql.engine.query.semantics.context import StatementContext, name_of
 from exdbsql.engine.query.semantics.outputs import Output
 from exdbsql.engine.query.semantics.scope import Scope, Source
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.table import Table, TableKind
+from exdbsql.schema.types.sql_types import BIGINT
 
 _NOT_WITH: Final = (("group", "GROUP BY clause"), ("having", "HAVING clause"), ("distinct", "DISTINCT clause"))
 _LOCKED: Final = "locked tables"
@@ -69,13 +71,14 @@ def _lock(source: Source, table: Table, clauses: list[exp.Lock], outputs: list[O
     clause = _clause(clauses)
     if source.optional:
         raise NotSupportedError(f"{clause} cannot be applied to the nullable side of an outer join")
-    if table.primary_key is None:
-        raise NotSupportedError(f'{clause} of "{table.name}", which has no primary key, is not supported')
     if table.kind is TableKind.DISTRIBUTED:
         raise NotSupportedError(f'{clause} of the DISTRIBUTED table "{table.name}" is not supported')
     first = len(outputs)
-    for name in table.primary_key.columns:
-        outputs.append(Output(name, source.column(table.column_names.index(name)), clauses[0], hidden=True))
+    if table.primary_key is None:
+        key = [Column(BIGINT, False, source.rel, len(table.columns), "row id")]
+    else:
+        key = [source.column(table.column_names.index(name)) for name in table.primary_key.columns]
+    outputs += [Output(column.name, column, clauses[0], hidden=True) for column in key]
     waits = [one.args.get("wait") for one in clauses]
     option = "NOWAIT" if True in waits else "SKIP LOCKED" if False in waits else ""
     return RowLock(table.name, tuple(range(first, len(outputs))), clause == "FOR SHARE", option)
@@ -95,6 +98,18 @@ def _check_ignorable(node: exp.Select, source: Source, clauses: list[exp.Lock], 
     if is_rejected:
         clause = _clause(clauses)
         raise NotSupportedError(f"{clause} of a subquery is not supported", hint=f"Use {clause} OF to name the tables.")
+
+
+def with_row_ids(plan: Plan, locks: tuple[RowLock, ...], context: StatementContext) -> Plan:
+    """Make the scans of locked tables without a primary key return their row ids."""
+    match plan:
+        case Scan(table=name) if any(lock.table == name for lock in locks) and not context.tables[name].primary_key:
+            return replace(plan, width=plan.width + 1, keyed=True)
+        case Filter() | ProjectSet():
+            return replace(plan, child=with_row_ids(plan.child, locks, context))
+        case Join(left=left, right=right):
+            return replace(plan, left=with_row_ids(left, locks, context), right=with_row_ids(right, locks, context))
+    return plan
 
 
 def with_locks(plan: Plan, locks: tuple[RowLock, ...]) -> Plan:

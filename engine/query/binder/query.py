@@ -237,6 +237,8 @@ class QueryBinder:
         if sets.calls:
             plan = ProjectSet(sets.rel, plan, tuple(sets.calls))
         locks = locking_clauses.bind_locks(node, scope, outputs) if node.args.get("locks") else ()
+        if locks:
+            plan = locking_clauses.with_row_ids(plan, locks, self.context)
         visible = sum(1 for o in outputs if not o.hidden)
         columns = tuple(OutputColumn(o.name, o.expr.type, o.expr.nullable) for o in outputs)
         result: Plan = Project(plan, tuple(o.expr for o in outputs), columns, visible)
