@@ -87,6 +87,7 @@ def test_two_nodes_with_one_id(cluster: LocalCluster, tmp_path: Path) -> None:
     impostor = tmp_path / "impostor"
     impostor.mkdir()
     (impostor / "schema.sql").write_text((cluster.folder / "schema.sql").read_text())
+    (impostor / "cluster.secret").write_text((cluster.folder / "cluster.secret").read_text())
     (impostor / "node1.toml").write_text(config.replace(sql, other_sql).replace(peer, other_peer))
     one_message(serve(impostor / "node1.toml"), "1", "taken")
     with cluster.connect(1) as connection:
