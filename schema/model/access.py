@@ -142,6 +142,7 @@ class Access:
     defaults: Mapping[DefaultsKey, frozenset[Grant]] = field(default_factory=dict)
     next_role_id: int = 16384
     view_options: frozenset[tuple[str, str]] = frozenset()
+    _allowed_uses: set[object] = field(default_factory=set, init=False, compare=False, repr=False)
 
     def role(self, name: str) -> Role:
         """The role called `name`. Raises ProgrammingError 42704 if it does not exist."""
@@ -204,8 +205,11 @@ class Access:
 
     def require_use(self, name: str, key: ObjectKey, *privileges: str) -> None:
         """Like `require`, for a relation that the role names. That also needs USAGE on its schema."""
-        self.require(name, SCHEMA, "USAGE")
-        self.require(name, key, *privileges)
+        use = name, key, privileges
+        if name != SUPERUSER and use not in self._allowed_uses:  # nextval asks for every row
+            self.require(name, SCHEMA, "USAGE")
+            self.require(name, key, *privileges)
+            self._allowed_uses.add(use)
 
     def require_owner(self, name: str, key: ObjectKey) -> None:
         """Raise 42501 unless a role has the rights of the object's owner."""
