@@ -22,7 +22,6 @@ from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph
 from exdbsql.engine.txn.interruption import finish_publication
 from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.engine.txn.read_set import ReadSet
-from exdbsql.engine.txn.row_claims import RowClaims
 from exdbsql.engine.txn.sequences import Detached, SequenceLog, SequenceValues
 from exdbsql.engine.txn.serializable import (
     SERIALIZABLE,
@@ -51,7 +50,6 @@ class EngineState:
         sequence_log: replicates sequence changes in a cluster.
         head: the (version, log position) that a new snapshot sees.
         snapshots: the open snapshots.
-        claims: rows claimed by SKIP LOCKED or NOWAIT.
         unpruned: tables that retain old row versions.
         prune_wanted: a snapshot ended during a commit, which must prune after it releases the lock.
         is_debug: whether each commit verifies the tables it changed.
@@ -79,7 +77,6 @@ class EngineState:
         self.rebuilt_at = 0
         self.head: tuple[int, int] = (0, 0)
         self.snapshots = SnapshotRegistry()
-        self.claims = RowClaims(self.snapshots)
         self.unpruned: dict[TableStore, None] = {}
         self.recent = RecentChanges()
         self.pending_reads: dict[PreparedCommit, ReadSet] = {}

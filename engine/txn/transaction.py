@@ -67,7 +67,7 @@ class Transaction(Reads):
         catalog: its private catalog after DDL, or None.
         temporary: its view of the session's temporary tables, or None.
         deferral: the deferred constraints.
-        former: the transaction whose statements it is re-executing and whose row claims it shares, or None.
+        former: the transaction whose statements it is re-executing, or None.
         shared: the rows selected FOR SHARE, which certification validates, or None.
         given_values: the session's sequence values and settings.
         arbiters: the tables and unique constraints that ON CONFLICT consulted. No names means all constraints.
@@ -233,12 +233,6 @@ class Transaction(Reads):
     def request_checks(self) -> None:
         """Make `end_statement` run the complete checks and the referential actions."""
         self._checks_wanted = True
-
-    def claim(self, store: TableStore, key: Key) -> bool:
-        """Claim a row that is going to be changed; False if another transaction has it
-        (:mod:`exdbsql.engine.txn.row_claims`).
-        """
-        return self._database.claims.take(self, store, key)
 
     def _writable(self, store: TableStore) -> Overlay:
         if not self.is_open:

@@ -7,7 +7,6 @@ from collections.abc import Iterator
 import pytest
 
 from exdbsql.database.database import Database
-from exdbsql.engine.txn.row_claims import RowClaims
 
 pytestmark = pytest.mark.threads
 
@@ -60,10 +59,6 @@ def test_workers_take_different_jobs(database: Database, short_switches: None, i
     assert sorted(taken) == con.execute("SELECT id, by FROM job WHERE done ORDER BY id").fetchall()
 
 
-def claims_of(database: Database) -> RowClaims:
-    return database.engine.claims
-
-
 def test_claims_of_ended_transactions_are_forgotten(database: Database) -> None:
     con = database.connect()
     con.execute("INSERT INTO t (id) SELECT n FROM generate_series(1, 300) AS n")
@@ -71,9 +66,9 @@ def test_claims_of_ended_transactions_are_forgotten(database: Database) -> None:
     for number in range(1, 301):
         con.execute(f"SELECT id FROM t WHERE id = {number} FOR UPDATE SKIP LOCKED")
         con.rollback()
-        assert len(claims_of(database)._holders) <= 65
+        assert database.locks.listing() == []
     con.execute("SELECT id FROM t FOR UPDATE SKIP LOCKED")
-    assert len(claims_of(database)._holders) >= 300
+    assert len(database.locks.listing()) == 300
 
 
 def test_a_single_change_of_another_session_is_seen_and_stays_what_it_is(database: Database) -> None:
