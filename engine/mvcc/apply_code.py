@@ -85,5 +85,6 @@ def compile_and_apply(store: "TableStore", version: int, writes: Mapping[Key, Ro
         body += ["for index in store.retired_indexes():", "    index.replace(key, old, row, version)"]
     if store.size_of is not None:
         body.append("growth += (0 if row is None else store.size_of(row)) - (0 if old is None else store.size_of(old))")
-    store.apply = define_cached("apply", [_KEEP_PREIMAGE, *indented(body, 2), _STORE_ROW], scope)
-    return store.apply(store, version, writes)
+    apply: Apply = define_cached("apply", [_KEEP_PREIMAGE, *indented(body, 2), _STORE_ROW], scope)
+    store.apply = apply
+    return apply(store, version, writes)

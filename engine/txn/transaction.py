@@ -559,10 +559,6 @@ class Transaction(Reads):
         try:
             if self.by_table or self.catalog is not None:
                 self._database.commit_locally(self)
-        except IntegrityError as error:
-            if constraints.was_looked_for(error, self.arbiters):
-                raise constraints.unique_conflict(error) from error
-            raise
         finally:
             self.end()
 

@@ -15,7 +15,6 @@ Otherwise, work on LOCAL and DISTRIBUTED tables does not contact the cluster. St
 meet both guarantees without communication.
 """
 
-from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.commands.settings import Settings
@@ -35,17 +34,14 @@ class Consistency:
 
     Attributes:
         linearizable: reads see everything that was committed anywhere before they began.
-        commit: commits a transaction with these guarantees.
     """
 
-    __slots__ = ("_database", "_everywhere", "_sync", "commit", "linearizable")
+    __slots__ = ("_database", "_everywhere", "_sync", "linearizable")
 
     def __init__(self, database: "SessionOwner") -> None:
         self._database = database
         self.linearizable = self._everywhere = False
         self._sync = True
-        waits = database.replication is not None or database.storage is not None
-        self.commit: Callable[[Transaction], None] = self._commit_and_wait if waits else Transaction.commit
 
     def refresh(self, settings: Settings) -> None:
         """The settings have changed."""
@@ -79,7 +75,7 @@ class Consistency:
         if self._sync and isinstance(storage, Storage):
             storage.settle_sequences()
 
-    def _commit_and_wait(self, transaction: Transaction) -> None:
+    def commit(self, transaction: Transaction) -> None:
         """Commit, and wait for as many nodes as the session asks for; errors as ``Database.commit``."""
         replicated = self._everywhere and TableKind.REPLICATED in transaction.written_kinds
         self._database.commit(transaction, self._sync)

@@ -26,7 +26,7 @@ from exdbsql.engine.query.ir.expressions import (
     Param,
 )
 from exdbsql.engine.query.ir.plan import Scan, walk
-from exdbsql.engine.query.ir.statements import CheckedRow, Delete, Insert, Update
+from exdbsql.engine.query.ir.statements import CheckedRow, Insert, Update
 from exdbsql.schema.model.table import Column as TableColumn
 from exdbsql.schema.model.table import Table
 
@@ -41,7 +41,6 @@ _KNOWN: Final[dict[type, frozenset[str]]] = {
     CheckedRow: frozenset(("table", "row_rel", "checks")),
     Insert: frozenset(("row", "source")),
     Update: frozenset(("row", "source", "target_rel", "key", "new_row", "may_repeat")),
-    Delete: frozenset(("row", "source", "target_rel", "key", "may_repeat")),
     Scan: frozenset(("rel", "table", "alias", "width", "filters", "access")),
 }
 """What this module knows how to deal with. Whatever else these values hold, now or some day, makes a statement not plain."""
