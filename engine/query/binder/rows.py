@@ -114,7 +114,10 @@ def compared(binder: ExpressionBinder, node: exp.Expr, op: str, left: list[Expr]
         same = operators.comparison(binder.context, node, "==", a, b)
         rest = Logical(BOOLEAN, same.nullable or result.nullable, "and", (same, result))
         result = Logical(BOOLEAN, beyond.nullable or rest.nullable, "or", (beyond, rest))
-    return result
+    if len(left) == 1:
+        return result
+    implied = operators.comparison(binder.context, node, f"{strict}=", left[0], right[0])  # an index can use it
+    return Logical(BOOLEAN, result.nullable, "and", (implied, result))
 
 
 def _compared_once(binder: ExpressionBinder, node: exp.Expr, op: str, left: list[Expr], right: list[Expr]) -> Expr:

@@ -91,7 +91,9 @@ def _limit_by_index(limit: Limit, project: Project, keys: tuple[OrderColumn, ...
         return replace(limit, child=found)
     if wanted is not None and not limit.locks:
         for width in range(len(keys) - 1, 0, -1):
-            found = _ordered(project, keys[:width], wanted, statistics)
+            if not used_rels(project.exprs[keys[width - 1].index]):
+                continue  # a constant orders nothing
+            found = _ordered(project, keys[:width], wanted, statistics, with_ties=True)
             if found is not None:
                 return replace(limit, child=Sort(found, keys, width))
     return limit
@@ -124,7 +126,12 @@ def _wanted(limit: Limit, statistics: Statistics) -> float | None:
 
 
 def _ordered(
-    project: Project, keys: tuple[OrderColumn, ...], wanted: float | None, statistics: Statistics
+    project: Project,
+    keys: tuple[OrderColumn, ...],
+    wanted: float | None,
+    statistics: Statistics,
+    *,
+    with_ties: bool = False,
 ) -> Project | None:
     """The projection with its rows in order, where an index gives the order and that costs less than sorting."""
     scan = leading_scan(project.child)
@@ -137,6 +144,10 @@ def _ordered(
         found = _access(candidate, conditions, order)
         if found is not None:
             cost = _cost(scan, project.child, candidate, found[0], found[1], wanted, statistics)
+            if with_ties:
+                width = min(len(found[0].prefix) + len(keys), len(candidate.keys))
+                ties = statistics.row_count(scan.table) / distinct_values(candidate, width, scan, statistics)
+                cost += ties * (join_costs.SEEK_ROW + SORT_ROW)
             if best is None or cost < best[0]:
                 best = (cost, *found)
     if best is None or best[0] >= _cost_of_sorting(scan, project.child, conditions, wanted, statistics):
@@ -252,7 +263,8 @@ def _cost(
     visited = rows
     if wanted is not None:
         matching = max(1.0, estimate(stream, statistics) * everything / max(1, statistics.row_count(scan.table)))
-        visited = min(rows, max(everything / entries, wanted * max(1.0, rows / matching)))
+        least = 1.0 if stream is scan and ensured.issuperset(scan.filters) else everything / entries
+        visited = min(rows, max(least, wanted * max(1.0, rows / matching)))
     others = len(scan.filters) - len(ensured)
     return join_costs.RANGE + visited * (join_costs.SEEK_ROW + join_costs.FILTER * others)
 

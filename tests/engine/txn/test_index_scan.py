@@ -141,9 +141,18 @@ def test_an_index_changes_no_answer(order):
         connection.cursor().executemany(f"INSERT INTO {name} VALUES (?, ?, CAST(? AS text)::numeric, ?)", rows)
     connection.commit()
     assert "presorted" in str(execute(f"EXPLAIN PYTHON SELECT * FROM t ORDER BY {order}, id LIMIT 3").fetchall())
+    assert "Index Scan" in str(execute("EXPLAIN SELECT * FROM t WHERE (a, c) > (3, 9)").fetchall())
 
     def compare():
-        for where in ("true", "a = 1", "a > 1", "a = 2 AND b > 6", "a = 1 AND b <= 2", "a = 3 AND b IS NOT NULL"):
+        for where in (
+            "true",
+            "a = 1",
+            "a > 1",
+            "(a, c) < (2, 9)",
+            "a = 2 AND b > 6",
+            "a = 1 AND b <= 2",
+            "a = 3 AND b IS NOT NULL",
+        ):
             for columns, keys in (("a, b, c", order), ("*", f"{order}, id DESC"), ("*", "b DESC, id"), ("*", "c, id")):
                 expected = execute(f"SELECT {columns} FROM u WHERE {where} ORDER BY {keys}").fetchall()
                 for limit in (0, 2, 70):
