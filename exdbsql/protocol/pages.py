@@ -7,6 +7,7 @@ pass instead. It is a list of ``[conversion, values]``, where the conversion is 
 from collections.abc import Callable, Sequence
 from datetime import UTC, date, datetime, time
 from decimal import Decimal
+from itertools import repeat
 from operator import attrgetter, itemgetter
 from types import NoneType
 from typing import Any, Final
@@ -24,6 +25,7 @@ _WRITERS: Final[dict[type, tuple[str, _Convert]]] = {
     time: ("time", time.isoformat),
     datetime: ("timestamp", datetime.isoformat),
 }
+_FIELDS: Final = tuple(map(attrgetter, ("year", "month", "day", "hour", "minute", "second", "microsecond")))
 _READERS: Final[dict[str, _Convert]] = {
     "numeric": Decimal,
     "date": date.fromordinal,
@@ -51,8 +53,12 @@ def _column(values: list[Any]) -> tuple[str | None, list[Any]]:
         return None, values
     if kind is Decimal and not all(map(Decimal.is_finite, filter(None, values))):
         return None, values
-    if kind is datetime and not set(map(attrgetter("tzinfo"), filter(None, values))) <= {None, UTC}:
-        return None, values
+    if kind is datetime:
+        zones = set(map(attrgetter("tzinfo"), filter(None, values)))
+        if not zones <= {None, UTC}:
+            return None, values
+        if len(zones) == 1 and NoneType not in kinds:  # formatting takes twice as long
+            return "fields", [UTC in zones, *(list(map(field, values)) for field in _FIELDS)]
     name, write = _WRITERS[kind]
     return name, _convert(write, values, NoneType in kinds)
 
@@ -61,6 +67,13 @@ def _convert(convert: _Convert, values: Sequence[Any], has_nulls: bool) -> list[
     if has_nulls:
         return [None if value is None else convert(value) for value in values]
     return list(map(convert, values))
+
+
+def _read_column(name: str | None, values: Sequence[Any]) -> Sequence[Any]:
+    if name == "fields":
+        is_utc, *fields = values
+        return list(map(datetime, *fields, repeat(UTC if is_utc else None)))
+    return values if name is None else _convert(_READERS[name], values, not all(values))
 
 
 def unpack_page(page: Any) -> list[Row]:
@@ -73,10 +86,7 @@ def unpack_page(page: Any) -> list[Row]:
         return codec.unpack_rows(page)
     try:
         (data,) = page
-        columns = [
-            values if name is None else _convert(_READERS[name], values, not all(values))
-            for name, values in codec.unpack_tuples(data)
-        ]
+        columns = [_read_column(name, values) for name, values in codec.unpack_tuples(data)]
         return list(zip(*columns, strict=True))
     except (ArithmeticError, KeyError, TypeError, ValueError) as error:
         raise ProtocolError("the page cannot be read") from error

@@ -39,7 +39,8 @@ def test_both_encodings_agree(values, nulls):
 
 
 @pytest.mark.parametrize(
-    "content", [5, [["other", [1]]], [["numeric", ["x"]]], [["date", [-1]]], [[None, [1]], [None, []]]]
+    "content",
+    [5, [["fields", [True]]], [["other", [1]]], [["numeric", ["x"]]], [["date", [-1]]], [[None, [1]], [None, []]]],
 )
 def test_a_malformed_page_is_a_protocol_error(content):
     with pytest.raises(ProtocolError):
