@@ -9,6 +9,7 @@ import pytest
 
 from exdbsql.engine.database import Database
 from exdbsql.engine.mvcc import index as index_module
+from exdbsql.engine.mvcc import sorted_set
 from exdbsql.engine.mvcc import table as table_module
 from exdbsql.engine.mvcc import version_vectors as dots_module
 
@@ -19,7 +20,7 @@ create distributed table t (id integer primary key, tag text, code integer uniqu
 create index t_tag on t (tag);
 create table r (id integer primary key, tag text);
 """
-FILES = {module.__file__ for module in (table_module, index_module, dots_module)} | {"<generated>"}
+FILES = {module.__file__ for module in (table_module, index_module, sorted_set, dots_module)} | {"<generated>"}
 
 
 class InterruptAt:
