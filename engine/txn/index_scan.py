@@ -154,9 +154,9 @@ def _entries_at_snapshot(txn: "Reads", index: Index, near: Bound, far: Bound, re
         return entries
     if not hasattr(txn, "removed_entries"):
         txn.removed_entries = {}
-    removed = txn.removed_entries.get(index)
+    removed = txn.removed_entries.get(id(index))  # a reference would keep a dropped index alive
     if removed is None:
-        removed = txn.removed_entries[index] = RemovedEntries()
+        removed = txn.removed_entries[id(index)] = RemovedEntries()
     others = removed.current(index, txn.snapshot).batch(near, far, reverse, size)
     return _merged(entries, others, reverse, size) if others else entries
 

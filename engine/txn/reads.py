@@ -54,7 +54,7 @@ class Reads:
     by_table: dict[TableStore, Overlay]
     snapshot: int
     position: int
-    removed_entries: dict[Index, RemovedEntries]
+    removed_entries: dict[int, RemovedEntries]
 
     def get(self, store: TableStore, key: Key) -> Row | None:
         """The row with this key, or None."""
