@@ -156,10 +156,11 @@ def _shared(
     if changed_at > snapshot:
         return None
     scans = store.scans
+    is_first = scans is None
     if scans is None or scans.version != changed_at:
-        scans = _caught_up(store, scans, changed_at, room)
-        if scans is None:
-            return None
+        scans = store.scans = _replayed(store, scans, changed_at) or ScanCache(changed_at, None)
+    if scans.keys is None and not is_first:  # a table that is scanned only once needs no keys
+        _keep_keys(store, scans, room)
     found = []
     for position in positions:
         kept = scans.lists.get(position)
@@ -195,18 +196,13 @@ def kept_rows(store: "TableStore") -> list[Row] | None:
     return None if kept is None else kept[1]
 
 
-def _caught_up(store: "TableStore", scans: ScanCache | None, changed_at: int, room: int | None) -> ScanCache | None:
-    """Lists for the version `changed_at`: those that there are with what came since, or none yet."""
-    made = _replayed(store, scans, changed_at)
-    if made is None:
-        made = ScanCache(changed_at, None)
-        if len(store.rows) >= _LONG and (room is None or room >= len(store.rows) * _POINTER):
-            made.keys = list(store.rows)
-            if store.changed_at != changed_at:
-                return None
-            untrack(made.keys)
-    store.scans = made
-    return made
+def _keep_keys(store: "TableStore", scans: ScanCache, room: int | None) -> None:
+    """Record the keys of a long table, so that later changes can be applied to its lists."""
+    if len(store.rows) >= _LONG and (room is None or room >= len(store.rows) * _POINTER):
+        keys = list(store.rows)
+        if store.changed_at == scans.version:
+            untrack(keys)
+            scans.keys = keys
 
 
 def _replayed(store: "TableStore", scans: ScanCache | None, changed_at: int) -> ScanCache | None:

@@ -84,6 +84,7 @@ def test_lists_follow_the_commits(seed: int) -> None:
 
 def test_an_unchanged_column_is_copied_once_for_many_commits() -> None:
     database, store = made(20)
+    database.begin().scan(store)
     first = database.begin().columns(store, 1)[0]
     for value in range(5):
         transaction = database.begin()
