@@ -132,7 +132,7 @@ class PlannedStatement:
         other.bind = fast_binder(bound, bound.statement.generic_converters)
         other.literals = bound.literals
         other.read = None if self.read is None else self._lazy_read.get()
-        other.write = None if self.write is None else other._second_write
+        other.write = None if self.write is None else other._first_write
         return other
 
     def typed_for(self, parameters: Parameters) -> "PlannedStatement":
@@ -168,12 +168,9 @@ class PlannedStatement:
         self.read = self._lazy_read.get()
         return None if self.read is None else self.read(literals, parameters, snapshot, own)
 
-    def _first_write(self, engine: object, values: tuple[Any, ...]) -> None:
-        self.write = self._second_write
-
-    def _second_write(self, engine: object, values: tuple[Any, ...]) -> int | None:
+    def _first_write(self, *arguments: Any) -> int | None:
         write = self.write = self.statement.write.get()
-        return None if write is None else write(engine, values)
+        return None if write is None else write(*arguments)
 
     @property
     def is_short(self) -> bool:

@@ -87,7 +87,7 @@ class Session(SessionDefinitions):
         self.prepared: dict[str, Prepare] = {}
         self._boundaries: dict[str, bool] = {}
         """The texts of plain BEGIN (True) and COMMIT (False) that the session has parsed."""
-        self._commits_at_once = (
+        self._writes_directly = (
             database.replication is None and database.storage is None and database.engine.memory_limit is None
         )
         self._functions = database.statements.user_functions
@@ -194,8 +194,7 @@ class Session(SessionDefinitions):
     def run(self, sql: str, parameters: Parameters = None) -> Answer:
         """Run one statement. This is the only entry point, apart from the batches of `run_many`.
 
-        A small query of a table without newer rows needs no registered snapshot
-        (:mod:`exdbsql.engine.query.codegen.read_fast_path`).
+        Small queries and autocommit changes of one row may need no transaction; see docs/write-path.md.
         """
         planned = self._planned.get(sql)
         running, block = self._running, self.block
@@ -219,6 +218,21 @@ class Session(SessionDefinitions):
                 rows = read(planned.literals, parameters, transaction.snapshot, transaction.by_table)
             if rows is not None:
                 return planned.shape, rows, len(rows), None
+        elif block.autocommitting and (write := planned.write) is not None and self._writes_directly:
+            count, bind = None, planned.bind
+            running.thread = BUSY
+            try:
+                if not (block.locks.guarded or block.locks.waits or block.modes.read_only):
+                    count = write(self.engine, bind(parameters, self._in_own_context), self._in_own_context)
+            except NeedsTypedPlan:
+                pass
+            except BaseException as problem:
+                self._fail(problem)
+                raise
+            finally:
+                running.thread = running.at_rest
+            if count is not None:
+                return planned.shape, None, count, None
         while True:
             if planned is None:
                 found = self._prepare(sql, parameters)
@@ -343,12 +357,6 @@ class Session(SessionDefinitions):
             if self.consistency.linearizable:
                 self.consistency.before_statement(block, uses_replicated=planned.uses_replicated)
         if block.autocommitting:
-            write, locks = planned.write, block.locks
-            if write is not None and self._commits_at_once and not (locks.guarded or locks.waits):
-                in_own_context = self._in_own_context
-                count = in_own_context(write, self.engine, values)
-                if count is not None:
-                    return planned.shape, None, count, None
             outcome = self._run_autocommit(call, planned, values)
         else:
             transaction = block.transaction or block.enter()

@@ -1,6 +1,6 @@
 """Generates the autocommit form of a statement that changes at most one row.
 
-    write(database, values) -> 0, 1 or None
+    write(database, values, call) -> 0, 1 or None
 
 The function reads the newest row under the commit lock, so it needs no snapshot, buffer or conflict check. It shares its
 row code with the general form, and uses the table's commit checks and `publish`. It returns None, with no effect, if
@@ -19,11 +19,11 @@ from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, CheckedRow, Delete, Insert, Update
 from exdbsql.schema.model.table import REPLICATED
 
-WriteFastPath = Callable[[Any, tuple[Any, ...]], int | None]
+WriteFastPath = Callable[[Any, tuple[Any, ...], Callable[..., Any]], int | None]
 
 
 def compile_write(bound: BoundStatement, catalog: Catalog) -> WriteFastPath | None:
-    """Generate the function, if the statement has one. It must run with exact numerics in a standalone database."""
+    """Generate the function, if the statement has one. Its argument `call` supplies the exact decimal context."""
     if bound.tables or bound.change is None or not _is_eligible(bound.change):
         return None
     module = Module(catalog)
@@ -40,7 +40,9 @@ def compile_write(bound: BoundStatement, catalog: Catalog) -> WriteFastPath | No
         "        database.prune()",
         f"return {result}",
     ]
-    lines = ["def write(database, p):", *indented(body)]
+    if module.numeric:
+        body = ["if call is not None:", "    return call(write, database, p, None)", *body]
+    lines = ["def write(database, p, call):", *indented(body)]
     return module.function("write", lines, txn=None, dictionary=catalog.dictionary)
 
 

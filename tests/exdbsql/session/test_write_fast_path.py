@@ -1,6 +1,7 @@
 """Autocommit statements that change one row."""
 
 from collections.abc import Iterator
+from decimal import localcontext
 from threading import Thread
 from typing import Any
 
@@ -196,3 +197,14 @@ def test_repeated_changes_need_no_transaction(connection, monkeypatch):
         connection.execute(upsert, (500,))
         connection.execute(DELETE, (99,))
     assert rows(connection, "id >= 99") == [(500, 2, "newer", 3)]
+
+
+def test_numerics_ignore_the_context_of_the_program(connection):
+    connection.execute("CREATE TABLE m (id integer PRIMARY KEY, a numeric(40, 2), b numeric(40, 2))")
+    connection.execute("INSERT INTO m VALUES (1, 1e35, 1)")
+    with localcontext(prec=2):
+        for _ in range(3):
+            connection.execute("UPDATE m SET a = a + b WHERE id = 1")
+            connection.execute("UPDATE m SET a = -a WHERE id = 1")
+            connection.execute("UPDATE m SET a = a * ? WHERE id = 1", (-1,))
+    assert connection.execute("SELECT a FROM m").fetchone() == (10**35 + 3,)
