@@ -60,6 +60,8 @@ class LockService:
             )
             self.server.connect(self._node_id)
             self.client.connect()
+        for gone in self._clients.keys() - peers:
+            self.peer_lost(gone)
         for peer in peers:
             if peer not in self._clients:
                 self._serial += 1

@@ -9,7 +9,7 @@ from exdbsql.cluster.locks.server import LockServer
 from exdbsql.cluster.locks.table import LockTable
 
 
-@pytest.mark.parametrize("seed", range(12))
+@pytest.mark.parametrize("seed", [*range(10), 109, 127])
 def test_seed(seed):
     LockWorld(seed).run()
 

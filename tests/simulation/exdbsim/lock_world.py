@@ -11,7 +11,7 @@ from types import SimpleNamespace
 from exdbsim.checks import Violation
 from exdbsim.machine import command
 from exdbsim.world import World
-from exdbsql.cluster.core.phases import IN_CLUSTER
+from exdbsql.cluster.core.phases import ENDED, IN_CLUSTER
 from exdbsql.cluster.host.lock_host import NodeLockHost
 from exdbsql.cluster.locks.modes import EXCLUSIVE, SHARED
 from exdbsql.cluster.locks.table import GRANTED, LockRequest
@@ -26,7 +26,7 @@ class SimulatedHost(NodeLockHost):
     def __init__(self, world, node):
         self.now = lambda: world.now / 1000
         transport = SimpleNamespace(
-            up_peers=lambda: [other for one, other in world.linked if one == node.id],
+            up_peers=partial(world.peers_of, node),
             send=partial(world.post_lock_frame, node),
         )
 
@@ -127,6 +127,11 @@ class LockWorld(World):
     def live_sessions(self):
         alive = self.alive()
         return [session for session in self.sessions if session.is_alive and session.node in alive]
+
+    def peers_of(self, node):
+        """A node that has left the cluster has closed its connections."""
+        linked = [self.nodes[other] for one, other in self.linked if one == node.id]
+        return [other.id for other in linked if other.replica.core.phase not in ENDED]
 
     def equip(self, node):
         self.hosts[node.id] = SimulatedHost(self, node)
