@@ -44,7 +44,8 @@ def with_zone(value: datetime.datetime) -> datetime.datetime:
 
 def without_zone(value: datetime.datetime) -> datetime.datetime:
     """A timestamp with time zone as UTC's wall clock."""
-    return value.astimezone(UTC).replace(tzinfo=None)
+    value = value.astimezone(UTC)
+    return datetime.datetime.combine(value, value.time())  # several times faster than `replace`
 
 
 def date_plus_days(value: datetime.date, days: int) -> datetime.date:
