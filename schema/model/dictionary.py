@@ -13,6 +13,9 @@ from typing import Any
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.stored_names import (
+    PUBLIC_SCHEMA,
+)
 from exdbsql.schema.changes.apply import apply_ddl
 from exdbsql.schema.errors import ProgrammingError, ProtocolError
 from exdbsql.schema.model.access import INITIAL_ACCESS, Access, access_from_wire, access_to_wire
@@ -71,7 +74,7 @@ def _empty() -> Mapping[Any, Any]:
 
 @dataclass(frozen=True, slots=True)
 class Dictionary:
-    """Definitions by name. ``Dictionary()`` is empty.
+    """Definitions by stored name (:mod:`exdbsql.schema.base.stored_names`). ``Dictionary()`` is empty.
 
     Attributes:
         tables: by name.
@@ -84,6 +87,8 @@ class Dictionary:
         comments: comment texts by object.
         hidden: the permanent tables that a session's temporary tables hide.
         access: roles, owners and privileges.
+        schemas: the stored names of the schemas of all databases.
+        databases: the default settings of each database. The default database is "".
     """
 
     tables: Mapping[str, Table] = field(default_factory=_empty)
@@ -96,6 +101,8 @@ class Dictionary:
     comments: Mapping[CommentKey, str] = field(default_factory=_empty)
     hidden: frozenset[str] = frozenset()
     access: Access = INITIAL_ACCESS
+    schemas: frozenset[str] = frozenset({PUBLIC_SCHEMA})
+    databases: Mapping[str, Mapping[str, str]] = field(default_factory=lambda: {"": {}})
 
     def with_ddl(self, stmt: DdlStatement) -> "Dictionary":
         """The dictionary after `stmt`; `self` itself where IF [NOT] EXISTS makes the statement do nothing.
@@ -166,6 +173,8 @@ class Dictionary:
 
     def has_object(self, key: CommentKey) -> bool:
         """Whether the object of a comment exists."""
+        if key.kind in ("SCHEMA", "DATABASE"):
+            return key.name in (self.schemas if key.kind == "SCHEMA" else self.databases)
         table = self.tables.get(key.name)
         if key.kind == "COLUMN" and key.name in self.views:
             return True  # The query layer checks the column when it binds the view.
@@ -202,7 +211,10 @@ def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> d
     `for_client` omits roles and privileges, which include password verifiers.
     """
     has_access = not for_client and dictionary.access != INITIAL_ACCESS
+    databases = {name: {} if for_client else dict(values) for name, values in sorted(dictionary.databases.items())}
     return {
+        **({"schemas": sorted(dictionary.schemas)} if dictionary.schemas != {PUBLIC_SCHEMA} else {}),
+        **({"databases": databases} if databases != {"": {}} else {}),
         **({"access": access_to_wire(dictionary.access)} if has_access else {}),
         "version": dictionary.version,
         "next_table_id": dictionary.next_table_id,
@@ -233,6 +245,8 @@ def dictionary_from_wire(packed: Any) -> Dictionary:
             views=MappingProxyType({view.name: view for view in views}),
             comments=MappingProxyType({CommentKey(*map(str, key)): str(text) for *key, text in packed["comments"]}),
             access=access_from_wire(packed["access"]) if "access" in packed else INITIAL_ACCESS,
+            schemas=frozenset(map(str, packed.get("schemas", (PUBLIC_SCHEMA,)))),
+            databases={name: dict(values) for name, values in dict(packed.get("databases", {"": {}})).items()},
         )
     except (KeyError, TypeError, ValueError, ProgrammingError) as problem:
         raise ProtocolError(f"malformed dictionary data: {problem}") from problem

@@ -23,6 +23,10 @@ from exdbsql.schema.errors import DatabaseError, NotSupportedError, ProgrammingE
 from exdbsql.schema.model.access import ObjectKey, Requirement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.queries import read_relations
+from exdbsql.schema.model.search_path import (
+    STORED_PATH,
+    Names,
+)
 from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -84,8 +88,10 @@ class StatementContext:
     runs: Runs = field(default_factory=Runs)
     overriding: str | None = None
     made: dict[str, Any] = field(default_factory=dict)
+    names: Names = field(init=False)
 
     def __post_init__(self) -> None:
+        self.names = Names(self.dictionary, STORED_PATH)  # the planner replaces it for a session's statement
         self.slot_of_offset = {literal.start: i for i, literal in enumerate(self.literals)}
         self.slots = [Slot(literal.type) for literal in self.literals]
         self.slots += [Slot() for _ in range(self.placeholders.count)]

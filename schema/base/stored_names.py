@@ -1,0 +1,51 @@
+"""Stored names, which identify the objects of all schemas and databases in one dictionary.
+
+The stored name of an object in the schema public of the default database is its own name. Every other stored name has
+a prefix with the database and the schema. The default database is "" here, whatever clients call it. Logged DDL and
+stored expressions contain stored names as quoted identifiers, so they do not depend on a search path.
+"""
+
+import re
+from typing import Final
+
+SEPARATOR: Final = "\x01"
+PUBLIC_SCHEMA: Final = "public"
+TEMPORARY_SCHEMA: Final = "pg_temp"
+SYSTEM_SCHEMAS: Final = ("pg_catalog", "information_schema")
+_PREFIX: Final = re.compile("\x01([^\x01]{0,63})\x01([^\x01]{0,63})\x01")
+
+
+def stored_name(database: str, schema: str, name: str) -> str:
+    """The stored name of a relation, constraint or type."""
+    return SEPARATOR.join(("", database, schema, name)) if database or schema != PUBLIC_SCHEMA else name
+
+
+def split_name(stored: str) -> tuple[str, str, str]:
+    """The database, schema and own name. Temporary relations have no prefix, so they seem to be in public."""
+    prefix = _PREFIX.match(stored)
+    return ("", PUBLIC_SCHEMA, stored) if prefix is None else (prefix[1], prefix[2], stored[prefix.end() :])
+
+
+def bare_name(stored: str) -> str:
+    """An object's own name."""
+    return split_name(stored)[2]
+
+
+def sibling_name(stored: str, name: str) -> str:
+    """The stored name for `name` in the schema of another object. An empty name stays empty."""
+    return name and stored_name(*split_name(stored)[:2], bare_name(name))
+
+
+def stored_schema(database: str, schema: str) -> str:
+    """The stored name of a schema. `split_name` gives its database first and its own name last."""
+    return stored_name(database, PUBLIC_SCHEMA, schema)
+
+
+def schema_of(stored: str) -> str:
+    """The stored name of the schema that contains an object."""
+    return stored_schema(*split_name(stored)[:2])
+
+
+def without_prefixes(message: str) -> str:
+    """A message in which objects have their own names."""
+    return _PREFIX.sub("", message) if SEPARATOR in message else message

@@ -1,0 +1,179 @@
+"""Resolves the names that a session writes to stored names (:mod:`exdbsql.schema.base.stored_names`), and back."""
+
+import re
+from collections.abc import Callable, Mapping, Sequence
+from functools import cached_property, lru_cache
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.identifiers import fold, quote_name
+from exdbsql.schema.base.stored_names import (
+    PUBLIC_SCHEMA,
+    SEPARATOR,
+    SYSTEM_SCHEMAS,
+    TEMPORARY_SCHEMA,
+    bare_name,
+    split_name,
+    stored_name,
+    stored_schema,
+)
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model.access import SUPERUSER, ObjectKey
+from exdbsql.schema.types.sql_types import SqlType
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+_QUOTED_STORED: Final = re.compile('"(\x01(?:[^"]|"")*)"')
+
+
+class SearchPath(NamedTuple):
+    """Everything in a session that decides what a name means.
+
+    Attributes:
+        database: "" for the default database.
+        schemas: the entries of the setting.
+        user: the current role.
+        default_database: the name by which clients know the default database.
+        is_stored: whether the text is a stored definition, which may belong to any database.
+    """
+
+    database: str = ""
+    schemas: tuple[str, ...] = ("$user", PUBLIC_SCHEMA)
+    user: str = SUPERUSER
+    default_database: str = ""
+    is_stored: bool = False
+
+
+DEFAULT_PATH: Final = SearchPath()
+STORED_PATH: Final = SearchPath(schemas=(PUBLIC_SCHEMA,), is_stored=True)
+
+
+@lru_cache(1024)
+def split_identifiers(text: str, separator: str = ".") -> tuple[str, ...]:
+    """The identifiers in a string such as ``'app."Order"'``. Unquoted ones are folded."""
+    found = re.findall(rf'\s*(?:"((?:[^"]|"")*)"\s*|([^{separator}]*))[{separator}]', text + separator)
+    return tuple(quoted.replace('""', '"') or fold(plain.strip()) for quoted, plain in found)
+
+
+def missing_schema(name: str) -> ProgrammingError:
+    """The error 3F000."""
+    return ProgrammingError(f'schema "{name}" does not exist', sqlstate=sqlstate.INVALID_SCHEMA_NAME)
+
+
+class Names:
+    """The names of one dictionary under one search path."""
+
+    def __init__(self, dictionary: "Dictionary", path: SearchPath = DEFAULT_PATH) -> None:
+        self.dictionary = dictionary
+        self.path = path
+
+    @cached_property
+    def schemas(self) -> dict[str, str]:
+        """The stored names of the database's schemas, by their own names. System schemas are omitted."""
+        found = sorted(self.dictionary.schemas)
+        return {bare_name(one): one for one in found if split_name(one)[0] == self.path.database}
+
+    @cached_property
+    def searched(self) -> tuple[str, ...]:
+        """The schemas of the path that exist and that the role may use."""
+        path = self.path
+        names = dict.fromkeys(path.user if name == "$user" else name for name in path.schemas)
+        return tuple(name for name in names if name in SYSTEM_SCHEMAS or self._is_usable(name))
+
+    def _is_usable(self, schema: str) -> bool:
+        key = ObjectKey("schema", stored_schema(self.path.database, schema))
+        return key.name in self.dictionary.schemas and self.dictionary.access.allows(self.path.user, key, "USAGE")
+
+    def is_temporary(self, stored: str) -> bool:
+        """Whether a stored name belongs to a temporary relation."""
+        known = self.dictionary
+        if stored in known.sequences:
+            return known.sequences[stored].id < 0
+        name = known.indexes[stored].table if stored in known.indexes else stored
+        relation = known.tables.get(name) or known.views.get(name)
+        return relation is not None and relation.is_temporary
+
+    def in_database(self, stored: str) -> bool:
+        """Whether an object is temporary or belongs to the session's database."""
+        return split_name(stored)[0] == self.path.database or self.is_temporary(stored)
+
+    @cached_property
+    def _relations(self) -> set[str]:
+        return self.dictionary.relation_names()
+
+    def _is_relation(self, stored: str) -> bool:
+        return stored in self.dictionary.tables or stored in self._relations
+
+    def relation(self, parts: Sequence[str]) -> str:
+        """The stored name for ``[[database.]schema.]name``. The relation need not exist."""
+        if tuple(parts[:-1]) in ((), (TEMPORARY_SCHEMA,)) and self.is_temporary(parts[-1]):
+            return parts[-1]
+        return self._resolve(parts, self._is_relation)
+
+    def type(self, parts: Sequence[str]) -> str:
+        """Like `relation`, for a user-defined type."""
+        return self._resolve(parts, self.dictionary.types.__contains__)
+
+    def new(self, parts: Sequence[str]) -> str:
+        """The stored name for an object that is being created."""
+        if len(parts) == 1 and not self.searched:
+            raise ProgrammingError("no schema has been selected to create in", sqlstate=sqlstate.INVALID_SCHEMA_NAME)
+        return self._resolve(parts, lambda _: False)
+
+    def _resolve(self, parts: Sequence[str], exists: Callable[[str], bool]) -> str:
+        database, name = self.path.database, parts[-1]
+        if len(parts) > 3 or (len(parts) == 3 and not self._is_own_database(parts[0])):
+            raise NotSupportedError(f'cross-database references are not implemented: "{".".join(parts)}"')
+        if name.startswith(SEPARATOR) and name != bare_name(name):
+            if not (self.path.is_stored or self.in_database(name)):
+                raise NotSupportedError(f'cross-database references are not implemented: "{name}"')
+            return name
+        if len(parts) > 1:
+            return stored_name(database, parts[-2], name)
+        candidates = [stored_name(database, schema, name) for schema in self.searched or ("",)]
+        return next(filter(exists, candidates), candidates[0]) if len(candidates) > 1 else candidates[0]
+
+    def _is_own_database(self, name: str) -> bool:
+        return name == (self.path.database or self.path.default_database)
+
+    @cached_property
+    def types(self) -> Mapping[str, SqlType]:
+        """The database's types for the parsers: by stored name, by schema and name, and by name if visible."""
+        if self.path.is_stored:
+            return self.dictionary.types
+        found = {}
+        for stored, made in self.dictionary.types.items():
+            database, schema, name = split_name(stored)
+            if database == self.path.database:
+                found[f"{schema}{SEPARATOR}{name}"] = made
+                if stored != name:
+                    found[stored] = made
+                if self.type((name,)) == stored:
+                    found[name] = made
+        return found
+
+    def is_visible(self, stored: str) -> bool:
+        """Whether the unqualified name of a relation or type means that object."""
+        resolve = self.type if stored in self.dictionary.types else self.relation
+        return resolve((bare_name(stored),)) == stored
+
+    def qualified(self, stored: str) -> str:
+        """``schema.name`` as SQL text."""
+        _, schema, name = split_name(stored)
+        return f"{TEMPORARY_SCHEMA if self.is_temporary(stored) else quote_name(schema)}.{quote_name(name)}"
+
+    def shown(self, stored: str) -> str:
+        """An object's name as SQL text, qualified unless it is visible."""
+        return quote_name(bare_name(stored)) if self.is_visible(stored) else self.qualified(stored)
+
+    def shown_sql(self, text: str) -> str:
+        """Printed DDL without prefixes. Indexes and constraints are never qualified there."""
+        known = self.dictionary
+
+        def show(found: re.Match[str]) -> str:
+            stored = found[1].replace('""', '"')
+            is_member = stored not in known.types and known.kind_of_relation(stored) in ("INDEX", "CONSTRAINT")
+            return quote_name(bare_name(stored)) if is_member else self.shown(stored)
+
+        return _QUOTED_STORED.sub(show, text)
