@@ -14,7 +14,8 @@ from exdbsql.commands.context import CommandSession
 from exdbsql.common.result import Answer, Row, Shape
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.errors import OperationalError, ProgrammingError
+from exdbsql.schema.base.statements import first_keywords
+from exdbsql.schema.errors import NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.types.token_reader import TokenReader
 
 ALL: Final = 2**62
@@ -175,7 +176,10 @@ def _declare(session: CommandSession, statement: Declare) -> Answer:
         )
     if statement.name in block.cursors:
         raise ProgrammingError(f'cursor "{statement.name}" already exists', sqlstate=states.DUPLICATE_CURSOR)
-    session.plan_query(statement.query)
+    if first_keywords(statement.query, 1) != ("SELECT",):  # a SELECT may lock rows, but only WITH can change them
+        session.plan_query(statement.query)
+    elif session.plan(statement.query).writes and statement.hold:
+        raise NotSupportedError("DECLARE CURSOR WITH HOLD does not support locking clauses")
     shape, rows, _, _ = session.run(statement.query)
     cursor = DeclaredCursor(shape, rows or [], statement.backward, statement.hold, held=block.autocommitting)
     block.cursors[statement.name] = cursor
