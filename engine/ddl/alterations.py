@@ -26,7 +26,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.array import Array
-from exdbsql.schema.values.date_style import ISO_ONLY
+from exdbsql.schema.values.date_style import ISO_LITERALS, ISO_ONLY
 
 _NO_TABLES: Final[dict[str, TableStore]] = {}
 """No expression of a definition reads a table."""
@@ -205,6 +205,6 @@ def check_expressions(before: Dictionary, made: Dictionary) -> None:
         NotSupportedError: what exdbsql lacks.
     """
     if made.views:
-        ISO_ONLY.run(compiler().check_views, before, made)
+        ISO_LITERALS.run(compiler().check_views, before, made)
     if made.tables != before.tables or made.indexes != before.indexes:
-        ISO_ONLY.run(compiler().check_definitions, before, made)
+        ISO_LITERALS.run(compiler().check_definitions, before, made)

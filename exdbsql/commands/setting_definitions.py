@@ -15,6 +15,7 @@ from exdbsql.commands.control import READ_COMMITTED, REPEATABLE_READ, SERIALIZAB
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.encodings import python_encoding
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.values.session_zone import parse_zone
 
 SERVER_VERSION = version("exdbsql")
 
@@ -61,9 +62,7 @@ def _boolean(name: str, value: str) -> str:
 
 
 def _time_zone(name: str, value: str) -> str:
-    if value.upper() not in ("UTC", "GMT", "ETC/UTC", "ETC/GMT", "0", "+00", "+00:00"):
-        raise _bad_value(name, value, "the session's time zone is UTC; AT TIME ZONE converts")
-    return "UTC"
+    return "UTC" if value in ("0", "+00", "+00:00") else parse_zone(value)[0]
 
 
 def _quantity(name: str, value: str, units: dict[str, float]) -> int:
@@ -190,9 +189,18 @@ _HONOURED: Final = {
             remote_apply="all",
         ),
     ),
+    "timezone": Setting("UTC", _time_zone),
     "work_mem": Setting("0", _size),
 }
 _READ_ONLY: Final = {
+    "in_hot_standby": Setting("off", None),
+    "is_superuser": Setting("on", None),
+    "lc_collate": Setting("C", None),
+    "lc_ctype": Setting("C.UTF-8", None),
+    "max_function_args": Setting("100", None),
+    "max_index_keys": Setting("32", None),
+    "max_prepared_transactions": Setting("0", None),
+    "block_size": Setting("8192", None),
     "integer_datetimes": Setting("on", None),
     "max_identifier_length": Setting("63", None),
     "server_encoding": Setting("UTF8", None),
@@ -218,7 +226,10 @@ _RESTRICTED: Final = {
     "standard_conforming_strings": _only(
         "on", read=_boolean, reason="A backslash is an escape character only in E'...' strings."
     ),
-    "timezone": Setting("UTC", _time_zone),
+    "password_encryption": _only("scram-sha-256", reason="Passwords are always stored as SCRAM verifiers."),
+    "quote_all_identifiers": _only("off", read=_boolean, reason="Names are quoted only where necessary."),
+    "timezone_abbreviations": _only("Default", reason="There is one set of abbreviations."),
+    "backslash_quote": _only("safe_encoding", "on", reason="A backslash always escapes a quote in E'...' strings."),
     "transform_null_equals": _only("off", read=_boolean, reason="Write IS NULL."),
     **dict.fromkeys(
         ("idle_session_timeout", "transaction_timeout"),
@@ -248,6 +259,18 @@ _WITHOUT_EFFECT: Final = {
     "default_toast_compression": Setting("pglz", _one_of("pglz", "lz4")),
     "effective_cache_size": Setting("4GB", _size),
     "escape_string_warning": Setting("on", _boolean),
+    "constraint_exclusion": Setting("partition", _one_of("partition", "on", "off")),
+    "cursor_tuple_fraction": Setting("0.1", _number),
+    "deadlock_timeout": Setting("1s", _duration),
+    "default_statistics_target": Setting("100", _number),
+    "default_text_search_config": Setting("pg_catalog.simple", _text),
+    "default_transaction_deferrable": Setting("off", _boolean),
+    "from_collapse_limit": Setting("8", _number),
+    "geqo": Setting("off", _boolean),
+    "join_collapse_limit": Setting("8", _number),
+    "plan_cache_mode": Setting("auto", _one_of("auto", "force_generic_plan", "force_custom_plan")),
+    "seq_page_cost": Setting("1", _number),
+    "xmlbinary": Setting("base64", _one_of("base64", "hex")),
     "jit": Setting("off", _boolean),
     "maintenance_work_mem": Setting("64MB", _size),
     "max_parallel_maintenance_workers": Setting("0", _number),
@@ -272,6 +295,12 @@ def find_setting(name: str) -> Setting:
     if re.fullmatch(r"[^\W\d][\w$]*(\.[^\W\d][\w$]*)+", name):
         return CUSTOM
     raise unknown_setting(name)
+
+
+def setting_unit(name: str) -> str | None:
+    """The unit of a duration or a size."""
+    check = find_setting(name).check
+    return "ms" if check is _duration else "kB" if check is _size else None
 
 
 def unknown_setting(name: str) -> ProgrammingError:

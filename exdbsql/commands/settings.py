@@ -4,7 +4,7 @@
 """
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from exdbsql.commands.setting_definitions import (
@@ -18,7 +18,8 @@ from exdbsql.commands.setting_definitions import (
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.access import SUPERUSER
-from exdbsql.schema.values.date_style import parse_date_style
+from exdbsql.schema.values.date_style import DateStyle, parse_date_style
+from exdbsql.schema.values.session_zone import parse_zone
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +44,7 @@ class Settings:
         current_user, session_user: the roles that the settings "role" and "session_authorization" select.
         check_identity: called with the name and value before one of those two is set.
         identity_changed: called when one of those roles has changed.
+        is_superuser: whether a role is a superuser.
     """
 
     __slots__ = (
@@ -53,6 +55,7 @@ class Settings:
         "check_identity",
         "current_user",
         "identity_changed",
+        "is_superuser",
         "session_user",
         "values",
     )
@@ -66,6 +69,7 @@ class Settings:
         self.current_user = self.session_user = SUPERUSER
         self.check_identity: Callable[[str, str], None] = lambda name, value: None
         self.identity_changed: Callable[[], None] = lambda: None
+        self.is_superuser: Callable[[str], bool] = lambda role: role == SUPERUSER
 
     def set_defaults(self, defaults: Mapping[str, str]) -> None:
         """Add defaults of the server or of a role, to which RESET returns. Errors are those of `set`."""
@@ -82,6 +86,8 @@ class Settings:
         Raises:
             ProgrammingError: no such setting (42704).
         """
+        if name == "is_superuser":
+            return "on" if self.is_superuser(self.current_user) else "off"
         setting = self._find(name)
         if setting is CUSTOM and name not in self._custom:
             raise unknown_setting(name)
@@ -98,7 +104,17 @@ class Settings:
         """The current values, independent of the session."""
         other = Settings()
         other.values, other._custom, other._defaults = self.values, self._custom, self._defaults
+        other.is_superuser, other.current_user = self.is_superuser, self.current_user
         return other
+
+    def date_style(self) -> DateStyle:
+        """The values of DateStyle and TimeZone."""
+        style, (_, zone) = parse_date_style(self.get("datestyle")), parse_zone(self.get("timezone"))
+        return style if zone is None else replace(style, zone=zone)
+
+    def reset_value(self, name: str) -> str:
+        """The value that RESET restores."""
+        return self._defaults.get(name, self._find(name).default)
 
     def reports(self, level: str) -> bool:
         """Whether `client_min_messages` lets a message of this level reach the client."""

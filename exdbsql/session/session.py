@@ -44,7 +44,7 @@ from exdbsql.schema.errors import (
 )
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.types.value_size import room_behind
-from exdbsql.schema.values.date_style import DEFAULT, parse_date_style
+from exdbsql.schema.values.date_style import DEFAULT
 from exdbsql.schema.values.date_style import current as current_date_style
 from exdbsql.session.definitions import SessionDefinitions
 from exdbsql.session.owner import SessionOwner
@@ -532,7 +532,7 @@ class Session(SessionDefinitions):
             self.block.modes.refresh()
         self.consistency.refresh(self.settings)
         self.block.locks.refresh(self.settings)
-        style = parse_date_style(self.settings.get("datestyle"))
+        style = self.settings.date_style()
         if style != self.date_style:
             self.date_style = style
             variables = with_exact_numerics(Context())  # set_config may be running in the previous one

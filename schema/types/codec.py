@@ -17,6 +17,8 @@ extension Python class          bytes
 9         Jsonb                 its text in UTF-8
 10        Array                 its elements as a msgpack array
 11        EnumValue             position and label as a msgpack array
+12        Inet                  PostgreSQL's binary format
+13        Infinite              ``infinity``, then 1, 1, signed: the extension of the type, the sign
 ========= ===================== =====================================================================
 
 Multi-byte integers are big-endian. Extension numbers are never reused, because different versions share the format. A
@@ -36,6 +38,8 @@ from exdbsql.schema.base.packers import Packers
 from exdbsql.schema.errors import DataError, InternalError, ProtocolError
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.enum_value import EnumValue
+from exdbsql.schema.values.inet import ADDRESS_CLASSES, Inet
+from exdbsql.schema.values.infinity import INFINITE_DATE, INFINITE_TIMESTAMP, INFINITE_TIMESTAMPTZ, Infinite
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.jsonb import Jsonb
 from exdbsql.schema.values.special_numbers import ordered_float, special
@@ -51,6 +55,16 @@ INTERVAL: Final = 8
 JSONB: Final = 9
 ARRAY: Final = 10
 ENUM_VALUE: Final = 11
+INET: Final = 12
+INFINITE: Final = 13
+
+_INFINITE_BYTES: Final = b"\xc7\x0a\x0dinfinity"
+_INFINITE_VALUES: Final[dict[int, Any]] = {
+    DATE: INFINITE_DATE,
+    TIMESTAMP: INFINITE_TIMESTAMP,
+    TIMESTAMPTZ: INFINITE_TIMESTAMPTZ,
+}
+_infinite: Final = struct.Struct("8sbb")
 
 _EPOCH: Final = datetime(1970, 1, 1)
 _EPOCH_UTC: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -144,6 +158,9 @@ def _extend(value: object) -> Any:
     """What msgpack calls for a value that it does not know."""
     if isinstance(value, Decimal):
         return _extension(DECIMAL, str(value).encode("ascii"))
+    if isinstance(value, Infinite):
+        kind = TIMESTAMPTZ if getattr(value, "tzinfo", None) else TIMESTAMP if hasattr(value, "hour") else DATE
+        return _extension(INFINITE, _infinite.pack(b"infinity", kind, value.sign))
     if isinstance(value, datetime):
         if value.tzinfo is None:
             return _extension(TIMESTAMP, _int64.pack((value - _EPOCH) // _MICROSECOND))
@@ -165,12 +182,28 @@ def _extend(value: object) -> Any:
         return _extension(ARRAY, pack(value.elements))
     if isinstance(value, EnumValue):
         return _extension(ENUM_VALUE, pack([value.position, value.label]))
+    if isinstance(value, ADDRESS_CLASSES):
+        value = Inet.of(value)
+    if isinstance(value, Inet):
+        return _extension(INET, value.to_bytes())
     if isinstance(value, int):
         size = value.bit_length() // 8 + 1
         if size > _BIG_INTEGER_MAX_BYTES:
             raise InternalError(f"cannot pack an integer of {size} bytes")
         return _extension(BIG_INTEGER, value.to_bytes(size, "big", signed=True))
     raise InternalError(f"cannot pack a value of the Python class {type(value).__name__}")
+
+
+def may_contain_infinite_date(data: bytes) -> bool:
+    """Whether packed data contains the encoding of an infinite date, which feature level 0 cannot read."""
+    return _INFINITE_BYTES in data
+
+
+def _restore_infinite(data: bytes) -> Any:
+    _, kind, sign = _infinite.unpack(data)
+    if kind not in _INFINITE_VALUES or sign not in (1, -1):
+        raise ProtocolError("malformed infinite date")
+    return _INFINITE_VALUES[kind][sign]
 
 
 def _restore_decimal(data: bytes) -> Decimal:
@@ -218,6 +251,8 @@ _RESTORERS: Final = {
     INTERVAL: lambda data: Interval(*_interval.unpack(data)),
     JSONB: lambda data: Jsonb.parse(data.decode()),
     ARRAY: _restore_array,
+    INET: Inet.from_bytes,
+    INFINITE: _restore_infinite,
     ENUM_VALUE: _restore_enum_value,
 }
 

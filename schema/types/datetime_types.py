@@ -1,8 +1,7 @@
 """Conversions for date, time, timestamp and timestamptz.
 
-The session time zone is always UTC, so a literal has the same value on every node. This module parses ISO 8601, which
-is independent of DateStyle. `values.datetime_text` parses the other formats. Python's limits apply: years 1 to 9999, no
-time ``24:00`` and no infinity.
+This module parses ISO 8601, which is independent of DateStyle. `values.datetime_text` parses the other formats.
+Python's limits apply to finite values: years 1 to 9999 and no time ``24:00``.
 """
 
 import re
@@ -11,10 +10,18 @@ from datetime import UTC, date, datetime, time, timedelta, timezone
 from typing import Any
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values.conversion import Conversions, mismatch, shortened
 from exdbsql.schema.values.datetime_text import MONTHS, WEEKDAYS, BadSpelling, microseconds, read_moment, read_time
+from exdbsql.schema.values.infinity import INFINITE_TIMESTAMP, Infinite, midnight
+from exdbsql.schema.values.session_zone import (
+    displayed,
+    offset_text,
+    with_zone,
+    without_zone,
+)
 
 MAX_SECOND_DIGITS = 6
 DATE_HINT = "Write dates as YYYY-MM-DD, e.g. '1999-01-08'."
@@ -26,6 +33,7 @@ ISO_ONLY_HINT = (
 )
 _RELATIVE_HINT = "Use CURRENT_DATE or CURRENT_TIMESTAMP, e.g. CURRENT_DATE + 1 for tomorrow."
 _RELATIVE = re.compile(r"\b(now|today|tomorrow|yesterday)\b", re.IGNORECASE)
+_INFINITIES = {"infinity": 1, "+infinity": 1, "-infinity": -1}
 _ANY_DAY = datetime(2000, 1, 1)
 
 _DATE = r"(?:(\d{4})-(\d{1,2})-(\d{1,2})|(\d{4})(\d{2})(\d{2}))"
@@ -80,6 +88,10 @@ def _parse_moment(name: str, text: str, hint: str) -> datetime:
 def _parse_in_style(name: str, text: str, hint: str, *, time_only: bool = False) -> datetime:
     """Read a spelling that is not plain ISO 8601, under the DateStyle in force."""
     style = date_style.current.get()
+    if not time_only and (sign := _INFINITIES.get(text.strip().lower())):
+        if uses_old_rules() or not style.reads_infinity:
+            raise _bad_format(name, text, ISO_ONLY_HINT)
+        return INFINITE_TIMESTAMP[sign]
     order = style.order or "MDY"
     try:
         moment = _ANY_DAY + read_time(text, order) if time_only else read_moment(text, order, date_only=name == "date")
@@ -104,9 +116,9 @@ def _parse_date(text: str) -> date:
 
 
 def _to_utc(moment: datetime) -> datetime:
-    """`moment` in UTC; a naive one is taken to be in UTC already."""
+    """`moment` in UTC; a naive one is a local time in the session's zone."""
     if moment.tzinfo is None:
-        return moment.replace(tzinfo=UTC)
+        return with_zone(moment)
     try:
         return moment.astimezone(UTC)
     except OverflowError:
@@ -117,14 +129,14 @@ def _to_utc(moment: datetime) -> datetime:
 
 
 def _to_naive(moment: datetime) -> datetime:
-    return moment if moment.tzinfo is None else _to_utc(moment).replace(tzinfo=None)
+    return moment if moment.tzinfo is None else without_zone(_to_utc(moment))
 
 
 def _plain_datetime(moment: datetime) -> datetime:
     """`moment` as an exact datetime without a fold, whatever subclass it was (pandas has one)."""
-    if type(moment) is datetime and not moment.fold:
+    if (type(moment) is datetime and not moment.fold) or isinstance(moment, Infinite):
         return moment
-    m = moment
+    m = _to_utc(moment) if moment.fold and moment.tzinfo else moment
     return datetime(m.year, m.month, m.day, m.hour, m.minute, m.second, m.microsecond, tzinfo=m.tzinfo)
 
 
@@ -157,7 +169,7 @@ def date_conversions() -> Conversions:
         if isinstance(value, datetime):
             return _to_naive(value).date()
         if isinstance(value, date):
-            return date(value.year, value.month, value.day)
+            return midnight(value).date()
         raise mismatch("date", value)
 
     return Conversions(date, "type({v}) is date", coerce, _parse_date, format_date)
@@ -217,6 +229,10 @@ def timestamp_conversions(name: str, precision: int | None, *, zoned: bool) -> C
 
     def parse(text: str) -> datetime:
         moment = _parse_moment(name, text, TIMESTAMP_HINT)
+        if zoned and moment.tzinfo is None and (style := date_style.current.get()).zone is not None:
+            moment = with_zone(moment)
+            if style.spellings is not None:
+                style.spellings[text] = str(moment)
         # PostgreSQL ignores a zone in the text of a timestamp without time zone.
         return fit(moment if zoned else moment.replace(tzinfo=None))
 
@@ -228,7 +244,7 @@ def timestamp_conversions(name: str, precision: int | None, *, zoned: bool) -> C
         if isinstance(value, str):
             return parse(value)
         if isinstance(value, date):
-            return fit(datetime(value.year, value.month, value.day))
+            return fit(midnight(value))
         raise mismatch(name, value)
 
     tzinfo = "UTC" if zoned else "None"
@@ -246,7 +262,7 @@ def format_time(value: time) -> str:
 def format_date(value: date) -> str:
     """``1999-01-08``, or what the DateStyle in force asks for."""
     style = date_style.current.get()
-    if style.output == "ISO":
+    if style.output == "ISO" or isinstance(value, Infinite):
         return value.isoformat()
     day_first = style.order == "DMY" or style.output == "German"
     first, second = (value.day, value.month) if day_first else (value.month, value.day)
@@ -256,6 +272,8 @@ def format_date(value: date) -> str:
 
 def format_timestamp(value: datetime) -> str:
     """``1999-01-08 04:05:06.789``, or what the DateStyle in force asks for."""
+    if isinstance(value, Infinite):
+        return value.isoformat()
     style, clock = date_style.current.get(), format_time(value.time())
     if style.output != "Postgres":
         return f"{format_date(value.date())} {clock}"
@@ -265,5 +283,11 @@ def format_timestamp(value: datetime) -> str:
 
 
 def format_timestamptz(value: datetime) -> str:
-    """``1999-01-08 04:05:06.789+00``, always in UTC."""
-    return format_timestamp(_to_utc(value)) + ("+00" if date_style.current.get().output == "ISO" else " UTC")
+    """``1999-01-08 04:05:06.789+00``, in the session's zone."""
+    if isinstance(value, Infinite):
+        return value.isoformat()
+    style, value = date_style.current.get(), _to_utc(value)
+    if style.zone is None:
+        return format_timestamp(value) + ("+00" if style.output == "ISO" else " UTC")
+    local = displayed(value)
+    return format_timestamp(local) + (offset_text(local.utcoffset()) if style.output == "ISO" else f" {local.tzname()}")

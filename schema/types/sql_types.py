@@ -18,6 +18,7 @@ date, time[(p)]       datetime.date, datetime.time   p counts digits of a second
 timestamp[(p)]        datetime.datetime, naive
 timestamptz[(p)]      datetime.datetime, in UTC      ``tzinfo is datetime.UTC``
 uuid                  uuid.UUID
+inet, cidr            inet.Inet
 interval[(p)]         interval.Interval              months, days, microseconds; takes a timedelta
 json                  str                            the text as written; no equality, no order
 jsonb                 jsonb.Jsonb                    immutable document
@@ -44,12 +45,14 @@ from exdbsql.schema.types import (
     enum_types,
     interval_types,
     json_types,
+    network_types,
     number_types,
     text_types,
 )
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.conversion import Conversions
 from exdbsql.schema.values.enum_value import EnumValue
+from exdbsql.schema.values.inet import ADDRESS_CLASSES, Inet
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.jsonb import Jsonb
 
@@ -233,6 +236,8 @@ def _conversions(t: SqlType) -> Conversions:
             return json_types.json_conversions()
         case "jsonb":
             return json_types.jsonb_conversions()
+        case "inet" | "cidr":
+            return network_types.network_conversions(t.name)
         case "uuid":
             return text_types.uuid_conversions()
     raise InternalError(f"there is no SQL type called {t.name!r}")
@@ -255,6 +260,8 @@ TIMESTAMP: Final = SqlType("timestamp without time zone")
 TIMESTAMPTZ: Final = SqlType("timestamp with time zone")
 INTERVAL: Final = SqlType("interval")
 UUID: Final = SqlType("uuid")
+INET: Final = SqlType("inet")
+CIDR: Final = SqlType("cidr")
 JSON: Final = SqlType("json")
 JSONB: Final = SqlType("jsonb")
 
@@ -321,6 +328,7 @@ _TYPE_BY_CLASS: tuple[tuple[type | tuple[type, ...], SqlType], ...] = (
     (date, DATE),
     (time, TIME),
     (uuid.UUID, UUID),
+    ((Inet, *ADDRESS_CLASSES), INET),
     ((Interval, timedelta), INTERVAL),
     ((Jsonb, dict), JSONB),
 )

@@ -21,6 +21,7 @@ from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.array_text import format_array
 from exdbsql.schema.values.conversion import Conversions, mismatch, shortened, unreadable
 from exdbsql.schema.values.enum_value import EnumValue
+from exdbsql.schema.values.inet import Inet
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.jsonb import Jsonb
 from exdbsql.schema.values.numbers import format_double, format_numeric, integer_to_numeric
@@ -56,7 +57,7 @@ _TEXT_BY_CLASS: tuple[tuple[type | tuple[type, ...], Callable[[Any], str]], ...]
     (datetime, _datetime_to_text),
     (date, format_date),
     (time, format_time),
-    ((UUID, Interval, Jsonb, EnumValue), str),
+    ((UUID, Interval, Jsonb, EnumValue, Inet), str),
     (timedelta, lambda value: str(Interval.from_timedelta(value))),
     (Array, lambda value: format_array(value, _element_to_text)),
 )

@@ -8,6 +8,7 @@ from types import MappingProxyType
 from typing import Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.base.identifiers import did_you_mean, quote_name
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.errors import ProgrammingError
@@ -35,6 +36,8 @@ _SIMPLE: Final[dict[str, SqlType]] = {
     "bytea": t.BYTEA,
     "date": t.DATE,
     "uuid": t.UUID,
+    "inet": t.INET,
+    "cidr": t.CIDR,
     "json": t.JSON,
     "jsonb": t.JSONB,
 }
@@ -55,8 +58,6 @@ _MISSING: Final[dict[str, str | None]] = {
     "xml": "Use text.",
     "bit": "Use bytea.",
     "varbit": "Use bytea.",
-    "inet": "Use text.",
-    "cidr": "Use text.",
     "macaddr": "Use text.",
     "point": None,
     "tsvector": None,
@@ -143,6 +144,10 @@ def _read_array_suffix(reader: TokenReader) -> bool:
 
 def _read_plain_type(reader: TokenReader, token: Token) -> SqlType:
     name = token.value
+    if name in ("inet", "cidr"):
+        if uses_old_rules():
+            raise reader.not_supported(f"the type {name}", at=token)
+        reader.uses(f"the type {name}")
     if name in _SIMPLE:
         return _SIMPLE[name]
     if name in _NUMERIC:

@@ -1,4 +1,4 @@
-"""The current DateStyle: the order of day, month and year in input, and the output format.
+"""The current DateStyle and TimeZone: the order of day, month and year in input, the output format and the zone.
 
 A session sets `current` while it runs. Definitions and index keys, which every node computes, use `ISO_ONLY`. They
 therefore do not depend on the session, the time zone database or the version of exdbsql.
@@ -7,6 +7,7 @@ therefore do not depend on the session, the time zone database or the version of
 from collections.abc import Callable
 from contextvars import ContextVar, copy_context
 from dataclasses import dataclass
+from datetime import tzinfo
 from typing import Any, Final, TypeVar
 
 from exdbsql.schema import sqlstate
@@ -17,17 +18,21 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class DateStyle:
-    """A value of the setting DateStyle.
+    """The values of the settings DateStyle and TimeZone.
 
     Attributes:
         output: ``ISO``, ``SQL``, ``Postgres`` or ``German``.
         order: ``MDY``, ``DMY`` or ``YMD``; None refuses all input but ISO 8601.
         spellings: if given, it receives each input that is not ISO 8601, with its ISO spelling.
+        zone: the time zone; None for UTC.
+        reads_infinity: whether ``infinity`` and ``-infinity`` are valid input.
     """
 
     output: str
     order: str | None
     spellings: dict[str, str] | None = None
+    zone: tzinfo | None = None
+    reads_infinity: bool = True
 
     def __str__(self) -> str:
         return f"{self.output}, {self.order}"
@@ -40,7 +45,9 @@ class DateStyle:
 
 
 DEFAULT: Final = DateStyle("ISO", "MDY")
-ISO_ONLY: Final = DateStyle("ISO", None)
+ISO_ONLY: Final = DateStyle("ISO", None, reads_infinity=False)
+ISO_LITERALS: Final = DateStyle("ISO", None)
+"""The style in which the literals of a new definition are validated."""
 current: Final[ContextVar[DateStyle]] = ContextVar("exdbsql_date_style", default=DEFAULT)
 
 _OUTPUTS: Final = {"iso": "ISO", "sql": "SQL", "postgres": "Postgres", "postgresql": "Postgres", "german": "German"}

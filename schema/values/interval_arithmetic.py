@@ -1,7 +1,7 @@
 """Arithmetic on dates, times and intervals: ``+``, ``-``, ``age`` and the ``justify_`` functions.
 
 The rules are PostgreSQL's (manual, section 9.9; timestamp.c). Addition applies months, then days, then time. The day is
-clamped to the end of the month: January 31 + 1 month is February 28. Timestamps are in UTC, so a day has 24 hours. A
+clamped to the end of the month: January 31 + 1 month is February 28. Months and days count in local time. A
 result outside the years 1 to 9999 raises DataError 22008.
 """
 
@@ -11,6 +11,8 @@ from typing import Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.values import date_style
+from exdbsql.schema.values.infinity import Infinite, midnight
 from exdbsql.schema.values.interval import (
     DAYS_PER_MONTH,
     MICROSECONDS_PER_DAY,
@@ -18,18 +20,34 @@ from exdbsql.schema.values.interval import (
     MONTHS_PER_YEAR,
     Interval,
 )
+from exdbsql.schema.values.session_zone import (
+    with_zone,
+    without_zone,
+)
 
 _MICROSECOND: Final = timedelta(microseconds=1)
 
 
 def add_interval(moment: date | datetime, interval: Interval) -> datetime:
     """``moment + interval``: a timestamp, aware where `moment` is; a date counts as its midnight."""
-    start = moment if isinstance(moment, datetime) else datetime(moment.year, moment.month, moment.day)
+    start = moment if isinstance(moment, datetime) else midnight(moment)
+    if isinstance(start, Infinite):
+        return start
     try:
+        if start.tzinfo is not None and date_style.current.get().zone is not None:
+            return _add_in_session_zone(start, interval)
         shifted = _add_months(start, interval.months)
         return shifted + timedelta(days=interval.days, microseconds=interval.microseconds)
     except (ValueError, OverflowError):
         raise DataError("timestamp out of range", sqlstate=sqlstate.DATETIME_FIELD_OVERFLOW) from None
+
+
+def _add_in_session_zone(moment: datetime, interval: Interval) -> datetime:
+    if interval.months:
+        moment = with_zone(_add_months(without_zone(moment), interval.months))
+    if interval.days:
+        moment = with_zone(without_zone(moment) + timedelta(days=interval.days))
+    return moment + timedelta(microseconds=interval.microseconds)
 
 
 def subtract_interval(moment: date | datetime, interval: Interval) -> datetime:
@@ -127,6 +145,9 @@ def _same_sign(larger: int, smaller: int, unit: int) -> tuple[int, int]:
 
 def age(left: datetime, right: datetime) -> Interval:
     """``age(left, right)``: the difference in years, months and days of the calendar, as people count."""
+    if isinstance(left, Infinite) or isinstance(right, Infinite):
+        raise DataError("timestamp out of range", sqlstate=sqlstate.DATETIME_FIELD_OVERFLOW)
+    left, right = without_zone(left), without_zone(right)
     return -_elapsed(right, left) if left < right else _elapsed(left, right)
 
 

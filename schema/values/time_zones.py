@@ -115,7 +115,8 @@ class _StandardTime(tzinfo):
 
 
 @cache
-def _names() -> dict[str, str]:
+def iana_names() -> dict[str, str]:
+    """The names of the time zone database, by their lower-case form."""
     return {name.lower(): name for name in available_timezones() - {"localtime"}}
 
 
@@ -128,7 +129,7 @@ def find_zone(name: str) -> tzinfo | None:
     if posix := _POSIX.fullmatch(name):
         west = timedelta(hours=int(posix[2]), minutes=int(posix[3] or 0), seconds=int(posix[4] or 0))
         return None if west.days else timezone(west if posix[1] == "-" else -west)
-    key = _PLACE_OF.get(name) or _names().get(name)
+    key = _PLACE_OF.get(name) or iana_names().get(name)
     if key is None:
         return None
     return _StandardTime(key) if name == "msk" else ZoneInfo(key)

@@ -10,8 +10,9 @@ from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.query import QueryBinder, settle
 from exdbsql.engine.query.functions.catalog_functions import preset_option
 from exdbsql.engine.query.functions.conversions import convert
-from exdbsql.engine.query.ir.expressions import Call, Const, Expr, null
+from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr, null
 from exdbsql.engine.query.ir.plan import output_columns, rewrite, walk
+from exdbsql.engine.query.ir.zone_dependence import evaluated_in_utc
 from exdbsql.engine.query.parser.parse import parse_statement
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -23,6 +24,7 @@ from exdbsql.schema.model.table import IndexDef, Table, View
 from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.sqlstate import DUPLICATE_COLUMN, INVALID_TABLE_DEFINITION, UNDEFINED_COLUMN
 from exdbsql.schema.types.sql_types import BIGINT, TEXT
+from exdbsql.schema.values.session_zone import in_utc
 
 ROW_REL = 1
 """The number of the relation that is the row."""
@@ -66,7 +68,7 @@ def new_expression(
             source.nullable = [True] * len(table.columns)
         scope.add(source, None)
     context.next_rel = rel + 1
-    return context, node, ExpressionBinder(context, scope, QueryBinder(context), place).bind(node)
+    return context, node, in_utc(ExpressionBinder(context, scope, QueryBinder(context), place).bind, node)
 
 
 def bound_default(dictionary: Dictionary, table: Table, position: int) -> Expr:
@@ -80,7 +82,7 @@ def bound_default(dictionary: Dictionary, table: Table, position: int) -> Expr:
     if column.default is None:
         return null(column.type)
     context, node, value = stored_expression(column.default, dictionary, None, ROW_REL, "DEFAULT")
-    return operators.assigned(context, node, value, column.type, column.name)
+    return in_utc(operators.assigned, context, node, value, column.type, column.name)
 
 
 def bound_generated(dictionary: Dictionary, table: Table, position: int, rel: int) -> Expr:
@@ -88,7 +90,7 @@ def bound_generated(dictionary: Dictionary, table: Table, position: int, rel: in
     column = table.columns[position]
     assert column.generated is not None
     context, node, value = stored_expression(column.generated, dictionary, table, rel, "GENERATED")
-    return operators.assigned(context, node, value, column.type, column.name)
+    return evaluated_in_utc(in_utc(operators.assigned, context, node, value, column.type, column.name))
 
 
 def generated_columns(table: Table, dictionary: Dictionary, rel: int) -> tuple[tuple[int, Expr], ...]:
@@ -100,6 +102,8 @@ def generated_columns(table: Table, dictionary: Dictionary, rel: int) -> tuple[t
 def bound_check(dictionary: Dictionary, table: Table, text: str, rel: int = ROW_REL) -> Expr:
     """The condition of a CHECK over a row of `table`."""
     context, node, value = stored_expression(text, dictionary, table, rel, "CHECK")
+    if not any(isinstance(part, Clock) for part in walk(value)):  # every node may evaluate it again
+        value = evaluated_in_utc(value)
     return operators.boolean(context, node, value, "CHECK")
 
 

@@ -36,6 +36,7 @@ from exdbsql.engine.query.ir.expressions import (
     conjuncts,
 )
 from exdbsql.engine.query.ir.plan import CHILD_FIELDS, rewrite
+from exdbsql.engine.query.ir.zone_dependence import evaluated_in_utc
 from exdbsql.engine.query.parser.lexical import lift_literals
 from exdbsql.engine.query.parser.parse import parse_statement
 from exdbsql.engine.query.semantics import operators
@@ -46,6 +47,8 @@ from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import IndexDef, Table
 from exdbsql.schema.types.sql_types import TEXT
+from exdbsql.schema.values import date_style
+from exdbsql.schema.values.session_zone import in_utc
 
 REL: Final = 1
 """The relation number of the row in the expressions of an index."""
@@ -108,6 +111,13 @@ def bound_index(table: Table, index: IndexDef, dictionary: Dictionary) -> BoundI
 
 
 def _bound(table: Table, text: str, dictionary: Dictionary) -> tuple[StatementContext, Expr]:
+    if date_style.current.get().zone is not None:  # The keys are computed in UTC, unlike the same text in a query.
+        context, expr = in_utc(_bind_text, table, text, dictionary)
+        return context, evaluated_in_utc(in_utc(rewrite, expr, partial(_constant, context, REL)))
+    return _bind_text(table, text, dictionary)
+
+
+def _bind_text(table: Table, text: str, dictionary: Dictionary) -> tuple[StatementContext, Expr]:
     statement = f"SELECT {text}"
     parsed = parse_statement(statement, types=dictionary.types)
     context = StatementContext.of(parsed, dictionary, lift_literals(statement).literals)

@@ -53,6 +53,7 @@ from exdbsql.schema.base.coercion_rules import bind_stored
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.types.sql_types import BIGINT, TEXT, SqlType
+from exdbsql.schema.values.session_zone import in_utc
 
 _SET_OPERATIONS = {exp.Union: "UNION", exp.Intersect: "INTERSECT", exp.Except: "EXCEPT"}
 _SELECT_PARTS = (
@@ -99,7 +100,7 @@ class QueryBinder:
 
     def bind_text(self, query: str, rel: int) -> tuple[StatementContext, Plan]:
         """The plan of a view's query, whose literals are constants, with relation numbers above `rel`."""
-        return bind_stored(self._bind_text, query, rel)
+        return in_utc(lambda: bind_stored(self._bind_text, query, rel))
 
     def _bind_text(self, query: str, rel: int) -> tuple[StatementContext, Plan]:
         parsed = parse_statement(query, types=self.context.dictionary.types)

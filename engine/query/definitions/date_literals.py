@@ -5,25 +5,31 @@ Definitions are stored and replicated as text, and each node and session binds t
 dates, so the statement is bound once on trial under a style that records what it reads.
 """
 
+import re
 from contextlib import suppress
 from dataclasses import replace
 
 from exdbsql.engine.ddl.alterations import single_steps
 from exdbsql.engine.mvcc.catalog import Definitions
-from exdbsql.engine.query.binder.definitions import check_view
+from exdbsql.engine.query.binder.definitions import check_view, new_expression
 from exdbsql.engine.query.definitions.expression_checks import check_definitions
 from exdbsql.engine.query.definitions.row_functions import change_function
+from exdbsql.engine.query.ir.zone_dependence import depends_on_zone
 from exdbsql.engine.query.parser.nesting import deeply
+from exdbsql.engine.query.semantics.operators import assigned
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.tokens import Token, TokenKind, scan
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.tokens import Token, TokenKind, scan, tokenize
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import DataError, Error
 from exdbsql.schema.model.ddl_actions import SetType
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.datetime_types import ISO_ONLY_HINT
-from exdbsql.schema.types.sql_types import TIME, TIMESTAMP
+from exdbsql.schema.types.sql_types import TIME, TIMESTAMPTZ
 from exdbsql.schema.values import date_style
+
+_TYPE_CLAUSE = re.compile(r"\balter (column )?+\S+ (set data )?type ")
 
 
 def with_iso_dates(text: str, dictionary: Dictionary) -> str:
@@ -32,6 +38,8 @@ def with_iso_dates(text: str, dictionary: Dictionary) -> str:
     Raises:
         DataError: a literal is not valid under that style. Other errors are left to the execution of the statement.
     """
+    if date_style.current.get().zone is not None:
+        text = _converting_in_zone(text, dictionary)
     trial: dict[Token, str] = {}
     taken: set[str] = set()
     for token in scan(text):
@@ -62,8 +70,45 @@ def converting_in_session(text: str, statement: DdlStatement, error: DataError) 
     match statement:
         case AlterTable(actions=(SetType(using=str(using)),)) if error.hint == ISO_ONLY_HINT:
             end = next(token.end for token in scan(text) if token.is_word("using"))
-            return f"{text[:end]} CASE WHEN now() IS NOT NULL THEN {using} END"
+            return f"{text[:end]} {_in_session(using)}"
     return None
+
+
+def _in_session(expression: str) -> str:
+    return f"CASE WHEN now() IS NOT NULL THEN {expression} END"
+
+
+def _converting_in_zone(text: str, dictionary: Dictionary) -> str:
+    """Make the session compute each ``ALTER ... TYPE`` whose result depends on its time zone."""
+    with suppress(Error):
+        match parse_ddl(text, dictionary.types):
+            case [AlterTable(name=name, actions=actions)] if name in dictionary.tables:
+                changes = [action for action in actions if isinstance(action, SetType)]
+                for action, tokens in reversed(list(zip(changes, _type_clauses(text), strict=False))):
+                    using = action.using or quote_name(action.name)
+                    context, node, value = new_expression(using, dictionary, dictionary.tables[name], 1, "ALTER TABLE")
+                    if depends_on_zone(assigned(context, node, value, action.type.unconstrained, action.name)):
+                        end = tokens[-1].end
+                        start = next((token.start for token in tokens if token.is_word("using")), end)
+                        text = f"{text[:start]} USING {_in_session(using)}{text[end:]}"
+    return text
+
+
+def _type_clauses(text: str) -> list[list[Token]]:
+    """The tokens of each action of an ALTER TABLE that changes a column's type."""
+    clauses: list[list[Token]] = [[]]
+    depth = 0
+    for token in tokenize(text)[2:]:
+        depth += (token.is_symbol("(") or token.is_symbol("[")) - (token.is_symbol(")") or token.is_symbol("]"))
+        if depth == 0 and (token.is_symbol(",") or token.is_symbol(";")):
+            clauses.append([])
+        else:
+            clauses[-1].append(token)
+    return [
+        clause
+        for clause in clauses
+        if _TYPE_CLAUSE.search(" ".join(token.value if token.kind is TokenKind.WORD else "_" for token in clause))
+    ]
 
 
 def may_have_styled_dates(text: str) -> bool:
@@ -72,12 +117,12 @@ def may_have_styled_dates(text: str) -> bool:
 
 
 def _may_be_date(value: str) -> bool:
-    """Whether a string is a date or time in some order, but not in ISO 8601."""
+    """Whether a string is a date or time in some order, but not in ISO 8601, or depends on the time zone."""
     spellings: dict[str, str] = {}
     for order in {"MDY", date_style.current.get().order}:
-        for kind in (TIMESTAMP, TIME):
+        for kind in (TIMESTAMPTZ, TIME):
             with suppress(DataError):
-                date_style.DateStyle("ISO", order, spellings).run(kind.parse, value)
+                date_style.DateStyle("ISO", order, spellings, date_style.current.get().zone).run(kind.parse, value)
     return bool(spellings)
 
 

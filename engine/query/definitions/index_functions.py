@@ -18,6 +18,7 @@ from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import walk
+from exdbsql.engine.query.ir.zone_dependence import depends_on_zone
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
@@ -43,15 +44,18 @@ def index_function(table: Table, definition: IndexDef, dictionary: Dictionary) -
         condition = compiler.true(bound_condition(table, definition.where, dictionary, 1))
         result = f"({result}) if {condition} else {module.bind('outside', OUTSIDE)}"
     value_of = compile_function(module, ["row"], result)
-    if _mixes_dates_and_text(table, definition, dictionary):
+    if _depends_on_settings(table, definition, dictionary):
         value_of = partial(ISO_ONLY.run, value_of)
     return IndexFunction(value_of, tuple(part for _, part in made))
 
 
-def _mixes_dates_and_text(table: Table, definition: IndexDef, dictionary: Dictionary) -> bool:
-    """Whether the index may convert between dates and text. Its keys must not depend on a session's DateStyle."""
+def _depends_on_settings(table: Table, definition: IndexDef, dictionary: Dictionary) -> bool:
+    """Whether the index's expressions may read DateStyle or TimeZone. Its keys must not depend on them."""
     for text in filter(None, [definition.where, *(column.expression for column in definition.columns)]):
-        parts = walk(bound_expression(table, text, dictionary, 1))
+        value = bound_expression(table, text, dictionary, 1)
+        if depends_on_zone(value):
+            return True
+        parts = walk(value)
         types = [part.type.element or part.type for part in parts if isinstance(part, Expr) and part.type is not None]
         if any(t.is_text for t in types) and any(t.name.startswith(("date", "time")) for t in types):
             return True

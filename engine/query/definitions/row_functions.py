@@ -27,6 +27,7 @@ from exdbsql.engine.query.ir.statements import CheckedRow
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.values.session_zone import in_utc
 
 _OF_ROW: Final = ("row", "txn=None")
 """Arguments of a function of a row."""
@@ -100,7 +101,7 @@ def change_function(
             continue
         text = part if isinstance(part, str) else _quoted(table.columns[part].name)
         context, node, value = new_expression(text, catalog.dictionary, table, ROW_REL, "ALTER TABLE")
-        codes.append(compiler.value(operators.assigned(context, node, value, target, name)))
+        codes.append(compiler.value(in_utc(operators.assigned, context, node, value, target, name)))
     return compile_function(module, _OF_ROW, f"({', '.join(codes)},)")
 
 

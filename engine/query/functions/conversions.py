@@ -18,8 +18,10 @@ from exdbsql.schema.types.sql_types import (
     BIGINT,
     BOOLEAN,
     BPCHAR,
+    CIDR,
     DATE,
     DOUBLE,
+    INET,
     INTEGER,
     INTERVAL,
     JSON,
@@ -31,6 +33,7 @@ from exdbsql.schema.types.sql_types import (
     TIME,
     TIMESTAMP,
     TIMESTAMPTZ,
+    VARCHAR,
     SqlType,
     array_of,
 )
@@ -70,6 +73,8 @@ def common_type(types: Iterable[SqlType | None]) -> SqlType | None:
             result = max(t.unconstrained, result.unconstrained, key=_TIME_LADDER.index)
         elif t.element is not None and result.element is not None:
             result = array_of(common_type((result.element, t.element)) or TEXT)
+        elif {t, result} == {INET, CIDR}:
+            result = INET
         elif {t.name, result.name} == {TIME.name, INTERVAL.name}:
             result = INTERVAL
         else:
@@ -124,6 +129,7 @@ def can_convert_implicitly(source: SqlType, target: SqlType) -> bool:
         ("date", TIMESTAMPTZ.name),
         (TIMESTAMP.name, TIMESTAMPTZ.name),
         (TIME.name, INTERVAL.name),
+        (CIDR.name, INET.name),
     }
 
 
@@ -133,7 +139,7 @@ def can_assign(source: SqlType, target: SqlType) -> bool:
         return True
     if source.element is not None and target.element is not None:
         return can_assign(source.element, target.element)
-    if (source.name, target.name) in (("interval", TIME.name), ("json", "jsonb"), ("jsonb", "json")):
+    if (source.name, target.name) in (("interval", TIME.name), ("json", "jsonb"), ("jsonb", "json"), ("inet", "cidr")):
         return True
     return source.unconstrained in _TIME_LADDER and target.unconstrained in (*_TIME_LADDER, TIME)
 
@@ -151,7 +157,8 @@ def convert(expr: Expr, target: SqlType) -> Expr:
     template, checked, names = _conversion(source, target)
     if isinstance(expr, Const) and expr.value is None:
         return Const(target, True, None)
-    return Call(target.unconstrained, expr.nullable, "cast", template, (expr,), checked=checked, names=names)
+    nullable = expr.nullable or template.startswith("time_part(")
+    return Call(target.unconstrained, nullable, "cast", template, (expr,), checked=checked, names=names)
 
 
 def _conversion(source: SqlType, target: SqlType) -> tuple[str, bool, tuple[tuple[str, Any], ...]]:
@@ -191,6 +198,11 @@ _FROM_JSON_NUMBER: Final[tuple[tuple[SqlType, Any], ...]] = (
     (REAL, float_to_real),
 )
 CONVERTERS: Final[dict[tuple[str, str], tuple[str, Any]]] = {
+    (CIDR.name, INET.name): ("as_inet", INET.coerce),
+    (INET.name, CIDR.name): ("as_cidr", CIDR.coerce),
+    **dict.fromkeys(
+        ((INET.name, text.name) for text in (TEXT, VARCHAR, BPCHAR)), ("inet_to_text", lambda v: f"{v.host}/{v.prefix}")
+    ),
     (JSONB.name, JSON.name): ("str", str),
     (JSON.name, JSONB.name): ("parse_jsonb", JSONB.parse),
     (TIME.name, INTERVAL.name): ("time_to_interval", time_to_interval),
@@ -290,8 +302,8 @@ def _templates() -> dict[tuple[str, str], tuple[str, bool]]:
     out[DATE.name, TIMESTAMPTZ.name] = ("date_to_timestamptz({0})", False)
     out[TIMESTAMP.name, DATE.name] = ("{0}.date()", False)
     out[TIMESTAMPTZ.name, DATE.name] = ("without_zone({0}).date()", False)
-    out[TIMESTAMP.name, TIME.name] = ("{0}.time()", False)
-    out[TIMESTAMPTZ.name, TIME.name] = ("without_zone({0}).time()", False)
+    out[TIMESTAMP.name, TIME.name] = ("time_part({0})", False)
+    out[TIMESTAMPTZ.name, TIME.name] = ("time_part({0})", False)
     out[TIMESTAMP.name, TIMESTAMPTZ.name] = ("with_zone({0})", False)
     out[TIMESTAMPTZ.name, TIMESTAMP.name] = ("without_zone({0})", False)
     return out

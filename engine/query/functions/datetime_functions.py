@@ -110,7 +110,7 @@ _add("timezone", (INTERVAL, TIMESTAMPTZ), TIMESTAMP, d.at_offset)
 _add("clock_timestamp", (), TIMESTAMPTZ, d.clock_now)
 _add("timeofday", (), TEXT, d.time_of_day)
 for _t in (DATE, TIMESTAMP, TIMESTAMPTZ, INTERVAL):
-    FUNCTIONS.append(Function("isfinite", (_t,), BOOLEAN, "({0} is not None)"))
+    _add("isfinite", (_t,), BOOLEAN, d.is_finite)
 for _t in (TIMESTAMP, TIMESTAMPTZ, TIME):
     FUNCTIONS.append(
         Function(

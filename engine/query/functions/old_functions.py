@@ -8,6 +8,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, Final
 
+from exdbsql.engine.query.functions import network_functions, session_functions
 from exdbsql.engine.query.functions.catalog_functions import without_session
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.query.library import old_datetime_reading
@@ -16,7 +17,9 @@ from exdbsql.engine.query.runtime.datetimes import date_trunc
 from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.errors import NotSupportedError
 
-ADDED: Final = frozenset({"like_escape", "set_config", "similar_to_escape"})
+ADDED: Final = frozenset({"like_escape", "set_config", "similar_to_escape"}) | {
+    function.name for function in (*network_functions.FUNCTIONS, *session_functions.FUNCTIONS)
+}
 """Functions that version 1 lacks."""
 
 _BY_NAME_AND_ARITY: Final[dict[tuple[str, int], Callable[..., Any]]] = {

@@ -20,6 +20,6 @@ def relative_date(expr: Expr, target: SqlType) -> Expr | None:
     word, target = expr.value.lower(), target.unconstrained
     if word not in RELATIVE_DATES or not (target in (DATE, TIMESTAMP, TIMESTAMPTZ) or (target, word) == (TIME, "now")):
         return None
-    value = "{0}" if word == "now" else f"date_plus_days({{0}}.date(), {RELATIVE_DATES[word]})"
+    value = "{0}" if word == "now" else f"date_plus_days(without_zone({{0}}).date(), {RELATIVE_DATES[word]})"
     clock = Clock(TIMESTAMPTZ, False)
     return Call(target, False, word, f"as_target({value})", (clock,), names=(("as_target", target.coerce),))

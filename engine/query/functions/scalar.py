@@ -15,7 +15,9 @@ from exdbsql.engine.query.functions import (
     catalog_functions,
     datetime_functions,
     json_functions,
+    network_functions,
     number_functions,
+    session_functions,
     text_functions,
 )
 from exdbsql.engine.query.functions.signatures import Function, Resolved, resolve
@@ -118,9 +120,9 @@ def _session() -> Iterator[Function]:
 
 def _moments() -> Iterator[Function]:
     for t in (DATE, TIME, TIMESTAMP, TIMESTAMPTZ):
-        yield Function("extract", (TEXT, t), NUMERIC, "date_part({0}, {1})")
+        yield Function("extract", (TEXT, t), NUMERIC, "date_part({0}, {1})", nullable=t != TIME)
         moment = "date_to_timestamp({1})" if t == DATE else "{1}"
-        yield Function("date_part", (TEXT, t), DOUBLE, f"float(date_part({{0}}, {moment}))")
+        yield Function("date_part", (TEXT, t), DOUBLE, f"float_date_part({{0}}, {moment})", nullable=t != TIME)
     yield Function("date_trunc", (TEXT, TIMESTAMP), TIMESTAMP, "date_trunc({0}, {1})")
     yield Function("date_trunc", (TEXT, TIMESTAMPTZ), TIMESTAMPTZ, "date_trunc({0}, {1})")
     yield Function("make_date", (INTEGER, INTEGER, INTEGER), DATE, "make_date({0}, {1}, {2})")
@@ -129,7 +131,12 @@ def _moments() -> Iterator[Function]:
 def _by_name() -> dict[str, list[Function]]:
     table: dict[str, list[Function]] = {}
     library = (catalog_functions, number_functions, text_functions, datetime_functions, array_functions, json_functions)
-    for function in (*_overloads(), *(f for module in library for f in module.FUNCTIONS)):
+    for function in (
+        *_overloads(),
+        *network_functions.FUNCTIONS,
+        *session_functions.FUNCTIONS,
+        *(f for module in library for f in module.FUNCTIONS),
+    ):
         table.setdefault(function.name, []).append(function)
     for alias, name in (
         *(("ceiling", "ceil"), ("char_length", "length"), ("character_length", "length"), ("substr", "substring")),
@@ -142,7 +149,13 @@ def _by_name() -> dict[str, list[Function]]:
 def _operators_by_name() -> dict[str, list[Function]]:
     table: dict[str, list[Function]] = {}
     shifts = list(FUNCTIONS.pop("<<") + FUNCTIONS.pop(">>"))
-    for function in (*shifts, *array_functions.OPERATORS, *json_functions.OPERATORS, *datetime_functions.OPERATORS):
+    for function in (
+        *shifts,
+        *array_functions.OPERATORS,
+        *json_functions.OPERATORS,
+        *datetime_functions.OPERATORS,
+        *network_functions.OPERATORS,
+    ):
         table.setdefault(function.name, []).append(function)
     return table
 

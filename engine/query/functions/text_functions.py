@@ -93,7 +93,7 @@ FUNCTIONS.append(Function("to_hex", (INTEGER,), TEXT, "format({0} & 0xffffffff, 
 FUNCTIONS.append(Function("to_hex", (BIGINT,), TEXT, "format({0} & 0xffffffffffffffff, 'x')"))
 
 for _t in (TIMESTAMPTZ, TIMESTAMP):  # a date is taken for one with a time zone
-    _add("to_char", (_t, TEXT), TEXT, f.moment_to_char)
+    _add("to_char", (_t, TEXT), TEXT, f.moment_to_char, nullable=True)
 _add("to_char", (INTERVAL, TEXT), TEXT, f.interval_to_char)
 for _t in (INTEGER, NUMERIC, DOUBLE):
     _add("to_char", (_t, TEXT), TEXT, number_to_char)

@@ -10,7 +10,20 @@ from typing import Any, Final
 from exdbsql.engine.query.ir.expressions import Call
 from exdbsql.engine.query.ir.plan import walk
 
-VOLATILE: Final = frozenset({"random", "setseed", "gen_random_uuid", "clock_timestamp", "timeofday", "set_config"})
+VOLATILE: Final = frozenset(
+    {
+        "random",
+        "setseed",
+        "gen_random_uuid",
+        "clock_timestamp",
+        "timeofday",
+        "set_config",
+        "pg_sleep",
+        "pg_sleep_for",
+        "pg_sleep_until",
+        "pg_show_all_settings",
+    }
+)
 """Functions that need not give the same twice within a statement; besides them there are those that use the transaction."""
 
 

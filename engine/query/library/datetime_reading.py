@@ -11,6 +11,9 @@ from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.types.sql_types import TIMESTAMPTZ, SqlType
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.schema.values.datetime_text import JULIAN_DAY_OF_ORDINAL_ZERO, MONTHS, WEEKDAYS
+from exdbsql.schema.values.session_zone import (
+    with_zone,
+)
 
 _NUMBERS: Final = {
     **{field: ("year", len(field)) for field in ("YYYY", "YYY", "YY", "Y", "IYYY", "IYY", "IY", "I")},
@@ -72,6 +75,8 @@ def _read(text: str, template: str, *, in_utc: bool) -> datetime:
     try:
         clock = reader.time_of_day()
         moment = datetime.combine(reader.day(), clock, UTC)
+        if in_utc and "zone hour" not in reader.parts and "zone minute" not in reader.parts:
+            return with_zone(moment.replace(tzinfo=None))
         return moment - reader.offset() if in_utc else moment
     except (ValueError, OverflowError):
         raise DataError(

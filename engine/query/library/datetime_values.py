@@ -1,8 +1,9 @@
-"""Date, time and interval functions (PostgreSQL's manual, section 9.9). The session time zone is UTC."""
+"""Date, time and interval functions (PostgreSQL's manual, section 9.9)."""
 
 from __future__ import annotations
 
 import datetime
+import math
 from decimal import ROUND_HALF_EVEN, Decimal
 from typing import Any, Final
 
@@ -10,8 +11,16 @@ from exdbsql.engine.query.runtime.datetimes import date_trunc, unit_name
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.decimal_context import EXACT
 from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.values import date_style
 from exdbsql.schema.values import interval_arithmetic as arithmetic
+from exdbsql.schema.values.infinity import INFINITE_TIMESTAMPTZ, Infinite, midnight
 from exdbsql.schema.values.interval import MICROSECONDS_PER_DAY, Interval
+from exdbsql.schema.values.session_zone import (
+    converted,
+    in_session_zone,
+    with_zone,
+    without_zone,
+)
 from exdbsql.schema.values.time_zones import localized, named_zone, offset_zone
 
 UTC: Final = datetime.UTC
@@ -107,8 +116,7 @@ def age(left: datetime.datetime, right: datetime.datetime) -> Interval:
 
 def age_today(today: datetime.datetime, value: datetime.datetime) -> Interval:
     """``age(value)``: from today's midnight."""
-    midnight = datetime.datetime(today.year, today.month, today.day)
-    return arithmetic.age(midnight, value.astimezone(UTC).replace(tzinfo=None) if value.tzinfo else value)
+    return arithmetic.age(midnight(without_zone(today)), value)
 
 
 def make_time(hour: int, minute: int, second: float) -> datetime.time:
@@ -132,15 +140,17 @@ def make_timestamptz(*parts: Any) -> datetime.datetime:
     """``make_timestamptz``, with an optional time zone."""
     made = make_timestamp(*parts[:6])
     if len(parts) == 6:
-        return made.replace(tzinfo=UTC)
+        return with_zone(made)
     name = parts[6]
     if name[:1].isdigit():
         raise DataError(f'numeric time zone "{name}" must begin with "+" or "-"', sqlstate=_INVALID)
-    return _converted(localized(made, offset_zone(name) or named_zone(name)), UTC)
+    return converted(localized(made, offset_zone(name) or named_zone(name)), UTC)
 
 
 def to_timestamp(seconds: float) -> datetime.datetime:
     """``to_timestamp(seconds since 1970)``."""
+    if math.isinf(seconds) and date_style.current.get().reads_infinity:
+        return INFINITE_TIMESTAMPTZ[1 if seconds > 0 else -1]
     try:
         microseconds = int(Decimal(repr(float(seconds))).scaleb(6, EXACT).to_integral_value(ROUND_HALF_EVEN))
         return datetime.datetime(1970, 1, 1, tzinfo=UTC) + datetime.timedelta(microseconds=microseconds)
@@ -150,6 +160,8 @@ def to_timestamp(seconds: float) -> datetime.datetime:
 
 def date_bin(stride: Interval, value: datetime.datetime, origin: datetime.datetime) -> datetime.datetime:
     """``date_bin``."""
+    if isinstance(value, Infinite):
+        return value
     if stride.months:
         raise DataError(
             "timestamps cannot be binned into intervals containing months or years",
@@ -164,23 +176,18 @@ def date_bin(stride: Interval, value: datetime.datetime, origin: datetime.dateti
 
 def at_zone(zone: str, value: datetime.datetime) -> datetime.datetime:
     """``timestamp AT TIME ZONE zone``: when the clocks there showed it; of two such moments the second, in standard time."""
-    return _converted(localized(value, named_zone(zone)), UTC)
-
-
-def _converted(value: datetime.datetime, zone: datetime.tzinfo) -> datetime.datetime:
-    try:
-        return value.astimezone(zone)
-    except OverflowError:
-        raise DataError("timestamp out of range", sqlstate=_OVERFLOW) from None
+    return converted(localized(value, named_zone(zone)), UTC)
 
 
 def in_zone(zone: str, value: datetime.datetime) -> datetime.datetime:
     """``timestamptz AT TIME ZONE zone``: what the clocks there showed."""
-    return _converted(value, named_zone(zone)).replace(tzinfo=None, fold=0)
+    return converted(value, named_zone(zone)).replace(tzinfo=None, fold=0)
 
 
 def trunc_in_zone(unit: str, value: datetime.datetime, zone: str) -> datetime.datetime:
     """``date_trunc`` in a zone. Units below a day keep the value's offset, which matters in a repeated hour."""
+    if isinstance(value, Infinite):
+        return value
     local = in_zone(zone, value)
     truncated = date_trunc(unit, local)
     if unit_name(unit) in ("microsecond", "millisecond", "second", "minute", "hour"):
@@ -196,7 +203,12 @@ def at_offset(offset: Interval, value: datetime.datetime) -> datetime.datetime:
 
 def date_plus_time(day: datetime.date, clock: datetime.time) -> datetime.datetime:
     """``date + time``."""
-    return datetime.datetime.combine(day, clock)
+    return midnight(day) if isinstance(day, Infinite) else datetime.datetime.combine(day, clock)
+
+
+def is_finite(value: object) -> bool:
+    """``isfinite``."""
+    return not isinstance(value, Infinite)
 
 
 def clock_now() -> datetime.datetime:
@@ -206,7 +218,7 @@ def clock_now() -> datetime.datetime:
 
 def time_of_day() -> str:
     """``timeofday()``."""
-    return clock_now().strftime("%a %b %d %H:%M:%S.%f %Y UTC")
+    return in_session_zone(clock_now()).strftime("%a %b %d %H:%M:%S.%f %Y %Z")
 
 
 def overlaps(a: Any, b: Any, c: Any, d: Any) -> bool | None:

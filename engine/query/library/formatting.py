@@ -15,7 +15,12 @@ from typing import Any, Final
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.values.datetime_text import MONTHS, WEEKDAYS
+from exdbsql.schema.values.infinity import Infinite, midnight
 from exdbsql.schema.values.interval import Interval
+from exdbsql.schema.values.session_zone import (
+    in_session_zone,
+    offset_text,
+)
 
 ROMAN_MONTHS: Final = ("I", "II", "III", "IV", "V", "VI", "VII", "VIII", "IX", "X", "XI", "XII")
 _FIELDS: Final = (
@@ -99,9 +104,11 @@ def _in_known_case(text: str, at: int) -> str:
     return rest
 
 
-def moment_to_char(value: Any, template: str) -> str:
+def moment_to_char(value: Any, template: str) -> str | None:
     """``to_char(timestamp, template)``."""
-    moment = value if isinstance(value, datetime.datetime) else datetime.datetime(value.year, value.month, value.day)
+    if isinstance(value, Infinite):
+        return None
+    moment = in_session_zone(value) if isinstance(value, datetime.datetime) else midnight(value)
     out = []
     for kind, text, fill, suffix in template_pieces(template):
         if kind == "text":
@@ -178,8 +185,9 @@ def _word_field(field: str, m: datetime.datetime, fill: bool) -> str:
         return roman if fill else roman.ljust(4)
     if field == "Y,YYY":
         return f"{m.year // 1000},{m.year % 1000:03}"
-    zoned = m.tzinfo is not None
-    return {"TZ": "UTC" if zoned else "", "tz": "utc" if zoned else "", "OF": "+00", "TZH": "+00", "TZM": "00"}[field]
+    name, offset = m.tzname() or "", offset_text(m.utcoffset(), with_minutes=True)[:6]
+    zone = {"TZ": name, "tz": name.lower(), "OF": offset.removesuffix(":00"), "TZH": offset[:3], "TZM": offset[4:]}
+    return zone[field]
 
 
 def _cased(name: str, field: str) -> str:

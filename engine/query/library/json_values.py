@@ -10,11 +10,17 @@ from typing import Any, Final
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.size_limits import checked_join
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.types.datetime_types import format_time
 from exdbsql.schema.types.text_types import value_to_text
 from exdbsql.schema.types.value_size import checked_document
 from exdbsql.schema.values.array import Array
+from exdbsql.schema.values.infinity import Infinite
 from exdbsql.schema.values.json_text import ordered, write
 from exdbsql.schema.values.jsonb import Jsonb
+from exdbsql.schema.values.session_zone import (
+    displayed,
+    offset_text,
+)
 
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 
@@ -67,13 +73,10 @@ def node_of(value: Any) -> Any:
 
 def scalar_text(value: Any) -> str:
     """The text of a value that is a string in JSON: dates and times by ISO 8601."""
-    if isinstance(value, datetime):
-        shown = value.isoformat()
-        head, dot, fraction = shown.partition(".")
-        if not dot:
-            return shown
-        digits, sign, zone = fraction.partition("+")
-        return f"{head}.{digits.rstrip('0')}{sign}{zone}"
+    if isinstance(value, datetime) and not isinstance(value, Infinite):
+        local = displayed(value)
+        offset = offset_text(local.utcoffset(), with_minutes=True) if local.tzinfo else ""
+        return f"{local.date()}T{format_time(local.time())}{offset}"
     if isinstance(value, date):
         return value.isoformat()
     if isinstance(value, bytes):

@@ -1,4 +1,4 @@
-"""Date and time field extraction, truncation and the statement clock. The session time zone is UTC."""
+"""Date and time field extraction, truncation and the statement clock."""
 
 import datetime
 from decimal import Decimal
@@ -8,7 +8,15 @@ from typing import Any, Final
 
 from exdbsql.schema.base.decimal_context import EXACT
 from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.values import date_style
+from exdbsql.schema.values.infinity import Infinite, midnight
 from exdbsql.schema.values.interval_units import unit_named
+from exdbsql.schema.values.session_zone import (
+    in_session_zone,
+    with_zone,
+    without_zone,
+)
+from exdbsql.schema.values.special_numbers import special
 
 UTC: Final = datetime.UTC
 _EPOCH: Final = datetime.datetime(1970, 1, 1)
@@ -27,25 +35,14 @@ def now() -> datetime.datetime:
     return datetime.datetime.now(UTC)
 
 
-def date_to_timestamp(value: datetime.date) -> datetime.datetime:
-    """Midnight of a date."""
-    return datetime.datetime(value.year, value.month, value.day)
-
-
 def date_to_timestamptz(value: datetime.date) -> datetime.datetime:
-    """Midnight of a date, UTC."""
-    return datetime.datetime(value.year, value.month, value.day, tzinfo=UTC)
+    """Midnight of a date in the session's zone."""
+    return with_zone(midnight(value))
 
 
-def with_zone(value: datetime.datetime) -> datetime.datetime:
-    """A timestamp without time zone, taken as UTC."""
-    return value.replace(tzinfo=UTC)
-
-
-def without_zone(value: datetime.datetime) -> datetime.datetime:
-    """A timestamp with time zone as UTC's wall clock."""
-    value = value.astimezone(UTC)
-    return datetime.datetime.combine(value, value.time())  # several times faster than `replace`
+def time_part(value: datetime.datetime) -> datetime.time | None:
+    """The local time of day; None for an infinite value."""
+    return None if isinstance(value, Infinite) else (without_zone(value) if value.tzinfo else value).time()
 
 
 def date_plus_days(value: datetime.date, days: int) -> datetime.date:
@@ -66,7 +63,7 @@ def unit_name(word: str) -> str:
     )
 
 
-def date_part(field: str, value: Any) -> Decimal:
+def date_part(field: str, value: Any) -> Decimal | None:
     """One field of a date, time or timestamp, as EXTRACT gives it."""
     field = unit_name(field)
     if isinstance(value, datetime.time):
@@ -74,14 +71,25 @@ def date_part(field: str, value: Any) -> Decimal:
     elif isinstance(value, datetime.datetime):
         moment, allowed = value, _DATE_FIELDS | _TIME_FIELDS
     else:
-        moment, allowed = date_to_timestamp(value), _DATE_FIELDS | {"epoch"}
+        moment, allowed = midnight(value), _DATE_FIELDS | {"epoch"}
     if field not in _DATE_FIELDS | _TIME_FIELDS:
         raise DataError(f'unit "{field}" not recognized for this type', sqlstate="22023")
     if field not in allowed:
         raise NotSupportedError(f'unit "{field}" is not supported for this type')
+    if isinstance(value, Infinite):
+        return special(Decimal(value.isoformat())) if field in _MONOTONIC_FIELDS else None
+    if moment.tzinfo is not None and field != "epoch":
+        moment = in_session_zone(moment)
     return _field(field, moment, isinstance(value, datetime.datetime | datetime.time))
 
 
+def float_date_part(field: str, value: Any) -> float | None:
+    """One field, as the function ``date_part`` gives it."""
+    part = date_part(field, value)
+    return None if part is None else float(part)
+
+
+_MONOTONIC_FIELDS: Final = {"year", "isoyear", "decade", "century", "millennium", "julian", "epoch"}
 _TIME_FIELDS: Final = {"hour", "minute", "second", "millisecond", "microsecond", "epoch"}
 _DATE_FIELDS: Final = {"year", "month", "day", "dow", "isodow", "doy", "week", "quarter", "isoyear"} | {
     *("century", "decade", "millennium", "julian", "timezone", "timezone_hour", "timezone_minute"),
@@ -119,13 +127,16 @@ def _field(field: str, moment: datetime.datetime, has_time: bool) -> Decimal:
         case "timezone" | "timezone_hour" | "timezone_minute":
             if moment.tzinfo is None:
                 raise NotSupportedError(f'unit "{field}" is not supported for this type')
-            return Decimal(0)
+            seconds = int((moment.utcoffset() or datetime.timedelta()).total_seconds())
+            hours = int(seconds / 3600)
+            parts = {"timezone": seconds, "timezone_hour": hours, "timezone_minute": int(seconds / 60) - 60 * hours}
+            return Decimal(parts[field])
         case "century":
             return Decimal((moment.year + 99) // 100)
         case "decade":
             return Decimal(moment.year // 10)
         case "epoch":
-            span = (moment if moment.tzinfo is None else without_zone(moment)) - _EPOCH
+            span = (moment if moment.tzinfo is None else moment.replace(tzinfo=None)) - _EPOCH
             microseconds = (span.days * 86400 + span.seconds) * 1_000_000 + span.microseconds
             return Decimal(microseconds).scaleb(-6, EXACT) if has_time else Decimal(microseconds // 1_000_000)
     return Decimal(int(getattr(moment, field)))
@@ -134,6 +145,10 @@ def _field(field: str, moment: datetime.datetime, has_time: bool) -> Decimal:
 def date_trunc(unit: str, value: datetime.datetime) -> datetime.datetime:
     """A timestamp cut to a unit."""
     unit = unit_name(unit)
+    if value.tzinfo is not None and date_style.current.get().zone is not None and not isinstance(value, Infinite):
+        local = without_zone(value)
+        truncated = date_trunc(unit, local)
+        return value - (local - truncated) if unit in _TIME_FIELDS else with_zone(truncated)
     if unit == "week":
         monday = value - datetime.timedelta(days=value.weekday())
         return monday.replace(hour=0, minute=0, second=0, microsecond=0)
@@ -164,7 +179,7 @@ def make_date(year: int, month: int, day: int) -> datetime.date:
 NAMES: Final[dict[str, object]] = {
     f.__name__: f
     for f in (
-        *(now, date_to_timestamp, date_to_timestamptz, with_zone, without_zone, date_plus_days, date_part),
-        *(date_trunc, make_date),
+        *(now, date_to_timestamptz, with_zone, without_zone, date_plus_days, date_part),
+        *(date_trunc, make_date, time_part, float_date_part),
     )
-}
+} | {"date_to_timestamp": midnight}

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Mapping, Sequence
-from datetime import datetime
 from decimal import Decimal
 from typing import Any, TypeAlias
 
@@ -12,7 +11,7 @@ from exdbsql.engine.query.parser.parse import Placeholders
 from exdbsql.engine.query.semantics.context import ASSIGN, COMPARE, Slot
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, Error, ProgrammingError
-from exdbsql.schema.types.sql_types import DOUBLE, NUMERIC, TIMESTAMP, TIMESTAMPTZ, SqlType
+from exdbsql.schema.types.sql_types import DOUBLE, NUMERIC, SqlType
 from exdbsql.schema.values.special_numbers import special
 
 Parameters: TypeAlias = Sequence[Any] | Mapping[str, Any]
@@ -28,7 +27,7 @@ def converter(slot: Slot) -> Converter | None:
         return t.coerce
     if t.is_numeric:
         return _comparable_number(t) if slot.mode == COMPARE else _exact_number(t)
-    return _comparable_timestamp if slot.mode == COMPARE and t == TIMESTAMP else t.coerce
+    return t.coerce
 
 
 def _comparable_number(t: SqlType) -> Converter:
@@ -44,12 +43,6 @@ def _comparable_number(t: SqlType) -> Converter:
         return NUMERIC.coerce(value) if isinstance(value, Decimal) else t.coerce(value)
 
     return convert
-
-
-def _comparable_timestamp(value: Any) -> Any:
-    if isinstance(value, datetime) and value.tzinfo is not None:
-        return TIMESTAMPTZ.coerce(value).replace(tzinfo=None)
-    return TIMESTAMP.coerce(value)
 
 
 def _exact_number(t: SqlType) -> Converter:

@@ -1,0 +1,76 @@
+"""Functions and operators of inet and cidr (PostgreSQL's manual, section 9.12)."""
+
+from collections.abc import Callable
+from dataclasses import replace
+from typing import Any, Final
+
+from exdbsql.engine.query.functions.signatures import Function
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import DataError
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, CIDR, INET, INTEGER, TEXT, SqlType
+from exdbsql.schema.values.conversion import out_of_range
+from exdbsql.schema.values.inet import Inet
+
+
+def _contains(outer: Inet, inner: Inet) -> bool:
+    is_wider = outer.width == inner.width and outer.prefix <= inner.prefix
+    return is_wider and inner.address & ~outer.hostmask == outer.network
+
+
+def _with_prefix(value: Inet, prefix: int) -> Inet:
+    if not -1 <= prefix <= value.width:
+        raise DataError(f"invalid mask length: {prefix}", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+    return replace(value, prefix=value.width if prefix == -1 else prefix)
+
+
+def _plus(value: Inet, offset: int) -> Inet:
+    if not 0 <= value.address + offset < 1 << value.width:
+        raise out_of_range("inet")
+    return replace(value, address=value.address + offset)
+
+
+def _require_same_family(left: Inet, right: Inet) -> None:
+    if left.width != right.width:
+        raise DataError("cannot combine addresses of different families", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+
+
+def _difference(left: Inet, right: Inet) -> Any:
+    _require_same_family(left, right)
+    return BIGINT.coerce(left.address - right.address)
+
+
+def _merge(left: Inet, right: Inet) -> Any:
+    _require_same_family(left, right)
+    common = left.width - (left.address ^ right.address).bit_length()
+    return CIDR.coerce(replace(left, prefix=min(common, left.prefix, right.prefix)))
+
+
+def _call(name: str, args: tuple[SqlType, ...], result: SqlType, function: Callable[..., Any]) -> Function:
+    slots = ", ".join(f"{{{i}}}" for i in range(len(args)))
+    return Function(name, args, result, f"of_inet({slots})", names=(("of_inet", function),))
+
+
+FUNCTIONS: Final = [
+    _call("host", (INET,), TEXT, lambda v: v.host),
+    _call("masklen", (INET,), INTEGER, lambda v: v.prefix),
+    _call("family", (INET,), INTEGER, lambda v: 4 if v.width == 32 else 6),
+    _call("network", (INET,), CIDR, CIDR.coerce),
+    _call("broadcast", (INET,), INET, lambda v: replace(v, address=v.address | v.hostmask)),
+    _call("hostmask", (INET,), INET, lambda v: Inet(v.width, v.hostmask, v.width)),
+    _call("netmask", (INET,), INET, lambda v: Inet(v.width, (1 << v.width) - 1 - v.hostmask, v.width)),
+    _call("set_masklen", (INET, INTEGER), INET, _with_prefix),
+    _call("set_masklen", (CIDR, INTEGER), CIDR, lambda v, prefix: CIDR.coerce(_with_prefix(v, prefix))),
+    _call("inet_same_family", (INET, INET), BOOLEAN, lambda a, b: a.width == b.width),
+    _call("inet_merge", (INET, INET), CIDR, _merge),
+]
+OPERATORS: Final = [
+    _call(">>=", (INET, INET), BOOLEAN, _contains),
+    _call("<<=", (INET, INET), BOOLEAN, lambda a, b: _contains(b, a)),
+    _call(">>", (INET, INET), BOOLEAN, lambda a, b: a.prefix < b.prefix and _contains(a, b)),
+    _call("<<", (INET, INET), BOOLEAN, lambda a, b: b.prefix < a.prefix and _contains(b, a)),
+    _call("&&", (INET, INET), BOOLEAN, lambda a, b: _contains(a, b) or _contains(b, a)),
+    _call("+", (INET, BIGINT), INET, _plus),
+    _call("+", (BIGINT, INET), INET, lambda offset, v: _plus(v, offset)),
+    _call("-", (INET, BIGINT), INET, lambda v, offset: _plus(v, -offset)),
+    _call("-", (INET, INET), BIGINT, _difference),
+]

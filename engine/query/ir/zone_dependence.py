@@ -1,0 +1,40 @@
+"""Finds the calls whose result may depend on the session's time zone, and fixes their zone to UTC."""
+
+from dataclasses import replace
+
+from exdbsql.engine.query.ir.expressions import Call, Expr
+from exdbsql.engine.query.ir.plan import rewrite, walk
+from exdbsql.schema.types.sql_types import TIMESTAMPTZ
+from exdbsql.schema.values.session_zone import in_utc
+
+
+def _reads_zone(call: Call) -> bool:
+    if call.name in ("timezone", "date_bin", "isfinite", "greatest", "least", "nullif") or call.template == "{0}":
+        return False
+    if call.template.startswith(("moment_difference(", "trunc_in_zone(")):
+        return False
+    types = (part.type for part in (call, *call.args))
+    return any(t is not None and (t.element or t).name == TIMESTAMPTZ.name for t in types)
+
+
+def depends_on_zone(value: Expr) -> bool:
+    """Whether the expression may give another result in another time zone."""
+    return any(isinstance(part, Call) and _reads_zone(part) for part in walk(value))
+
+
+def evaluated_in_utc(value: Expr) -> Expr:
+    """The expression with the result that it has in UTC, in every session."""
+    fixed: Expr = rewrite(value, _call_in_utc)
+    return fixed
+
+
+def _call_in_utc(call: Expr) -> Expr | None:
+    if not isinstance(call, Call) or not _reads_zone(call):
+        return None
+    variables = [f"operand{i}" for i in range(len(call.args))]
+    body, slots = call.template, ""
+    for i, variable in enumerate(variables):
+        body, slots = body.replace(f"{{{i}}}", variable), f"{slots}, {{{i}}}"
+    template = f"in_utc(lambda {', '.join(variables)}: {body}{slots})"
+    args = tuple(map(evaluated_in_utc, call.args))
+    return replace(call, template=template, args=args, names=(*call.names, ("in_utc", in_utc)))

@@ -1,0 +1,98 @@
+"""The setting TimeZone, and conversions between UTC and local time. `date_style.current` holds the zone in force."""
+
+import re
+from collections.abc import Callable
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta, timezone, tzinfo
+from functools import lru_cache
+from typing import Any, Final, TypeVar
+from zoneinfo import ZoneInfo
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.values.conversion import shortened
+from exdbsql.schema.values.date_style import current
+from exdbsql.schema.values.time_zones import find_zone, iana_names, localized
+
+T = TypeVar("T")
+
+_UTC_NAMES: Final = {name.lower(): name for name in ("UTC", "GMT", "Etc/UTC", "Etc/GMT")}
+_HOURS: Final = re.compile(r"[+-]?\d{1,2}(\.\d*)?", re.ASCII)
+
+
+@lru_cache(maxsize=256)
+def parse_zone(value: str) -> tuple[str, tzinfo | None]:
+    """The name that SHOW gives for a value of TimeZone, and the zone, which is None for UTC.
+
+    Raises:
+        ProgrammingError: 22023.
+    """
+    if name := _UTC_NAMES.get(value.lower()):
+        return name, None
+    if name := iana_names().get(value.lower()):
+        return name, ZoneInfo(name)
+    name = value.upper()
+    if _HOURS.fullmatch(value):  # A number counts hours east, and a POSIX offset counts hours west.
+        east = offset_text(timedelta(seconds=round(float(value) * 3600)))
+        name = f"<{east}>{'-' if east[0] == '+' else '+'}{east[1:]}"
+    zone = find_zone(name) if name[-1:].isdigit() and name.isprintable() else None
+    if zone is None:
+        raise ProgrammingError(
+            f'invalid value for parameter "TimeZone": "{shortened(value)}"',
+            sqlstate=sqlstate.INVALID_PARAMETER_VALUE,
+            hint="Give a name such as Europe/Berlin, or a number of hours east of UTC.",
+        )
+    offset = zone.utcoffset(None)
+    return name, timezone(offset, name.rstrip("+-:0123456789").strip("<>")) if offset else None
+
+
+def offset_text(offset: timedelta | None, *, with_minutes: bool = False) -> str:
+    """An offset as ``+01``, ``-03:30`` or ``+00:53:28``."""
+    total = int(offset.total_seconds()) if offset else 0
+    minutes, seconds = divmod(abs(total), 60)
+    text = f"{'-' if total < 0 else '+'}{minutes // 60:02}:{minutes % 60:02}:{seconds:02}".removesuffix(":00")
+    return text if with_minutes else text.removesuffix(":00")
+
+
+def converted(moment: datetime, zone: tzinfo) -> datetime:
+    """An aware value in another zone. DataError 22008 if it leaves the range of years."""
+    try:
+        return moment.astimezone(zone)
+    except OverflowError:
+        raise DataError("timestamp out of range", sqlstate=sqlstate.DATETIME_FIELD_OVERFLOW) from None
+
+
+def in_session_zone(moment: datetime) -> datetime:
+    """A timestamptz with the fields and offset of the session's zone. A timestamp is returned unchanged."""
+    zone = current.get().zone
+    return moment if zone is None or moment.tzinfo is None else converted(moment, zone)
+
+
+def displayed(moment: datetime) -> datetime:
+    """Like `in_session_zone`, but a value stays in UTC if its local year is out of range."""
+    try:
+        return in_session_zone(moment)
+    except DataError:
+        return moment
+
+
+def without_zone(moment: datetime) -> datetime:
+    """The local time of a timestamptz."""
+    return in_session_zone(moment).replace(tzinfo=None, fold=0)
+
+
+def with_zone(local: datetime) -> datetime:
+    """The timestamptz of a local time."""
+    zone = current.get().zone
+    return local.replace(tzinfo=UTC) if zone is None else converted(localized(local, zone), UTC)
+
+
+def in_utc(work: Callable[..., T], *arguments: Any) -> T:
+    """Call `work`, which binds or evaluates a stored definition, with UTC as the zone.
+
+    The trial that records the spellings of a new definition's literals keeps the author's zone.
+    """
+    style = current.get()
+    if style.zone is None or style.spellings is not None:
+        return work(*arguments)
+    return replace(style, zone=None).run(work, *arguments)
