@@ -25,6 +25,7 @@ class Authorization:
         self._block = block
         self._login = INITIAL_ACCESS.role(SUPERUSER)
         settings.check_identity = self._check_identity
+        settings.is_superuser = lambda role: engine.dictionary.access.is_superuser(role)
 
     @property
     def identity(self) -> tuple[int, str, str] | None:

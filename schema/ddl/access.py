@@ -21,6 +21,7 @@ from exdbsql.schema.model.access import ATTRIBUTES, SCHEMA, SUPERUSER, Access, a
 from exdbsql.schema.model.ddl_statements import AccessChange
 from exdbsql.schema.types.sql_types import TIMESTAMPTZ
 from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.values.session_zone import in_utc
 
 LOOKAHEAD: Final = 10
 """The number of tokens that `is_access_statement` needs."""
@@ -222,7 +223,9 @@ class AccessParser:
     def _expiry(self, token: Token) -> datetime | None:
         if token.value.lower() == "infinity":
             return None
-        moment = datetime.min.replace(tzinfo=UTC) if token.value == "-infinity" else TIMESTAMPTZ.parse(token.value)
+        moment = (
+            datetime.min.replace(tzinfo=UTC) if token.value == "-infinity" else in_utc(TIMESTAMPTZ.parse, token.value)
+        )
         self._replacements[token] = f"'{moment.isoformat()}'"
         return moment
 

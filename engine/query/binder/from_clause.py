@@ -12,6 +12,7 @@ from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.set_returning import FunctionsInFrom
 from exdbsql.engine.query.catalog.system_views import CATALOG, find_system_view
 from exdbsql.engine.query.functions.conversions import common_type, convert
+from exdbsql.engine.query.functions.session_functions import FUNCTION_VIEWS
 from exdbsql.engine.query.ir.expressions import Call, Coalesce, Const, Expr, conjuncts
 from exdbsql.engine.query.ir.plan import (
     Derived,
@@ -123,6 +124,13 @@ class FromBinder:
         name, dictionary = name_of(node.this), self.context.dictionary
         if schema is None and (name in dictionary.tables or name in dictionary.views):
             return None
+        if name in FUNCTION_VIEWS and schema in (None, "pg_catalog"):
+            inner, plan = self.queries.bind_text(f"SELECT * FROM {FUNCTION_VIEWS[name]}()", rel)
+            self.context.next_rel = inner.next_rel
+            source = self.source(alias, rel, output_columns(plan), names, node)
+            source.schemas = ("pg_catalog",)
+            self.scope.add(source, node)
+            return Derived(rel, plan, alias, len(source.names))
         found = find_system_view(schema, name)
         if found is None:
             return None
