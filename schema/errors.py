@@ -36,6 +36,7 @@ import builtins
 from typing import ClassVar, TypedDict, Unpack
 
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.stored_names import without_prefixes
 
 
 class Warning(builtins.Warning):  # PEP 249 fixes the name
@@ -76,14 +77,15 @@ class Error(Exception):
     default_retryable: ClassVar[bool] = False
 
     def __init__(self, message: str, **details: Unpack[ErrorDetails]) -> None:
+        message, detail, hint = without_prefixes(message), details.get("detail"), details.get("hint")
         super().__init__(message)
         retryable = details.get("retryable")
         self.message = message
         self.sqlstate = details.get("sqlstate") or self.default_sqlstate
         self.retryable = self.default_retryable if retryable is None else retryable
-        self.detail = details.get("detail")
+        self.detail = detail and without_prefixes(detail)
         self.context = details.get("context")
-        self.hint = details.get("hint")
+        self.hint = hint and without_prefixes(hint)
         self.position = details.get("position")
         self.statement = details.get("statement")
         self.file = details.get("file")

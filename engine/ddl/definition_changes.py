@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from exdbsql.schema.errors import DdlNotSupportedError
 from exdbsql.schema.model.ddl_actions import RenameColumn, RenameConstraint, RenameTable
-from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
+from exdbsql.schema.model.ddl_statements import AlterDatabase, AlterSchema, AlterTable, DdlStatement, SetSchema
 from exdbsql.schema.model.table import Column, IndexDef, Table
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -60,6 +60,8 @@ def _adds_generated(before: Table, after: Table) -> bool:
 
 def only_renames(step: DdlStatement) -> bool:
     """Whether an action only renames something, and so needs no row validation."""
+    if isinstance(step, (SetSchema, AlterSchema, AlterDatabase)):
+        return True
     return isinstance(step, AlterTable) and all(
         isinstance(action, RenameColumn | RenameConstraint | RenameTable) for action in step.actions
     )

@@ -45,9 +45,11 @@ from exdbsql.engine.query.semantics.parameter_types import ParameterTypes, gener
 from exdbsql.engine.query.semantics.parameters import Converter, Parameters, bind_values, converter
 from exdbsql.engine.query.short_statements import is_index_read, is_short
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.base.stored_names import without_prefixes
 from exdbsql.schema.errors import DataError, Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import Requirement
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.search_path import DEFAULT_PATH, Names, SearchPath
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.types.sql_types import JSON, TEXT, SqlType
 
@@ -187,13 +189,16 @@ class Planner:
     The cache is valid for one version of the definitions. Planning restarts after concurrent DDL.
     """
 
-    def __init__(self, catalog: Catalog, user_functions: UserFunctions | None = None) -> None:
+    def __init__(
+        self, catalog: Catalog, user_functions: UserFunctions | None = None, path: SearchPath = DEFAULT_PATH
+    ) -> None:
+        self._path = path
         self.user_functions = user_functions or UserFunctions()
         self._catalog = catalog
         self._plans = self._none_yet()
 
     def _none_yet(self) -> _Plans:
-        return _Plans(definitions_in_force(self._catalog), self.user_functions, self._catalog)
+        return _Plans(definitions_in_force(self._catalog), self.user_functions, self._catalog, self._path)
 
     def prepare(self, sql: str, types: ParameterTypes = ()) -> Bound:
         """The prepared statement for a text: the generic plan, or the one for the given parameter `types`.
@@ -222,7 +227,7 @@ class Planner:
     def placeholders(self, sql: str) -> Placeholders:
         """The placeholders of a text, which need not have a generic plan."""
         plans = self._plans
-        return deeply(lambda: parse_statement(sql, plans.names(), plans.database.dictionary.types)).placeholders
+        return deeply(lambda: parse_statement(sql, plans.names(), plans.visible.types)).placeholders
 
     def forget(self) -> None:
         """Discard all plans after a change to the user-defined functions."""
@@ -238,8 +243,9 @@ class _Plans:
         catalog: whose definitions they were.
     """
 
-    def __init__(self, database: Catalog, user_functions: UserFunctions, catalog: Catalog) -> None:
+    def __init__(self, database: Catalog, user_functions: UserFunctions, catalog: Catalog, path: SearchPath) -> None:
         self.database = database
+        self.visible = Names(database.dictionary, path)
         self.user_functions = user_functions
         self.catalog = catalog
         self._texts: dict[str, Bound] = {}
@@ -339,9 +345,9 @@ class _Plans:
     def _bound_with(
         self, sql: str, text: str, runs: Runs, lifted: LiftedText, types: ParameterTypes
     ) -> tuple[ParsedStatement, StatementContext, BoundStatement]:
-        parsed = replace(parse_statement(text, self.names(), self.database.dictionary.types), text=sql)
+        parsed = replace(parse_statement(text, self.names(), self.visible.types), text=sql)
         context = StatementContext.of(parsed, self.database.dictionary, lifted.literals)
-        context.runs = runs
+        context.runs, context.names = runs, self.visible
         for slot, t in zip(context.slots[len(lifted.literals) :], types, strict=False):
             slot.type, slot.given = t, t is not None
         context.functions, context.aggregates = self.user_functions.functions, self.user_functions.aggregates
@@ -392,6 +398,7 @@ class _Plans:
         def explained(txn: Any, parameters: tuple[Any, ...]) -> list[tuple[str]]:
             now, _ = self._compile(text, lift_literals(text), types)  # for the tables as they are now
             shown = now.source.rstrip().split("\n") if options.python else now.explanation.get() or []
+            shown = list(map(without_prefixes, shown))
             if analyze:
                 shown = [*shown, *measured(now, txn, parameters, options.summary)]
             return [(as_document(shown),)] if options.as_json else [(line,) for line in shown]

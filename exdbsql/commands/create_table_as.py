@@ -10,6 +10,9 @@ from exdbsql.commands.statement_cache import DdlText, PlannedStatement
 from exdbsql.common.result import ColumnInfo
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.stored_names import schema_of
+from exdbsql.schema.changes.ownership import require_schema
+from exdbsql.schema.changes.type_rules import enum_of
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.sqlstate import SYNTAX_ERROR
@@ -29,8 +32,15 @@ def create_table_as(
         raise ProgrammingError("too many column names were specified", sqlstate=SYNTAX_ERROR)
     names = [*statement.columns, *[column.name for column in columns[len(statement.columns) :]]]
     transaction.check_tables(query.tables)
+    if statement.on_commit is None:
+        schema = require_schema(transaction.below, schema_of(statement.name))
+        transaction.below.access.require(session.settings.current_user, schema, "CREATE")
     rows = session.run_cancellable(query.statement.call, transaction, query.bind(None)) if statement.with_data else []
-    parts = [f"{quote_name(name)} {_type_text(column)}" for name, column in zip(names, columns, strict=True)]
+    types = [
+        str(planned.type) if enum_of(planned.type) else _type_text(column)
+        for column, planned in zip(columns, query.statement.columns or (), strict=True)
+    ]
+    parts = [f"{quote_name(name)} {text}" for name, text in zip(names, types, strict=True)]
     kind, ending = f"{statement.kind} " if statement.kind else "", ""
     if statement.on_commit is not None:
         kind, ending = "TEMPORARY ", f" ON COMMIT {statement.on_commit.value}"

@@ -5,7 +5,7 @@ from typing import Final
 
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA, read_column_names, read_relation_name
+from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA, read_column_names
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.token_reader import TokenReader
@@ -68,7 +68,7 @@ def read_reindex(reader: TokenReader) -> NoEffect:
         raise reader.syntax_error(expected="INDEX, TABLE, SCHEMA or DATABASE")
     reader.accept("concurrently")
     if kind.value in _RELATION_KINDS:
-        return NoEffect("REINDEX", relations=(Relation(read_relation_name(reader)),))
+        return NoEffect("REINDEX", relations=(Relation(".".join(reader.dotted_name())),))
     if reader.peek() is not None:
         reader.name()
     return NoEffect("REINDEX")
@@ -86,7 +86,7 @@ def _maintenance(reader: TokenReader, tag: str, *options: str) -> NoEffect:
 def _relations(reader: TokenReader) -> tuple[Relation, ...]:
     found: list[Relation] = []
     while not found or reader.accept_symbol(","):
-        name = read_relation_name(reader)
+        name = ".".join(reader.dotted_name())
         columns = read_column_names(reader) if reader.next_is_symbol("(") else []
         found.append(Relation(name, tuple(column for column, _ in columns)))
     return tuple(found)

@@ -11,9 +11,11 @@ from typing import Final
 
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.schema.base.passwords import redact
+from exdbsql.schema.base.stored_names import without_prefixes
 from exdbsql.schema.base.tokens import Token, scan, tokenize
 from exdbsql.schema.changes.privilege_changes import change_access
 from exdbsql.schema.ddl.access import LOOKAHEAD, AccessParser, is_access_statement
+from exdbsql.schema.ddl.resolution import ResolvingReader
 from exdbsql.schema.errors import Error, NotSupportedError
 from exdbsql.schema.model.access_actions import GrantPrivileges, SetOwner
 from exdbsql.schema.model.ddl_statements import AccessChange
@@ -66,8 +68,10 @@ def parse_access(session: CommandSession, statement: AccessText) -> tuple[Access
         tokens = tokenize(text)
         while tokens[-1].is_symbol(";"):
             tokens.pop()
-        reader = TokenReader(text, tokens)
-        parser = AccessParser(reader, session.settings.current_user, session.settings.session_user)
+        reader = ResolvingReader(text, tokens, session.names)
+        parser = AccessParser(
+            reader, session.settings.current_user, session.settings.session_user, session.names.path.database
+        )
         change = parser.statement()
         reader.expect_end()
     return change, parser.logged_text(tokens)
@@ -78,7 +82,8 @@ def has_effect(session: CommandSession, database: CommandDatabase, change: Acces
     action = change.action
     if isinstance(action, (GrantPrivileges, SetOwner)):
         for name in (action.name,) if isinstance(action, SetOwner) else action.names or ():
-            if action.kind == "database" and database.name not in (name, STARTUP_DATABASE):
+            is_known = name in session.dictionary.databases or database.name in (name, STARTUP_DATABASE)
+            if action.kind == "database" and not is_known:
                 _notice(session, f'NOTICE: database "{name}" does not exist, skipping')
                 return False
             if action.kind in ("table", "view", "sequence") and _is_temporary(session.dictionary, name):
@@ -118,4 +123,4 @@ def skips_unknown_role(session: CommandSession, setting: str, name: str | None) 
 
 
 def _notice(session: CommandSession, text: str) -> None:
-    session.notice(text, "warning")  # Every dump sets client_min_messages to warning.
+    session.notice(without_prefixes(text), "warning")  # Every dump sets client_min_messages to warning.

@@ -192,19 +192,13 @@ class SqlService:
         """Open a session for a client that has logged in.
 
         Raises:
-            Error: the node serves another database (3D000), or the role may no longer log in (28000).
+            Error: the database does not exist (3D000), or the role may no longer log in (28000).
         """
-        if database not in (None, self.database.name):
-            raise OperationalError(
-                f'database "{database}" does not exist',
-                sqlstate="3D000",
-                hint=f"this node serves database {self.database.name}",
-            )
         session = self.database.open_session()
         try:
             session.may_use_files = self.server_files
             session.settings.set_defaults(self._settings)
-            session.log_in(role)
+            session.log_in(role, database)
         except BaseException:
             session.close()
             raise

@@ -10,8 +10,9 @@ from exdbsql.commands.statement_cache import PlannedStatement
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.ddl_commits import definitions_conflict
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError, ProgrammingError
-from exdbsql.schema.model.access import DATABASE, INITIAL_ACCESS, SUPERUSER, Access, ObjectKey, denied
+from exdbsql.schema.model.access import INITIAL_ACCESS, SUPERUSER, Access, ObjectKey, denied
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.session.transaction_block import TransactionBlock
 
@@ -35,19 +36,20 @@ class Authorization:
             return None
         return self._login.id, settings.session_user, settings.current_user
 
-    def log_in(self, name: str) -> None:
+    def log_in(self, name: str, database: str = "") -> None:
         """Adopt an authenticated role and its settings."""
-        access = self._engine.dictionary.access
+        dictionary = self._engine.dictionary
+        access = dictionary.access
         role = access.roles.get(name)
         if role is None or not role.login:
             raise OperationalError(f'role "{name}" is not permitted to log in', sqlstate=states.INVALID_AUTHORIZATION)
-        if not access.allows(name, DATABASE, "CONNECT"):
+        if not access.allows(name, ObjectKey("database", database), "CONNECT"):
             raise OperationalError(
-                f'permission denied for database "{self._engine.name}"',
+                f'permission denied for database "{database or self._engine.name}"',
                 sqlstate=states.INSUFFICIENT_PRIVILEGE,
                 detail="The role does not have the CONNECT privilege.",
             )
-        defaults = dict(role.settings)
+        defaults = {**dictionary.databases.get(database, {}), **role.settings}
         if "role" in defaults and not (defaults["role"] in access.roles and access.is_member(name, defaults["role"])):
             del defaults["role"]
         self._login = role
@@ -112,5 +114,5 @@ def redact_values(error: Error, dictionary: Dictionary, user: str) -> None:
         return
     error.detail = None
     if isinstance(error, ConflictError) and error.key is not None:
-        error.message = f"a concurrent transaction changed a row of table {name}"
+        error.message = f"a concurrent transaction changed a row of table {bare_name(name)}"
         error.args, error.key = (error.message,), None

@@ -11,7 +11,9 @@ from typing import Any, Final
 
 from exdbsql.commands.control import Control, Truncate
 from exdbsql.commands.copy.statement import Copy
+from exdbsql.commands.resolution import WITH_NAMES, resolved_statement
 from exdbsql.commands.roles import hide_passwords
+from exdbsql.commands.settings import Settings
 from exdbsql.commands.statement_cache import DdlText, PlannedStatement, StatementCache
 from exdbsql.commands.truncate import named_table
 from exdbsql.engine.ddl.new_columns import needs_transaction
@@ -25,16 +27,19 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.changes.ownership import authorize_ddl
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.errors import DataError, Error, NoQuorumError, NotSupportedError, ProgrammingError
-from exdbsql.schema.model.access import DATABASE, SCHEMA, ObjectKey, denied
-from exdbsql.schema.model.ddl_statements import AccessChange
+from exdbsql.schema.errors import DataError, Error, NoQuorumError, NotSupportedError, OperationalError, ProgrammingError
+from exdbsql.schema.model.access import ObjectKey, denied
+from exdbsql.schema.model.ddl_statements import AccessChange, AlterDatabase, DropDatabase, NamespaceStatement, SetSchema
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.search_path import Names, SearchPath, split_identifiers
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.values.date_style import DEFAULT
 from exdbsql.session.authorization import Authorization, redact_values
 from exdbsql.session.commits import SessionCommits
 from exdbsql.session.owner import SessionOwner
 
+_MAINTENANCE: Final = ("postgres", "template1")
+"""Other names of the default database. Tools connect to them to create a database."""
 _NAMES_PUBLIC: Final = re.compile(r"\bpublic\"?\s*\.", re.IGNORECASE)
 
 
@@ -50,19 +55,48 @@ class SessionDefinitions(SessionCommits):
         self._catalog: Catalog = database.engine
         self._statements = database.statements
         self._planned = database.statements.planned
+        self.path = SearchPath(default_database=database.name)
         super().__init__(database)
         self.block.definitions_changed = self._choose_catalog
         self.block.dictionary = lambda: self.dictionary
         self._authorization = Authorization(self.engine, self.settings, self.block)
         self.settings.identity_changed = self._follow_identity
 
-    def log_in(self, name: str) -> None:
+    def log_in(self, name: str, database: str | None = None) -> None:
         """Make a new session run as an authenticated role. This method does not block.
 
         Raises:
-            OperationalError: the role cannot log in (28000) or lacks the CONNECT privilege (42501).
+            OperationalError: the role cannot log in (28000) or lacks the CONNECT privilege (42501), or the database
+                does not exist (3D000).
         """
-        self._authorization.log_in(name)
+        chosen = "" if database is None or database in (self._database.name, *_MAINTENANCE) else database
+        if chosen not in self.engine.dictionary.databases:
+            raise OperationalError(
+                f'database "{database}" does not exist',
+                sqlstate=states.INVALID_CATALOG_NAME,
+                hint=f"this node serves database {self._database.name}",
+            )
+        self._authorization.log_in(name, chosen)
+        self._use_path(self.path._replace(database=chosen))
+
+    @property
+    def database_name(self) -> str:
+        """The result of current_database()."""
+        return self.path.database or self._database.name
+
+    @property
+    def names(self) -> Names:
+        """The definitions under the session's search path."""
+        return Names(self.dictionary, self.path)
+
+    def _follow_path(self) -> None:
+        schemas = split_identifiers(self.settings.get("search_path"), ",")
+        if schemas != self.path.schemas:
+            self._use_path(self.path._replace(schemas=schemas))
+
+    def _use_path(self, path: SearchPath) -> None:
+        self.path = path
+        self._choose_catalog()
 
     def require_superuser(self, what: str) -> None:
         """Raise 42501 unless the current role is a superuser. `what` completes "must be superuser to"."""
@@ -76,9 +110,10 @@ class SessionDefinitions(SessionCommits):
             self._authorization.access().require_use(self.settings.current_user, key, *privileges)
 
     def require_create(self, *, temporary: bool) -> None:
-        """Raise 42501 unless the current role may create a relation."""
-        key, privilege = (DATABASE, "TEMPORARY") if temporary else (SCHEMA, "CREATE")
-        self._authorization.access().require(self.settings.current_user, key, privilege)
+        """Raise 42501 unless the current role may create a temporary relation. Permanent DDL checks its schema."""
+        access = self._authorization.access()
+        if temporary:
+            access.require(self.settings.current_user, ObjectKey("database", self.path.database), "TEMPORARY")
 
     def redact(self, error: Error) -> None:
         """Remove from an error passwords and the row values that the current role may not read."""
@@ -89,7 +124,7 @@ class SessionDefinitions(SessionCommits):
     def _follow_identity(self) -> None:
         values = self.block.given_values
         values.current_user, values.session_user = self.settings.current_user, self.settings.session_user
-        self._choose_catalog()
+        self._use_path(self.path._replace(user=values.current_user))
 
     @property
     def dictionary(self) -> Dictionary:
@@ -130,6 +165,7 @@ class SessionDefinitions(SessionCommits):
 
     def _execute_ddl(self, ddl: DdlText) -> None:
         block = self.block
+        self._check_namespace_statement(ddl)
         if self._is_about_temporary(ddl):
             if ddl.tag.startswith("CREATE"):
                 self.require_create(temporary=True)
@@ -138,7 +174,9 @@ class SessionDefinitions(SessionCommits):
             )
             return
         self._authorization.access()
-        if not isinstance(ddl.statement, AccessChange):  # which has its role already
+        if isinstance(ddl.statement, NamespaceStatement):
+            ddl = ddl.executed_by(self.settings.current_user)
+        elif not isinstance(ddl.statement, AccessChange):  # which has its role already
             ddl = ddl.executed_by(self.settings.current_user)
             authorize_ddl(self.dictionary, ddl.statement)  # before any row is read or anything is logged
         if block.autocommitting:
@@ -154,6 +192,19 @@ class SessionDefinitions(SessionCommits):
         if block.log is not None:
             block.log.give_up()
         self._choose_catalog()
+
+    def _check_namespace_statement(self, ddl: DdlText) -> None:
+        statement = ddl.statement
+        if isinstance(statement, SetSchema) and self.names.is_temporary(statement.name):
+            raise NotSupportedError("cannot move objects into or out of temporary schemas")
+        if isinstance(statement, AlterDatabase) and statement.new_name is None:
+            if statement.setting in ("role", "session_authorization"):
+                raise NotSupportedError(f"{statement.setting} as a setting of a database is not supported")
+            if statement.setting is not None:
+                Settings().set(statement.setting, statement.value)
+        elif isinstance(statement, (AlterDatabase, DropDatabase)) and statement.name == self.path.database:
+            verb = "drop" if isinstance(statement, DropDatabase) else "rename"
+            raise OperationalError(f"cannot {verb} the currently open database", sqlstate=states.OBJECT_IN_USE)
 
     def _is_about_temporary(self, ddl: DdlText) -> bool:
         """Whether a statement is about temporary tables alone: then it needs no quorum and no log.
@@ -309,6 +360,8 @@ class SessionDefinitions(SessionCommits):
         running.thread = get_ident()
         try:
             found = self._statements.prepare(sql, keep=keep, parameters=parameters)
+            if isinstance(found, WITH_NAMES):
+                found = resolved_statement(found, sql, self.names)
             missing = "" if keep else self._missing_table(found)
         except ProgrammingError as error:
             if error.sqlstate == states.SYNTAX_ERROR:

@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.stored_names import bare_name, schema_of, sibling_name
 from exdbsql.schema.errors import ProgrammingError
 
 MAX_NAME_BYTES: Final = 63
@@ -68,14 +69,15 @@ def check_name(name: str) -> None:
     """Raises ProgrammingError for an empty name (42601) or one of more than 63 bytes (42622, PostgreSQL truncates it)."""
     if not name:
         raise ProgrammingError("a name must not be empty", sqlstate=sqlstate.SYNTAX_ERROR)
-    if len(name.encode("utf-8", "surrogatepass")) > MAX_NAME_BYTES:
+    if len(bare_name(name).encode("utf-8", "surrogatepass")) > MAX_NAME_BYTES:
         message = f'the name "{name[:40]}..." is longer than {MAX_NAME_BYTES} bytes'
         raise ProgrammingError(message, sqlstate=sqlstate.NAME_TOO_LONG, hint="Choose a shorter name.")
 
 
 def did_you_mean(name: str, known: Iterable[str]) -> str | None:
     """A hint that names the known word nearest to `name`; None where none is near."""
-    near = difflib.get_close_matches(name.lower(), sorted(known), n=1, cutoff=0.6)
+    nearby = [bare_name(word) for word in known if schema_of(word) == schema_of(name)]
+    near = difflib.get_close_matches(bare_name(name).lower(), sorted(nearby), n=1, cutoff=0.6)
     return f'did you mean "{near[0]}"?' if near else None
 
 
@@ -85,11 +87,12 @@ def combined_name(table: str, columns: Iterable[str], suffix: str, taken: Iterab
     Names that would be too long lose characters at the end of their longer part (PostgreSQL's makeObjectName).
     """
     unavailable = set(taken)
-    parts = [table, "_".join(columns)]
+    parts = [bare_name(table), "_".join(columns)]
     number = 0
     while True:
         ending = f"{suffix}{number or ''}"
         name = "_".join(part for part in (*_fitted(parts, MAX_NAME_BYTES - len(ending) - 1), ending) if part)
+        name = sibling_name(table, name)
         if name not in unavailable:
             return name
         number += 1

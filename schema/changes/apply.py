@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.schema.changes.alter_changes import alter_table
 from exdbsql.schema.changes.enum_changes import alter_type
 from exdbsql.schema.changes.index_changes import create_index, drop_indexes
+from exdbsql.schema.changes.namespace_changes import NAMESPACE_CHANGES
 from exdbsql.schema.changes.object_changes import (
     alter_sequence,
     comment_on,
@@ -73,6 +74,8 @@ def apply_ddl(dictionary: "Dictionary", stmt: DdlStatement) -> "Dictionary":
     """The dictionary after `stmt`."""
     if isinstance(stmt, AccessChange):
         return change_access(dictionary, stmt)[0]
+    if type(stmt) in NAMESPACE_CHANGES:
+        return NAMESPACE_CHANGES[type(stmt)](dictionary, stmt)
     authorize_ddl(dictionary, stmt)
     made = _CHANGES[type(stmt)](dictionary, stmt)
     return made if made is dictionary else with_owners(dictionary, made, stmt)

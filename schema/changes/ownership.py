@@ -8,10 +8,22 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS, bare_name, schema_of, split_name, stored_schema
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.access import DATABASE, INITIAL_ACCESS, SCHEMA, VIEW_OPTIONS, Acl, DefaultsKey, ObjectKey
+from exdbsql.schema.model.access import (
+    DATABASE,
+    INITIAL_ACCESS,
+    VIEW_OPTIONS,
+    Acl,
+    DefaultsKey,
+    ObjectKey,
+    denied,
+    schema_key,
+)
 from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, RenameTable
+from exdbsql.schema.model.queries import read_relations
+from exdbsql.schema.model.search_path import missing_schema
 from exdbsql.schema.model.table import ForeignKey
 
 if TYPE_CHECKING:
@@ -41,20 +53,48 @@ def owned_objects(dictionary: "Dictionary") -> dict[object, ObjectKey]:
 def authorize_ddl(dictionary: "Dictionary", statement: ddl.DdlStatement) -> None:
     """Raise 42501 unless the statement's role may execute it. Objects that do not exist are left to the statement."""
     access, user = dictionary.access, statement.role
+    created = _created(statement)
+    for name in created:
+        require_schema(dictionary, schema_of(name))
+    if isinstance(statement, ddl.CommentOn) and statement.key.kind == "SCHEMA":
+        require_schema(dictionary, statement.key.name)
     if access.role(user).superuser:
         return
-    access.require(user, SCHEMA, "USAGE")
     is_drop = isinstance(statement, (ddl.DropTable, ddl.DropView, ddl.DropSequence, ddl.DropIndex, ddl.DropType))
-    if is_drop and access.owns(user, SCHEMA):
-        return
-    for key in _altered(dictionary, statement):
-        if key is not None:
+    altered = [key for key in _altered(dictionary, statement) if key is not None]
+    named = [key.name for key in altered if key.kind not in ("schema", "database")]
+    read = sorted(read_relations(statement.view.query)) if isinstance(statement, ddl.CreateView) else []
+    for name in (*created, *named, *read, *_referenced(statement)):
+        access.require(user, schema_key(name), "USAGE")
+    for key in altered:
+        if not (is_drop and access.owns(user, schema_key(key.name))):
             access.require_owner(user, key)
-    if _adds_name(statement):
-        access.require(user, SCHEMA, "CREATE")
+    for name in (*created, *named) if _adds_name(statement) else ():
+        access.require(user, schema_key(name), "CREATE")
     for parent in _referenced(statement):
         if parent in dictionary.tables:
             access.require(user, ObjectKey("table", parent), "REFERENCES")
+
+
+def require_schema(dictionary: "Dictionary", name: str) -> ObjectKey:
+    """The key of a schema that exists and is no system schema."""
+    if bare_name(name) in SYSTEM_SCHEMAS:
+        raise denied(f"permission denied for schema {name}")
+    if name not in dictionary.schemas:
+        raise missing_schema(name)
+    return ObjectKey("schema", name)
+
+
+def _created(statement: ddl.DdlStatement) -> list[str]:
+    """The permanent object that a statement creates in a schema of its choice, if any."""
+    match statement:
+        case ddl.CreateTable(relation) | ddl.CreateView(relation):
+            return [] if relation.is_temporary else [relation.name]
+        case ddl.CreateSequence(name):
+            return [] if statement.is_temporary else [name]
+        case ddl.CreateType(made):
+            return [made.name]
+    return []
 
 
 def _altered(dictionary: "Dictionary", statement: ddl.DdlStatement) -> list[ObjectKey | None]:
@@ -74,6 +114,8 @@ def _altered(dictionary: "Dictionary", statement: ddl.DdlStatement) -> list[Obje
             names = (index.table,)
         case ddl.CreateView(view, or_replace):
             names = (view.name,) if or_replace else ()
+        case ddl.CommentOn(key) if key.kind in ("SCHEMA", "DATABASE"):
+            return [ObjectKey(key.kind.lower(), key.name)]
         case ddl.CommentOn(key):
             names, is_type = (key.name,), key.kind == "TYPE"
         case _:
@@ -126,8 +168,10 @@ def with_owners(before: "Dictionary", made: "Dictionary", statement: ddl.DdlStat
             lists[key] = access.acl(former[identity])
         else:
             owner = statement.role if table_owner is None or isinstance(statement, ddl.CreateSequence) else table_owner
-            scope = DefaultsKey(owner, "table" if key.kind == "view" else key.kind, "")
-            grants = access.default_grants(scope) | access.default_grants(scope._replace(schema=SCHEMA.name))
+            scope = DefaultsKey(
+                owner, "table" if key.kind == "view" else key.kind, stored_schema(split_name(key.name)[0], "")
+            )
+            grants = access.default_grants(scope) | access.default_grants(scope._replace(schema=schema_of(key.name)))
             lists[key] = Acl(owner, grants)
         if table_owner not in (None, lists[key].owner):
             raise OperationalError(

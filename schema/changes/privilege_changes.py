@@ -2,11 +2,13 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
+from itertools import product
 from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.changes.ownership import owned_objects, relation_key
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name, split_name, stored_schema
+from exdbsql.schema.changes.ownership import owned_objects, relation_key, require_schema
 from exdbsql.schema.changes.role_changes import RoleChanges, with_role_replaced
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model import access_actions as actions
@@ -15,16 +17,17 @@ from exdbsql.schema.model.access import (
     INITIAL_ACCESS,
     PRIVILEGES,
     PUBLIC,
-    SCHEMA,
     SUPERUSER,
     Access,
     Acl,
     DefaultsKey,
     Grant,
     ObjectKey,
+    database_key,
     denied,
+    schema_key,
 )
-from exdbsql.schema.model.ddl_statements import AccessChange, DropSequence, DropTable, DropType, DropView
+from exdbsql.schema.model.ddl_statements import AccessChange, DropSchema, DropSequence, DropTable, DropType, DropView
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
@@ -32,7 +35,7 @@ if TYPE_CHECKING:
 
 def change_access(dictionary: "Dictionary", statement: AccessChange) -> "tuple[Dictionary, list[str]]":
     """The dictionary after the statement, or the same one if nothing changes, and the notices for the client."""
-    changes = _Changes(dictionary, statement.role)
+    changes = _Changes(dictionary, statement.role, statement.database)
     changes.apply(statement.action)
     made = changes.dictionary
     return made if changes.access == made.access else made.changed(access=changes.access), changes.notices
@@ -43,9 +46,10 @@ def _invalid(message: str) -> ProgrammingError:
 
 
 class _Changes(RoleChanges):
-    def __init__(self, dictionary: "Dictionary", user: str) -> None:
+    def __init__(self, dictionary: "Dictionary", user: str, database: str) -> None:
         super().__init__(dictionary.access, user)
         self.dictionary = dictionary
+        self._database = database
 
     def apply(self, action: actions.AccessAction) -> None:
         self.access.role(self.user)
@@ -92,8 +96,10 @@ class _Changes(RoleChanges):
     def _find(self, kind: str, name: str) -> ObjectKey:
         if kind == "type" and name not in self.dictionary.types:
             raise ProgrammingError(f'type "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT)
-        if kind in ("type", "schema", "database"):
-            return DATABASE if kind == "database" else ObjectKey(kind, name)
+        if kind == "schema":
+            return require_schema(self.dictionary, name)
+        if kind in ("type", "database"):
+            return ObjectKey(kind, name) if kind == "type" or name in self.dictionary.databases else DATABASE
         key = relation_key(self.dictionary, name)
         if key is None:
             hint = did_you_mean(name, self.dictionary.relation_names())
@@ -116,7 +122,9 @@ class _Changes(RoleChanges):
             return
         if action.names is None:
             kinds = ("table", "view") if action.kind == "table" else (action.kind,)
-            keys = sorted(key for key in owned_objects(self.dictionary).values() if key.kind in kinds)
+            schemas = [require_schema(self.dictionary, name) for name in action.schemas]
+            objects = owned_objects(self.dictionary).values()
+            keys = sorted(key for key in objects if key.kind in kinds and schema_key(key.name) in schemas)
         else:
             keys = [self._find(action.kind, name) for name in action.names]
         grantees = self.existing(action.grantees, public=True)
@@ -152,9 +160,10 @@ class _Changes(RoleChanges):
         if not self._is_supported(change, "table", "sequence"):
             return
         grantees, privileges = self.existing(change.grantees, public=True), _privileges(change, change.kind)
-        for role in self.existing(action.roles):
+        schemas = [require_schema(self.dictionary, name).name for name in action.schemas]
+        for role, schema in product(self.existing(action.roles), schemas or [stored_schema(self._database, "")]):
             self._require_member(role)
-            key = DefaultsKey(role, change.kind, action.schema)
+            key = DefaultsKey(role, change.kind, schema)
             self._set_defaults(
                 key, _changed_grants(self.access.default_grants(key), change, role, grantees, privileges)
             )
@@ -182,13 +191,16 @@ class _Changes(RoleChanges):
 
     def _transfer(self, key: ObjectKey, owner: str) -> None:
         if not self.access.is_superuser(self.user):
-            self.access.require(owner, DATABASE if key in (SCHEMA, DATABASE) else SCHEMA, "CREATE")
+            container = {"database": key, "schema": database_key(key.name)}.get(key.kind, schema_key(key.name))
+            self.access.require(owner, container, "CREATE")
         keys = [key]
         if key.kind == "table":
             sequences = self.dictionary.sequences.values()
             keys += [ObjectKey("sequence", s.name) for s in sequences if s.owned_by and s.owned_by[0] == key.name]
-        elif key == DATABASE and self.access.acl(SCHEMA).owner == self.access.acl(key).owner:
-            keys.append(SCHEMA)
+        elif key.kind == "database":
+            public = ObjectKey("schema", stored_schema(key.name, PUBLIC_SCHEMA))
+            if public.name in self.dictionary.schemas and self.access.acl(public).owner == self.access.acl(key).owner:
+                keys.append(public)
         for one in keys:
             old, grants = self.access.acl(one)
             self._set_acl(one, Acl(owner, _merged(with_role_replaced(grants, old, owner))))
@@ -201,7 +213,10 @@ class _Changes(RoleChanges):
                 "cannot reassign or drop all objects of the built-in superuser",
                 sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
             )
-        return sorted(key for key, acl in self.access.objects.items() if acl.owner in roles)
+        return sorted(key for key, acl in self.access.objects.items() if acl.owner in roles and self._is_here(key))
+
+    def _is_here(self, key: ObjectKey) -> bool:
+        return key.kind == "database" or split_name(key.name)[0] == self._database
 
     def _reassign(self, action: actions.ReassignOwned) -> None:
         self._require_member(action.owner, inherited=True)
@@ -215,12 +230,16 @@ class _Changes(RoleChanges):
             if names := tuple(key.name for key in owned if key.kind == kind):
                 # Dropping a type's columns rewrites rows, which only DROP TYPE itself does.
                 self.dictionary = self.dictionary.with_ddl(drop(names, True, action.cascade and kind != "type"))
+        schemas = tuple(key.name for key in owned if key.kind == "schema" and bare_name(key.name) != PUBLIC_SCHEMA)
+        self.dictionary = self.dictionary.with_ddl(DropSchema(schemas, True, action.cascade))
         self.access = self.dictionary.access
         for key, (owner, grants) in self.access.objects.items():
-            if owner not in roles and self.access.owns(self.user, key):
+            if owner not in roles and self._is_here(key) and self.access.owns(self.user, key):
                 kept = frozenset(grant for grant in grants if grant.grantee not in roles)
                 self._set_acl(key, Acl(owner, _derived_from(owner, kept)))
         for scope, grants in self.access.defaults.items():
+            if split_name(scope.schema)[0] != self._database:
+                continue
             kept = frozenset(grant for grant in grants if grant.grantee not in roles)
             self._set_defaults(scope, INITIAL_ACCESS.default_grants(scope) if scope.role in roles else kept)
 

@@ -15,9 +15,10 @@ from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.passwords import make_verifier, parse_verifier
 from exdbsql.schema.base.tokens import Token, TokenKind
 from exdbsql.schema.ddl.names import read_column_names, read_if_exists, read_relation_name
+from exdbsql.schema.ddl.namespaces import read_setting_value
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model import access_actions as actions
-from exdbsql.schema.model.access import ATTRIBUTES, SCHEMA, SUPERUSER, Access, access_from_wire, access_to_wire
+from exdbsql.schema.model.access import ATTRIBUTES, SUPERUSER, Access, access_from_wire, access_to_wire
 from exdbsql.schema.model.ddl_statements import AccessChange
 from exdbsql.schema.types.sql_types import TIMESTAMPTZ
 from exdbsql.schema.types.token_reader import TokenReader
@@ -71,7 +72,9 @@ def is_access_statement(reader: TokenReader) -> bool:
 class AccessParser:
     """Parses one statement and derives its logged form."""
 
-    def __init__(self, reader: TokenReader, current_user: str, session_user: str) -> None:
+    def __init__(self, reader: TokenReader, current_user: str, session_user: str, database: str = "") -> None:
+        self._database = database
+        self._schemas: tuple[str, ...] = ()
         self._reader = reader
         self._user = current_user
         self._session_user = session_user
@@ -79,13 +82,17 @@ class AccessParser:
 
     def logged_text(self, tokens: list[Token]) -> str:
         """The parsed statement without comments, plain passwords and values that depend on the session."""
-        words = [self._replacements.get(token) or self._reader.slice(token.start, token.end) for token in tokens]
+        new = dict(self._replacements)
+        for (start, end), name in self._reader.replacements.items():
+            new |= {token: name if token.start == start else "" for token in tokens if start <= token.start < end}
+        words = [f"IN DATABASE {quote_name(self._database)}"] if self._database else []
+        words += [new.get(token, self._reader.slice(token.start, token.end)) for token in tokens]
         return as_role(self._user, " ".join(words))
 
     def statement(self) -> AccessChange:
         """Consume a statement for which `is_access_statement` is true."""
         tag, action = self._action()
-        return AccessChange(tag.upper(), action, role=self._user)
+        return AccessChange(tag.upper(), action, self._database, role=self._user)
 
     def _action(self) -> tuple[str, actions.AccessAction]:
         reader = self._reader
@@ -150,12 +157,6 @@ class AccessParser:
     def _cascade(self) -> bool:
         return not self._reader.accept("restrict") and self._reader.accept("cascade")
 
-    def _schema(self) -> str:
-        name = self._reader.name("a schema name")
-        if name != SCHEMA.name:
-            raise ProgrammingError(f'schema "{name}" does not exist', sqlstate=sqlstate.INVALID_SCHEMA_NAME)
-        return name
-
     # roles
 
     def _alter_role(self) -> actions.AccessAction:
@@ -174,7 +175,7 @@ class AccessParser:
             setting = self._setting()
             if not reader.accept_symbol("="):
                 reader.expect("to")
-            value = None if reader.accept("default") else ", ".join(self._list(lambda: reader.take().value))
+            value = read_setting_value(reader, setting)
             return actions.ConfigureRole(name, setting, value)
         return self._define(name, {}, create=False)
 
@@ -275,7 +276,9 @@ class AccessParser:
         if reader.accept("granted", "by") and self._role() != self._user:
             raise reader.not_supported("a grantor other than the current user")
         cascade = revoke and self._cascade()
-        return actions.GrantPrivileges(kind, names, privileges, grantees, option, revoke, cascade, "" in words)
+        return actions.GrantPrivileges(
+            kind, names, privileges, grantees, option, revoke, cascade, "" in words, self._schemas
+        )
 
     def _privilege(self) -> str:
         """A privilege in upper case, or "" for one on columns."""
@@ -292,7 +295,7 @@ class AccessParser:
         if reader.accept("all"):
             found = self._all_objects()
             reader.expect("in", "schema")
-            self._list(self._schema)
+            self._schemas = self._list(reader.schema_name)
             return found
         second = reader.peek(1)
         is_name = second is None or second.is_word("to", "from") or second.is_symbol(",", ".")
@@ -305,7 +308,9 @@ class AccessParser:
         return kind, ()
 
     def _name(self, kind: str) -> str:
-        return self._schema() if kind == "schema" else read_relation_name(self._reader)
+        if kind == "database":
+            return self._reader.name("a database name")
+        return self._reader.schema_name() if kind == "schema" else read_relation_name(self._reader)
 
     def _all_objects(self) -> tuple[str, None]:
         return self._word("TABLES or SEQUENCES", *_PLURALS).removesuffix("s"), None
@@ -314,15 +319,15 @@ class AccessParser:
         reader = self._reader
         reader.expect("privileges")
         roles: tuple[str, ...] = (self._user,)
-        schema = ""
+        schemas: tuple[str, ...] = ()
         while (word := self._word("GRANT or REVOKE", "for", "in", "grant", "revoke")) in ("for", "in"):
             if word == "for":
                 self._word("ROLE", "role", "user")
                 roles = self._roles()
             else:
                 reader.expect("schema")
-                schema = self._schema()
-        return actions.AlterDefaults(roles, schema, self._grant_privileges(self._all_objects, revoke=word == "revoke"))
+                schemas = self._list(reader.schema_name)
+        return actions.AlterDefaults(roles, schemas, self._grant_privileges(self._all_objects, revoke=word == "revoke"))
 
     def _owner(self, kind: str) -> actions.SetOwner:
         reader = self._reader

@@ -21,7 +21,11 @@ def read_comment(reader: TokenReader) -> CommentOn | NoEffect:
     if whole := reader.accept_one_of(*_WHOLE):
         key = CommentKey(whole.value.upper(), read_relation_name(reader))
     elif reader.accept("column"):
-        key = _read_column(reader)
+        key = CommentKey("COLUMN", *reader.column_name("Specify the column as table.column."))
+    elif reader.accept_new("schema"):
+        key = CommentKey("SCHEMA", reader.schema_name())
+    elif reader.accept_new("database"):
+        key = CommentKey("DATABASE", reader.database_name())
     elif reader.accept("constraint"):
         name = reader.name("a constraint name")
         reader.expect("on")
@@ -39,14 +43,3 @@ def _read_text(reader: TokenReader) -> str | None:
     if token is None or token.kind is not TokenKind.STRING:
         raise reader.syntax_error(expected="a string constant or NULL")
     return reader.take().value or None
-
-
-def _read_column(reader: TokenReader) -> CommentKey:
-    names = [reader.name("a table")]
-    while reader.accept_symbol("."):
-        names.append(reader.name("a column"))
-    if len(names) == 3 and names[0] == "public":
-        names = names[1:]
-    if len(names) != 2:
-        raise reader.syntax_error(hint="Specify the column as table.column.")
-    return CommentKey("COLUMN", *names)

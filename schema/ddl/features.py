@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from exdbsql.schema.base.statements import split_tokens
+from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.changes.type_rules import enum_of
 from exdbsql.schema.ddl.parser import read_ddl
@@ -49,6 +50,8 @@ def new_feature(text: str, before: Dictionary) -> str | None:
     (tokens,) = split_tokens(tokenize(text))
     reader = TokenReader(text, tokens, types=before.types)
     statement = read_ddl(reader)
+    if any(token.kind is TokenKind.QUOTED_NAME and token.value != bare_name(token.value) for token in tokens):
+        return "a schema other than public"
     found = reader.new_syntax or new_definition(statement, before)
     if found is not None:
         return found

@@ -2,27 +2,18 @@
 
 from typing import Final
 
+from exdbsql.schema.base import stored_names
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.tokens import Token, TokenKind
 from exdbsql.schema.types.token_reader import TokenReader
 
-TEMPORARY_SCHEMA: Final = "pg_temp"
+TEMPORARY_SCHEMA: Final = stored_names.TEMPORARY_SCHEMA
 
 
 def read_relation_name(reader: TokenReader) -> str:
-    """A name of a table or an index; ``public.`` before it is allowed, as we have just that schema.
-
-    ``pg_temp.`` stays part of the name: the session knows its temporary tables.
-    """
-    token = reader.peek()
-    name = reader.name("a name")
-    if reader.accept_symbol("."):
-        if name == TEMPORARY_SCHEMA:
-            return f"{name}.{reader.name('a name')}"
-        if name != "public":
-            raise reader.not_supported(f'a schema other than public ("{name}")', at=token)
-        name = reader.name("a name")
-    return name
+    """Consume a possibly qualified name and return the stored name. ``pg_temp.`` stays part of it."""
+    start = reader.offset
+    return reader.object_name(reader.dotted_name(), start, reader.previous_end())
 
 
 def read_column_names(reader: TokenReader) -> list[tuple[str, Token | None]]:

@@ -16,11 +16,14 @@ from typing import Final
 from exdbsql.schema.base.statements import split_tokens
 from exdbsql.schema.base.tokens import Token, tokenize
 from exdbsql.schema.changes.enum_changes import altered_type
+from exdbsql.schema.changes.namespace_changes import moved_types
 from exdbsql.schema.ddl.access import AccessParser, is_access_statement
 from exdbsql.schema.ddl.alter import read_alter_table
 from exdbsql.schema.ddl.comments import read_comment
 from exdbsql.schema.ddl.indexes import read_create_index
+from exdbsql.schema.ddl.member_names import with_member_names
 from exdbsql.schema.ddl.names import read_if_exists, read_relation_name
+from exdbsql.schema.ddl.namespaces import read_namespace_statement
 from exdbsql.schema.ddl.sequences import read_sequence_name, read_sequence_options
 from exdbsql.schema.ddl.storage import accept_column_setting, accept_parameter_change, accept_tablespace
 from exdbsql.schema.ddl.table import read_create_table
@@ -30,6 +33,7 @@ from exdbsql.schema.ddl.views import read_create_view, read_view_options
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import (
     AlterIndex,
+    AlterSchema,
     AlterSequence,
     AlterTable,
     AlterType,
@@ -47,6 +51,7 @@ from exdbsql.schema.model.ddl_statements import (
     DropType,
     DropView,
     NoEffect,
+    SetSchema,
     SetViewOptions,
     command_tag,
 )
@@ -82,7 +87,6 @@ _TEMPORARY: Final = tuple((*scope, word) for scope in ((), ("local",), ("global"
 _BUILT_IN: Final = (
     "create extension if not exists plpgsql with schema pg_catalog",
     "create extension if not exists plpgsql",
-    "create schema if not exists public",
 )
 """Statements in dumps that create what every PostgreSQL database already has."""
 
@@ -117,6 +121,8 @@ def located_ddl(text: str, types: Mapping[str, SqlType] = _NO_TYPES) -> list[tup
                 known[made.name] = made
         elif isinstance(stmt, DropType):
             known = {name: made for name, made in known.items() if name not in stmt.names}
+        elif isinstance(stmt, (SetSchema, AlterSchema)):
+            known |= moved_types(known, stmt)
     return located
 
 
@@ -130,8 +136,9 @@ def read_ddl(reader: TokenReader) -> DdlStatement:
     if reader.accept("as", "role"):
         reader.uses("the use of roles and privileges")
         role = reader.name()
+        database = reader.name() if reader.accept("in", "database") else ""
         if is_access_statement(reader):
-            return AccessParser(reader, role, role).statement()
+            return AccessParser(reader, role, role, database).statement()
         return replace(read_ddl(reader), role=role)
     if is_access_statement(reader) and not reader.next_is("alter", "table"):
         raise reader.not_supported(
@@ -143,11 +150,13 @@ def read_ddl(reader: TokenReader) -> DdlStatement:
     for words in map(str.split, _BUILT_IN):
         if reader.accept_new(*words):
             return NoEffect(" ".join(words[:2]).upper())
+    if (found := read_namespace_statement(reader)) is not None:
+        return found
     reader.take()
     read = {"create": _read_create, "drop": _read_drop, "alter": _read_alter, "comment": _read_comment}.get(start.value)
     stmt = read(reader, start) if read is not None else None
     if stmt is not None:
-        return stmt
+        return with_member_names(stmt)
     raise unsupported_object(reader, start.value, start)
 
 

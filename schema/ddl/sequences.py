@@ -102,11 +102,4 @@ def _read_option(reader: TokenReader, *, in_parentheses: bool, altering: bool) -
 def _read_owner(reader: TokenReader) -> tuple[str, ...]:
     if reader.accept("none"):
         return ()
-    names = [reader.name("a table")]
-    while reader.accept_symbol("."):
-        names.append(reader.name("a column"))
-    if len(names) == 3 and names[0] == "public":
-        names = names[1:]
-    if len(names) != 2:
-        raise reader.syntax_error(hint="Specify OWNED BY table.column or OWNED BY NONE.")
-    return tuple(names)
+    return reader.column_name("Specify OWNED BY table.column or OWNED BY NONE.")

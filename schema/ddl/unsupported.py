@@ -7,7 +7,7 @@ from exdbsql.schema.base.tokens import Token
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.types.token_reader import TokenReader
 
-_SUPPORTED: Final = ("table", "index", "view", "sequence", "type", "temporary")
+_SUPPORTED: Final = ("table", "index", "view", "sequence", "type", "temporary", "schema", "database")
 _HINTS: Final = {
     "materialized view": "There are no materialized views. Use CREATE VIEW, or CREATE TABLE AS for a stored copy.",
     "recursive view": "Use CREATE VIEW name AS WITH RECURSIVE ...",
@@ -15,7 +15,6 @@ _HINTS: Final = {
     "aggregate": "An embedded connection can register a Python aggregate with create_aggregate().",
     "extension": "Extensions cannot be loaded. gen_random_uuid() is built in.",
     "domain": "Use the base type with a CHECK constraint.",
-    "schema": "All objects are in the schema public.",
 }
 _OTHERS: Final = (
     "access method", "constraint trigger", "default privileges", "event trigger", "foreign data wrapper",

@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 from typing import Any, Final, NamedTuple
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SYSTEM_SCHEMAS, bare_name, schema_of, split_name
 from exdbsql.schema.errors import ProgrammingError
 
 SUPERUSER: Final = "exdb"
@@ -42,7 +43,17 @@ class ObjectKey(NamedTuple):
 
 SCHEMA: Final = ObjectKey("schema", "public")
 DATABASE: Final = ObjectKey("database", "")
-"""The database that holds the dictionary, whatever its name."""
+"""The default database, whatever its name."""
+
+
+def schema_key(stored: str) -> ObjectKey:
+    """The schema of an object."""
+    return ObjectKey("schema", schema_of(stored))
+
+
+def database_key(stored: str) -> ObjectKey:
+    """The database of an object or a schema."""
+    return ObjectKey("database", split_name(stored)[0])
 
 
 class Grant(NamedTuple):
@@ -74,7 +85,7 @@ class Requirement(NamedTuple):
 
 
 class DefaultsKey(NamedTuple):
-    """The scope of default privileges: the creating role, the kind of object, and a schema or "" for all."""
+    """The scope of default privileges: the creating role, the kind of object, and a schema (named "" for all)."""
 
     role: str
     kind: str
@@ -112,10 +123,11 @@ class Role:
         return "login" in self.attributes
 
 
-def initial_acl(kind: str, owner: str) -> Acl:
+def initial_acl(kind: str, owner: str, name: str = PUBLIC_SCHEMA) -> Acl:
     """The list of a new object if no default privileges apply."""
     grants = [Grant(owner, privilege, owner) for privilege in PRIVILEGES[kind]]
-    grants += [Grant(PUBLIC, privilege, owner) for privilege in _PUBLIC_PRIVILEGES.get(kind, ())]
+    if kind != "schema" or bare_name(name) in (PUBLIC_SCHEMA, *SYSTEM_SCHEMAS):
+        grants += [Grant(PUBLIC, privilege, owner) for privilege in _PUBLIC_PRIVILEGES.get(kind, ())]
     return Acl(owner, frozenset(grants))
 
 
@@ -180,11 +192,13 @@ class Access:
 
     def acl(self, key: ObjectKey) -> Acl:
         """The owner and list of an object."""
-        return self.objects.get(key) or _INITIAL[key.kind]
+        if key in self.objects:
+            return self.objects[key]
+        return initial_acl(key.kind, SUPERUSER, key.name) if key.kind == "schema" else _INITIAL[key.kind]
 
     def default_grants(self, key: DefaultsKey) -> frozenset[Grant]:
         """The default privileges of one scope. Those of a schema add to the global ones."""
-        return self.defaults.get(key, frozenset() if key.schema else initial_acl(key.kind, key.role).grants)
+        return self.defaults.get(key, frozenset() if bare_name(key.schema) else initial_acl(key.kind, key.role).grants)
 
     def owns(self, name: str, key: ObjectKey) -> bool:
         """Whether a role has the rights of the object's owner."""
@@ -207,7 +221,7 @@ class Access:
         """Like `require`, for a relation that the role names. That also needs USAGE on its schema."""
         use = name, key, privileges
         if name != SUPERUSER and use not in self._allowed_uses:  # nextval asks for every row
-            self.require(name, SCHEMA, "USAGE")
+            self.require(name, schema_key(key.name), "USAGE")
             self.require(name, key, *privileges)
             self._allowed_uses.add(use)
 

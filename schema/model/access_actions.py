@@ -57,7 +57,7 @@ class GrantPrivileges:
     """GRANT or REVOKE on objects.
 
     Attributes:
-        names: the objects, or None for all of this kind in the schema.
+        names: the objects, or None for all of this kind in `schemas`.
         privileges: None for ALL. Privileges on columns are omitted and set `has_columns`.
         option: WITH GRANT OPTION, or GRANT OPTION FOR.
     """
@@ -70,14 +70,15 @@ class GrantPrivileges:
     revoke: bool = False
     cascade: bool = False
     has_columns: bool = False
+    schemas: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class AlterDefaults:
-    """ALTER DEFAULT PRIVILEGES. The schema "" stands for all schemas."""
+    """ALTER DEFAULT PRIVILEGES. An empty list stands for all schemas of the database."""
 
     roles: tuple[str, ...]
-    schema: str
+    schemas: tuple[str, ...]
     change: GrantPrivileges
 
 

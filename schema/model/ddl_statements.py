@@ -217,8 +217,75 @@ class AccessChange(Statement):
 
     tag: str
     action: AccessAction
+    database: str = ""
 
 
+@dataclass(frozen=True, slots=True)
+class CreateSchema(Statement):
+    """``CREATE SCHEMA``."""
+
+    name: str
+    owner: str | None = None
+    if_not_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class AlterSchema(Statement):
+    """``ALTER SCHEMA ... RENAME TO``."""
+
+    name: str
+    new_name: str
+
+
+@dataclass(frozen=True, slots=True)
+class DropSchema(Statement):
+    """``DROP SCHEMA a, b``; with `cascade`, also their objects."""
+
+    names: tuple[str, ...]
+    if_exists: bool = False
+    cascade: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class SetSchema(Statement):
+    """``ALTER kind name SET SCHEMA``."""
+
+    kind: str
+    name: str
+    schema: str
+    if_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class CreateDatabase(Statement):
+    """``CREATE DATABASE``."""
+
+    name: str
+    owner: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class AlterDatabase(Statement):
+    """``ALTER DATABASE`` with RENAME TO, SET or RESET. None stands for all settings, or for the default value."""
+
+    name: str
+    setting: str | None = None
+    value: str | None = None
+    new_name: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class DropDatabase(Statement):
+    """``DROP DATABASE``."""
+
+    name: str
+    if_exists: bool = False
+    force: bool = False
+
+
+NamespaceStatement: TypeAlias = (
+    CreateSchema | AlterSchema | DropSchema | SetSchema | CreateDatabase | AlterDatabase | DropDatabase
+)
 DdlStatement: TypeAlias = (
     CreateTable
     | DropTable
@@ -239,6 +306,7 @@ DdlStatement: TypeAlias = (
     | CommentOn
     | NoEffect
     | AccessChange
+    | NamespaceStatement
 )
 
 
@@ -246,5 +314,7 @@ def command_tag(stmt: DdlStatement) -> str:
     """PostgreSQL's command tag: ``CREATE TABLE``, ``ALTER SEQUENCE``, ``COMMENT`` ..."""
     if isinstance(stmt, (NoEffect, AccessChange, SetViewOptions)):
         return stmt.tag
+    if isinstance(stmt, SetSchema):
+        return f"ALTER {stmt.kind.upper()}"
     words = " ".join(re.findall("[A-Z][a-z]+", type(stmt).__name__)).upper()
     return "COMMENT" if isinstance(stmt, CommentOn) else words

@@ -13,9 +13,7 @@ from typing import Any
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.base.stored_names import (
-    PUBLIC_SCHEMA,
-)
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, without_prefixes
 from exdbsql.schema.changes.apply import apply_ddl
 from exdbsql.schema.errors import ProgrammingError, ProtocolError
 from exdbsql.schema.model.access import INITIAL_ACCESS, Access, access_from_wire, access_to_wire
@@ -154,7 +152,8 @@ class Dictionary:
 
         `sides` names the two dictionaries in those lines.
         """
-        return differences(self._definitions(), other._definitions(), sides)
+        schemas = [f"schema {name} exists on one side only" for name in sorted(self.schemas ^ other.schemas)]
+        return list(map(without_prefixes, schemas + differences(self._definitions(), other._definitions(), sides)))
 
     def _definitions(self) -> Definitions:
         without_ids = {name: replace(table, id=0) for name, table in self.tables.items()}

@@ -18,6 +18,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.decimal_context import negated
 from exdbsql.schema.base.identifiers import did_you_mean, fold, quote_name, quote_text
 from exdbsql.schema.base.sql_parser import parse_text
+from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.base.tokens import TokenKind, tokenize
 from exdbsql.schema.errors import NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.model.canonical import called_name, canonical_text, shadow, types_before_strings, without_disguise
@@ -38,7 +39,7 @@ def check_expression(text: str, table: str, columns: Collection[str] | None, pla
     _refuse(root, text, place)
     for column in root.find_all(exp.Column):
         _check_column(column, text, table, columns)
-    return canonical_text(text, table)
+    return canonical_text(text, bare_name(table))
 
 
 def default_expression(text: str, column_type: SqlType | None) -> str | None:
@@ -214,7 +215,7 @@ def _check_column(column: exp.Column, text: str, table: str, columns: Collection
     """Raises unless the column is the table's own; takes the table's name from before it."""
     name = identifier_name(column.this)
     qualifier = column.args.get("table")
-    if qualifier is not None and (identifier_name(qualifier) != table or column.args.get("db") is not None):
+    if qualifier is not None and (identifier_name(qualifier) != bare_name(table) or column.args.get("db") is not None):
         message = f'missing FROM-clause entry for table "{identifier_name(qualifier)}"'
         raise _wrong(message, sqlstate.UNDEFINED_TABLE, column, text)
     if columns is not None and name not in columns:

@@ -116,7 +116,7 @@ def sequence_owner_sql(sequence: Sequence) -> str:
 
 def comment_sql(key: CommentKey, text: str) -> str:
     """``COMMENT ON ... IS 'text'``, without a semicolon."""
-    name = quote_name(key.name)
+    name = quote_name(key.name) if key.name else "DEFAULT"  # the default database
     if key.kind == "COLUMN":
         name = f"{name}.{quote_name(key.part)}"
     elif key.kind == "CONSTRAINT":

@@ -14,7 +14,7 @@ from exdbsql.schema.model.expressions import identifier_name, parse_error, types
 
 def canonical_query(text: str) -> str:
     """A query as canonical text. Raises ProgrammingError 42601, and 42P02 for parameters, with a position."""
-    root = _parse(text)
+    root = parse_query(text)
     if root.find(exp.Parameter, exp.Placeholder) is not None:
         message = "parameters are not allowed in views"
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_PARAMETER, position=0, statement=text)
@@ -23,33 +23,52 @@ def canonical_query(text: str) -> str:
 
 def is_values_list(query: str) -> bool:
     """Whether a canonical query is a bare VALUES list."""
-    return "VALUES" in query and isinstance(_parse(query), exp.Values)
+    return "VALUES" in query and isinstance(parse_query(query), exp.Values)
 
 
 @lru_cache(maxsize=256)
 def read_relations(query: str) -> frozenset[str]:
     """The tables and views that a canonical query reads, those of its WITH clauses left out where they hide others."""
-    root = _parse(query)
+    root = parse_query(query)
     hidden = {identifier_name(cte.args["alias"].this) for cte in root.find_all(exp.CTE)}
-    found = {
-        identifier_name(table.this) for table in root.find_all(exp.Table) if isinstance(table.this, exp.Identifier)
-    }
-    return frozenset(found - hidden)
+    return frozenset({identifier_name(table.this) for table in table_nodes(root)} - hidden)
+
+
+def table_nodes(root: exp.Expr) -> list[exp.Table]:
+    """The nodes that name a table or a view."""
+    tables = [table for table in root.find_all(exp.Table) if isinstance(table.this, exp.Identifier)]
+    return [table for table in tables if table.args.get("db") or not _is_common_table(table)]
+
+
+def _is_common_table(table: exp.Table) -> bool:
+    name = identifier_name(table.this)
+    node: exp.Expr = table
+    while (parent := node.parent) is not None:
+        if isinstance(parent, exp.With):
+            visible = parent.expressions[: None if parent.args.get("recursive") else node.index]
+        else:
+            clause = parent.args.get("with_")
+            visible = [] if clause is None or clause is node else clause.expressions
+        if any(identifier_name(cte.args["alias"].this) == name for cte in visible):
+            return True
+        node = parent
+    return False
 
 
 @lru_cache(maxsize=256)
 def mentioned_names(query: str) -> frozenset[str]:
     """All names in a canonical query, whatever they mean."""
-    return frozenset(map(identifier_name, _parse(query).find_all(exp.Identifier)))
+    return frozenset(map(identifier_name, parse_query(query).find_all(exp.Identifier)))
 
 
 @lru_cache(maxsize=256)
 def types_in_query(query: str) -> frozenset[str]:
     """The types, other than built-in ones, that a canonical query refers to."""
-    return types_below(_parse(query)) | types_before_strings(query)
+    return types_below(parse_query(query)) | types_before_strings(query)
 
 
-def _parse(text: str) -> exp.Expr:
+def parse_query(text: str) -> exp.Expr:
+    """The tree of a query, with the positions of its names."""
     try:
         found = parse_text(shadow(text))
     except ParseError as problem:

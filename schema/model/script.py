@@ -1,6 +1,6 @@
 """Prints a dictionary as a DDL script in dependency order.
 
-The order is types, sequences, tables with their indexes, sequence owners, views and comments. A table follows the
+The order is databases, schemas, types, sequences, tables with their indexes, sequence owners, views and comments. A table follows the
 tables that it references. Foreign keys that close a cycle are added at the end.
 """
 
@@ -8,6 +8,8 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, stored_schema
 from exdbsql.schema.model.printer import (
     add_foreign_key_sql,
     comment_sql,
@@ -32,7 +34,8 @@ def dictionary_sql(dictionary: "Dictionary") -> list[str]:
         if s.owned_by and dictionary.tables[s.owned_by[0]].column(s.owned_by[1]).identity is not None
     }
     free = [made for name, made in sorted(dictionary.sequences.items()) if name not in identities]
-    script = [f"{create_type_sql(made)};" for _, made in sorted(dictionary.types.items())]
+    script = _namespaces_sql(dictionary)
+    script += [f"{create_type_sql(made)};" for _, made in sorted(dictionary.types.items())]
     script += [f"{create_sequence_sql(made)};" for made in free]
     ordered, later = _tables_in_order(dictionary.tables)
     for table in ordered:
@@ -42,6 +45,13 @@ def dictionary_sql(dictionary: "Dictionary") -> list[str]:
     script += [f"{create_view_sql(view)};" for view in _views_in_order(dictionary.views)]
     comments = sorted(dictionary.comments.items(), key=lambda item: (item[0].kind, item[0].name, item[0].part))
     return script + [f"{comment_sql(key, text)};" for key, text in comments]
+
+
+def _namespaces_sql(dictionary: "Dictionary") -> list[str]:
+    implied = {stored_schema(name, PUBLIC_SCHEMA) for name in dictionary.databases}
+    script = [f"CREATE DATABASE {quote_name(name)};" for name in sorted(dictionary.databases) if name]
+    script += [f"DROP SCHEMA {quote_name(name)};" for name in sorted(implied - dictionary.schemas)]
+    return script + [f"CREATE SCHEMA {quote_name(name)};" for name in sorted(dictionary.schemas - implied)]
 
 
 def _tables_in_order(tables: Mapping[str, Table]) -> tuple[list[Table], list[tuple[str, ForeignKey]]]:

@@ -102,18 +102,31 @@ class Names:
     def _relations(self) -> set[str]:
         return self.dictionary.relation_names()
 
-    def _is_relation(self, stored: str) -> bool:
+    def is_relation(self, stored: str) -> bool:
+        """Whether a relation has this stored name."""
         return stored in self.dictionary.tables or stored in self._relations
 
     def relation(self, parts: Sequence[str]) -> str:
         """The stored name for ``[[database.]schema.]name``. The relation need not exist."""
         if tuple(parts[:-1]) in ((), (TEMPORARY_SCHEMA,)) and self.is_temporary(parts[-1]):
             return parts[-1]
-        return self._resolve(parts, self._is_relation)
+        return self._resolve(parts, self.is_relation)
 
     def type(self, parts: Sequence[str]) -> str:
         """Like `relation`, for a user-defined type."""
         return self._resolve(parts, self.dictionary.types.__contains__)
+
+    def loosely(self, name: str, parts: Sequence[str]) -> str:
+        """The relation whose own name is `name`, which may contain dots, or else the one that `parts` name."""
+        whole = self.relation((name,))
+        return whole if self.is_relation(whole) else self.relation(parts)
+
+    def constraint(self, parts: Sequence[str]) -> str:
+        """Like `relation`, for a constraint."""
+        known = {name: table for table in self.dictionary.tables.values() for name in table.constraint_names}
+        if parts[0] in known and known[parts[0]].is_temporary:
+            return parts[0]
+        return self._resolve(parts, known.__contains__)
 
     def new(self, parts: Sequence[str]) -> str:
         """The stored name for an object that is being created."""

@@ -6,10 +6,11 @@ Each rule is a separate function, so the parser can report its error with a posi
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
-from typing import Final
+from typing import Any, Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import check_name, combined_name, did_you_mean
+from exdbsql.schema.base.stored_names import sibling_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.expressions import called_function, check_expression, referenced_columns
 from exdbsql.schema.model.table import Check, ForeignKey, IndexColumn, IndexDef, Table, UniqueKey
@@ -187,4 +188,19 @@ def has_unique_key(table: Table, columns: Iterable[str], indexes: Iterable[Index
     return any(set(key.columns) == wanted for key in table.certain_keys) or any(
         index.table == table.name and index.unique and index.is_plain and set(index.column_names) == wanted
         for index in indexes
+    )
+
+
+def with_constraint_names(table: Table) -> Table:
+    """The table with the stored names of its constraints in its own schema."""
+
+    def placed(constraint: Any) -> Any:
+        return constraint and replace(constraint, name=sibling_name(table.name, constraint.name))
+
+    return replace(
+        table,
+        primary_key=placed(table.primary_key),
+        uniques=tuple(map(placed, table.uniques)),
+        checks=tuple(map(placed, table.checks)),
+        foreign_keys=tuple(map(placed, table.foreign_keys)),
     )

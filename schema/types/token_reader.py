@@ -1,11 +1,12 @@
 """A token cursor for recursive-descent parsers. Its errors carry a position in the text."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from types import MappingProxyType
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import NOT_A_NAME, check_name
+from exdbsql.schema.base.identifiers import NOT_A_NAME, check_name, quote_name
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, TEMPORARY_SCHEMA
 from exdbsql.schema.base.tokens import Token, TokenKind
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.types.sql_types import SqlType
@@ -28,6 +29,8 @@ class TokenReader:
         self.text = text
         self.types = types
         self.new_syntax: str | None = None
+        self.replacements: dict[tuple[int, int], str] = {}
+        """By span, the stored names that differ from the text (:mod:`exdbsql.schema.ddl.resolution`)."""
         self._tokens = tokens
         self._next = 0
         self._end = len(text) if end is None else end
@@ -116,6 +119,59 @@ class TokenReader:
             check_name(token.value)
         self._next += 1
         return token.value
+
+    def dotted_name(self, what: str = "a name") -> tuple[str, ...]:
+        """Consume identifiers that dots separate. A reserved word is allowed after a dot."""
+        parts = [self.name(what)]
+        while self.accept_symbol("."):
+            if word := self.accept_one_of(*NOT_A_NAME):
+                self.uses("a reserved word after a dot")
+            parts.append(word.value if word else self.name(what))
+        return tuple(parts)
+
+    def object_name(self, parts: tuple[str, ...], start: int, end: int) -> str:
+        """The stored name for a name between two offsets. ``pg_temp.`` stays part of it."""
+        if parts[:-1] == (TEMPORARY_SCHEMA,):
+            return ".".join(parts)
+        if parts[:-1] not in ((), (PUBLIC_SCHEMA,)):
+            raise self.not_supported(
+                f'the schema "{parts[-2]}" in a list of definitions', hint="Execute each statement separately."
+            )
+        return parts[-1]
+
+    def column_name(self, hint: str) -> tuple[str, str]:
+        """Consume ``[schema.]table.column`` and return the table's stored name and the column."""
+        start, parts = self.offset, self.dotted_name("a table and a column")
+        if len(parts) < 2:
+            raise self.syntax_error(hint=hint)
+        return self.object_name(parts[:-1], start, self._tokens[self._next - 3].end), parts[-1]
+
+    def schema_name(self) -> str:
+        """Consume the stored name of a schema."""
+        return self.name("a schema name")
+
+    def database_name(self, *, new: bool = False) -> str:
+        """Consume the name of a database, which is "" for the default one."""
+        return "" if not new and self.accept("default") else self.name("a database name")
+
+    def user_type(self, is_built_in: Callable[[str], bool]) -> SqlType | None:
+        """Consume the name of a user-defined type, if one comes next."""
+        dot = self.peek(1)
+        tokens = self._tokens[self._next : self._next + (3 if dot is not None and dot.is_symbol(".") else 1)]
+        parts = tuple(token.value for token in tokens[::2])
+        made = self.types.get(SEPARATOR.join(parts))
+        if parts[:-1] == (PUBLIC_SCHEMA,) and (plain := self.types.get(parts[-1])) and plain.name == parts[-1]:
+            made = plain
+        if made is None or (len(parts) == 1 and is_built_in(parts[0])):
+            return None
+        self._next += len(tokens)
+        self.note_name(made.name, parts, tokens[0].start, tokens[-1].end)
+        return made
+
+    def note_name(self, stored: str, parts: tuple[str, ...], start: int, end: int) -> None:
+        """Record a replacement unless the text already spells the stored name."""
+        if stored != parts[-1] or len(parts) > 2:
+            self.replacements[start, end] = f" {quote_name(stored)} "
 
     def next_is_symbol(self, symbol: str) -> bool:
         """Whether this symbol comes next."""

@@ -17,6 +17,7 @@ from exdbsql.engine.query.ir.expressions import Column, Expr, conjuncts
 from exdbsql.engine.query.semantics.context import StatementContext, name_of
 from exdbsql.engine.query.semantics.scope import Scope, table_source
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.model.table import IndexDef, Table, UniqueKey
 
 
@@ -47,7 +48,7 @@ def arbiters(context: StatementContext, node: exp.OnConflict, table: Table) -> t
 
 def _named(context: StatementContext, constraint: exp.Expr, table: Table) -> UniqueKey:
     name = name_of(constraint)
-    found = next((key for key in table.unique_keys if key.name == name), None)
+    found = next((key for key in table.unique_keys if bare_name(key.name) == name), None)
     if found is None:
         message = f'constraint "{name}" for table "{table.name}" does not exist'
         raise context.error(constraint, message, sqlstate.UNDEFINED_OBJECT)
@@ -57,7 +58,7 @@ def _named(context: StatementContext, constraint: exp.Expr, table: Table) -> Uni
 def _inferred(
     context: StatementContext, node: exp.OnConflict, targets: Sequence[exp.Expr], table: Table
 ) -> tuple[UniqueKey, ...]:
-    source = table_source(table, table.name, context.new_rel())
+    source = table_source(table, bare_name(table.name), context.new_rel())
     scope = Scope(context)
     scope.add(source, None)
     binder = ExpressionBinder(context, scope, QueryBinder(context), "ON CONFLICT")

@@ -34,6 +34,7 @@ from exdbsql.engine.query.semantics.outputs import output_name
 from exdbsql.engine.query.semantics.scope import Scope, Source, target_source
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.model.table import Identity, Table
 from exdbsql.schema.types.sql_types import BIGINT, INTEGER, TEXT
 
@@ -66,7 +67,7 @@ class ChangeBinder:
         target = node.this.this if isinstance(node.this, exp.Schema) else node.this
         self.context.only(target, ("this", "db", "alias"), "INSERT")
         table = self.context.table(target, "INSERT")
-        alias = name_of(target.args["alias"].this) if target.args.get("alias") else table.name
+        alias = name_of(target.args["alias"].this) if target.args.get("alias") else bare_name(table.name)
         names = node.this.expressions if isinstance(node.this, exp.Schema) else None
         positions = self.positions(table, names)
         row = self.checked_row(table)
@@ -242,7 +243,7 @@ class ChangeBinder:
     def _target(self, node: exp.Expr, from_: exp.From | None) -> tuple[Table, Source, Scope, Plan]:
         self.context.only(node.this, ("this", "db", "alias"), type(node).__name__.upper())
         table = self.context.table(node.this, "UPDATE" if isinstance(node, exp.Update) else "DELETE")
-        alias = name_of(node.this.args["alias"].this) if node.this.args.get("alias") else table.name
+        alias = name_of(node.this.args["alias"].this) if node.this.args.get("alias") else bare_name(table.name)
         scope = Scope(self.context)
         target = target_source(self.context, table, alias, self.context.new_rel())
         scope.add(target, node.this)

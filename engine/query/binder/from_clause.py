@@ -28,9 +28,10 @@ from exdbsql.engine.query.ir.plan import (
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext, name_of
 from exdbsql.engine.query.semantics.outputs import convert_outputs
-from exdbsql.engine.query.semantics.scope import Scope, Source, Visible, table_source
+from exdbsql.engine.query.semantics.scope import Scope, Source, Visible, schemas_of, table_source
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.model.table import View
 from exdbsql.schema.types.sql_types import TEXT, SqlType
 
@@ -100,7 +101,7 @@ class FromBinder:
             raise self.context.unsupported(node, "TABLESAMPLE")
         self.context.only(node, ("this", "db", "catalog", "alias", "joins"), "FROM")
         name = name_of(node.this)
-        alias, names = self.alias(node, name)
+        alias, names = self.alias(node, bare_name(name))
         rel = self.context.new_rel()
         cte = self.queries.ctes.get(name) if node.args.get("db") is None else None
         if cte is not None:
@@ -122,7 +123,7 @@ class FromBinder:
         """A relation of information_schema or pg_catalog, its rows written out."""
         schema = None if node.args.get("db") is None else name_of(node.args["db"])
         name, dictionary = name_of(node.this), self.context.dictionary
-        if schema is None and (name in dictionary.tables or name in dictionary.views):
+        if schema is None and self.context.names.is_relation(self.context.relation_name(node)):
             return None
         if name in FUNCTION_VIEWS and schema in (None, "pg_catalog"):
             inner, plan = self.queries.bind_text(f"SELECT * FROM {FUNCTION_VIEWS[name]}()", rel)
@@ -162,6 +163,7 @@ class FromBinder:
         columns = output_columns(plan)
         source = self.source(alias, rel, columns, view.columns, node)
         source.names = self._renamed(source.names, names, node)
+        source.schemas = schemas_of(view)
         self.scope.add(source, node)
         return Derived(rel, plan, alias, len(columns))
 

@@ -15,6 +15,7 @@ from exdbsql.engine.query.ir.statements import Merge, MergeWhen
 from exdbsql.engine.query.semantics.context import name_of
 from exdbsql.engine.query.semantics.scope import Scope, Source, target_source
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.model.table import Table
 
 
@@ -30,7 +31,7 @@ class MergeBinder:
         context.only(node, ("this", "using", "on", "whens", "with_"), "MERGE")
         context.only(node.this, ("this", "db", "alias"), "MERGE")
         table = context.table(node.this, None)
-        alias = name_of(node.this.args["alias"].this) if node.this.args.get("alias") else table.name
+        alias = name_of(node.this.args["alias"].this) if node.this.args.get("alias") else bare_name(table.name)
         source_scope = Scope(context)
         source = FromBinder(context, source_scope, self.changes.queries).bind(
             exp.Select(from_=exp.From(this=node.args["using"]))

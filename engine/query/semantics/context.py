@@ -18,15 +18,12 @@ from exdbsql.engine.query.parser.parse import ParsedStatement, Placeholders
 from exdbsql.engine.query.parser.tokens import MARK
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA
 from exdbsql.schema.errors import DatabaseError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import ObjectKey, Requirement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.queries import read_relations
-from exdbsql.schema.model.search_path import (
-    STORED_PATH,
-    Names,
-)
+from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -190,14 +187,23 @@ class StatementContext:
 
     # names and errors
 
+    def relation_name(self, node: exp.Table) -> str:
+        """The stored name of a relation, which need not exist."""
+        parts = [name_of(part) for part in node.parts] if node.args.get("db") else [name_of(node.this)]
+        try:
+            name = self.names.relation(parts)
+        except DatabaseError as error:
+            self.located(error, node)
+        if parts[-2:-1] == [PUBLIC_SCHEMA] and self.names.is_temporary(name):
+            if name not in self.dictionary.hidden:
+                raise self.error(node.this, f'relation "public.{name}" does not exist', sqlstate.UNDEFINED_TABLE)
+            kind = self.dictionary.kind_of_relation(name).lower()
+            raise self.unsupported(node.this, f'"public.{name}" while a temporary {kind} hides it')
+        return name
+
     def view(self, node: exp.Table) -> View | None:
         """Resolve a view name, or return None."""
-        schema = node.args.get("db")
-        view = self.dictionary.views.get(name_of(node.this))
-        if schema is not None and view is not None:
-            own_schema = TEMPORARY_SCHEMA if view.is_temporary else "public"
-            if name_of(schema) != own_schema:
-                return None
+        view = self.dictionary.views.get(self.relation_name(node))
         if view is not None and self.dictionary.hidden:
             hidden = read_relations(view.query) & self.dictionary.hidden
             if hidden:
@@ -207,29 +213,15 @@ class StatementContext:
 
     def table(self, node: exp.Table, privilege: str | None = "SELECT") -> Table:
         """Resolve a table name, and require a privilege on the table."""
-        name = name_of(node.this)
-        schema = node.args.get("db")
+        name = self.relation_name(node)
         table = self.dictionary.tables.get(name)
-        named = None if schema is None else name_of(schema)
-        if named == TEMPORARY_SCHEMA and (table is None or not table.is_temporary):
-            raise self.error(node.this, f'relation "{named}.{name}" does not exist', sqlstate.UNDEFINED_TABLE)
-        if node.args.get("catalog") or named not in (None, "public", TEMPORARY_SCHEMA):
-            raise self.unsupported(node.this, "a schema other than public")
-        if named == "public" and table is not None and table.is_temporary:
-            if name not in self.dictionary.hidden:
-                raise self.error(node.this, f'relation "public.{name}" does not exist', sqlstate.UNDEFINED_TABLE)
-            raise self.unsupported(node.this, f'"public.{name}" while a temporary table hides it')
         view = None if table is not None else self.dictionary.views.get(name)
-        if named == "public" and view is not None and view.is_temporary:
-            if name not in self.dictionary.hidden:
-                raise self.error(node.this, f'relation "public.{name}" does not exist', sqlstate.UNDEFINED_TABLE)
-            raise self.unsupported(node.this, f'"public.{name}" while a temporary view hides it')
         if view is not None:
             raise self.unsupported(node.this, f'changing the view "{name}"')
         if table is None:
             raise self.error(
                 node.this,
-                f'relation "{name}" does not exist',
+                f'relation "{".".join(map(name_of, node.parts))}" does not exist',
                 sqlstate.UNDEFINED_TABLE,
                 did_you_mean(name, self.dictionary.tables),
             )

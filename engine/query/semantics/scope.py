@@ -15,8 +15,9 @@ from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.semantics.context import StatementContext, name_of
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name, split_name
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.table import Table, View
 from exdbsql.schema.types.sql_types import SqlType
 
 
@@ -34,6 +35,10 @@ class Source:
     schemas: tuple[str, ...] = ("public", TEMPORARY_SCHEMA)
     on_read: Callable[[], None] | None = None
 
+    def __post_init__(self) -> None:
+        if self.table is not None:
+            self.schemas = schemas_of(self.table)
+
     def column(self, index: int) -> Column:
         """The expression for a column that the statement refers to."""
         if self.on_read is not None:
@@ -43,6 +48,18 @@ class Source:
     def implicit_column(self, index: int) -> Column:
         """The expression for a column that only the executor reads, which needs no privilege."""
         return Column(self.types[index], self.nullable[index], self.rel, index, self.names[index])
+
+
+def schemas_of(relation: Table | View) -> tuple[str, ...]:
+    """The schemas that can qualify the columns of a relation."""
+    return (PUBLIC_SCHEMA, TEMPORARY_SCHEMA) if relation.is_temporary else (split_name(relation.name)[1],)
+
+
+def _conflict(one: Source, other: Source) -> bool:
+    """Whether two relations have the same name. Tables of different schemas may, unless it is an alias."""
+    return one.alias == other.alias and (
+        one.schemas == other.schemas or any(s.table is None or bare_name(s.table.name) != s.alias for s in (one, other))
+    )
 
 
 @dataclass(slots=True)
@@ -73,7 +90,7 @@ class Scope:
 
     def add(self, source: Source, node: exp.Expr | None) -> None:
         """Add a relation; its name must be new."""
-        if any(other.alias == source.alias for other in self.sources):
+        if any(_conflict(other, source) for other in self.sources):
             raise self.context.error(
                 node, f'table name "{source.alias}" specified more than once', sqlstate.DUPLICATE_ALIAS
             )
@@ -89,13 +106,15 @@ class Scope:
         """The relation numbers of this scope alone."""
         return frozenset(source.rel for source in self.sources)
 
-    def source(self, alias: str) -> Source | None:
+    def source(self, alias: str, schema: exp.Expr | None = None) -> Source | None:
         """Find a relation by name in this scope or an enclosing one."""
         scope: Scope | None = self
         while scope is not None:
-            for source in scope.sources:
-                if source.alias == alias:
-                    return source
+            found = [s for s in scope.sources if s.alias == alias and (schema is None or name_of(schema) in s.schemas)]
+            if len(found) > 1:
+                raise self.context.error(None, f'table reference "{alias}" is ambiguous', "42P09")
+            if found:
+                return found[0]
             scope = scope.parent
         return None
 
@@ -115,9 +134,8 @@ class Scope:
         if node.args.get("table") is None:
             return self._unqualified(name, node)
         alias = name_of(node.args["table"])
-        source = self.source(alias)
-        schema = node.args.get("db")
-        if source is None or (schema is not None and name_of(schema) not in source.schemas):
+        source = self.source(alias, node.args.get("db"))
+        if source is None:
             raise self._missing_table(alias, node)
         matches = [i for i, other in enumerate(source.names) if other == name]
         if len(matches) > 1:

@@ -1,0 +1,47 @@
+"""Replaces the names in a utility statement with stored names. Parsed statements are cached for all search paths."""
+
+from dataclasses import replace
+
+from exdbsql.commands.control import Control, CreateTableAs, Exchange, SetConstraints, Truncate
+from exdbsql.commands.copy.statement import Copy
+from exdbsql.commands.no_effect import NoEffect
+from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name
+from exdbsql.schema.base.tokens import tokenize
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.references import dotted_name
+from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION
+
+WITH_NAMES = (Truncate, Exchange, Copy, CreateTableAs, NoEffect, SetConstraints)
+
+
+def resolved_statement(statement: Control, sql: str, names: Names) -> Control:
+    """The statement with stored names. The parser joins the parts of a name with dots, so `sql` tells them apart."""
+    tokens = tokenize(sql)
+    starts = [at for at in range(len(tokens) - 1, 0, -1) if not tokens[at - 1].is_symbol(".")]
+    written = [tuple(part.value for part in dotted_name(tokens, at)) for at in starts]
+    parts_of = {".".join(parts): parts for parts in written}
+
+    def relation(name: str) -> str:
+        parts = parts_of.get(name, (name,))
+        stored = names.relation(parts)
+        return name if parts[:-1] == (TEMPORARY_SCHEMA,) or names.is_temporary(stored) else stored
+
+    match statement:
+        case Truncate() | Exchange() if statement.tables:
+            return replace(statement, tables=tuple(map(relation, statement.tables)))
+        case Copy() if statement.table:
+            return replace(statement, table=relation(statement.table))
+        case NoEffect():
+            return replace(statement, relations=tuple(replace(r, name=relation(r.name)) for r in statement.relations))
+        case CreateTableAs():
+            at = 1 + next(at for at, token in enumerate(tokens) if token.is_word("table"))
+            parts = tuple(part.value for part in dotted_name(tokens, at + 3 * statement.if_not_exists))
+            if statement.on_commit is None:
+                return replace(statement, name=names.new(parts))
+            if statement.name != bare_name(parts[-1]):
+                message = "cannot create temporary relation in non-temporary schema"
+                raise ProgrammingError(message, sqlstate=INVALID_TABLE_DEFINITION)
+        case SetConstraints() if statement.names:
+            return replace(statement, names=tuple(names.constraint(parts_of[name]) for name in statement.names))
+    return statement

@@ -1,0 +1,92 @@
+"""Moves objects to another schema or database, and updates every reference to their stored names."""
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from exdbsql.schema.base.stored_names import sibling_name, split_name
+from exdbsql.schema.changes.type_rules import require_new_type, require_no_such_type
+from exdbsql.schema.model.references import with_moved_names
+from exdbsql.schema.model.search_path import STORED_PATH, Names
+from exdbsql.schema.model.table import Column, CommentKey, IndexDef, Sequence, Table, View
+from exdbsql.schema.model.table_rules import require_new_relation, with_constraint_names
+from exdbsql.schema.types.sql_types import SqlType, array_of
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+
+def moved(dictionary: "Dictionary", **renames: Mapping[str, str]) -> "Dictionary":
+    """The dictionary with new stored names. The keywords are relation, type, schema and database."""
+    taken = dictionary.relation_names()
+    for name in sorted(renames.get("relation", {}).values()):
+        require_new_relation(name, taken)
+        require_no_such_type(name, dictionary.types)
+    for name in sorted(renames.get("type", {}).values()):
+        require_new_type(name, {*taken, *dictionary.types})
+    move, access = _Move(dictionary, renames), dictionary.access
+    return dictionary.changed(
+        tables={one.name: one for one in map(move.table, dictionary.tables.values())},
+        indexes={one.name: one for one in map(move.index, dictionary.indexes.values())},
+        sequences={one.name: one for one in map(move.sequence, dictionary.sequences.values())},
+        views={one.name: one for one in map(move.view, dictionary.views.values())},
+        types={move.name(name, "type"): move.type(one) for name, one in dictionary.types.items()},
+        comments={move.comment(key): text for key, text in dictionary.comments.items()},
+        schemas=frozenset(move.name(name, "schema") for name in dictionary.schemas),
+        databases={move.name(name, "database"): values for name, values in dictionary.databases.items()},
+        access=replace(
+            access,
+            objects={key._replace(name=move.name(key.name, key.kind)): acl for key, acl in access.objects.items()},
+            defaults={key._replace(schema=move.name(key.schema, "schema")): g for key, g in access.defaults.items()},
+            view_options=frozenset((move.name(view), option) for view, option in access.view_options),
+        ),
+    )
+
+
+class _Move:
+    def __init__(self, dictionary: "Dictionary", renames: Mapping[str, Mapping[str, str]]) -> None:
+        self._dictionary = dictionary
+        self._renames = {"type": {}, "schema": {}, "database": {}, "relation": {}, **renames}
+
+    def name(self, name: str, kind: str = "relation") -> str:
+        return self._renames.get(kind, self._renames["relation"]).get(name, name)
+
+    def _text(self, owner: str, text: str | None, *, query: bool = False) -> Any:
+        names = Names(self._dictionary, STORED_PATH._replace(database=split_name(owner)[0]))
+        return text and with_moved_names(text, names, self._renames["relation"], self._renames["type"], query=query)
+
+    def type(self, one: SqlType) -> SqlType:
+        if one.element is not None:
+            element = self.type(one.element)
+            return one if element is one.element else array_of(element)
+        return replace(one, name=self.name(one.name, "type")) if one.is_enum else one
+
+    def _column(self, table: str, one: Column) -> Column:
+        default, generated = self._text(table, one.default), self._text(table, one.generated)
+        return replace(one, type=self.type(one.type), default=default, generated=generated)
+
+    def table(self, one: Table) -> Table:
+        made = replace(
+            one,
+            name=self.name(one.name),
+            columns=tuple(self._column(one.name, column) for column in one.columns),
+            checks=tuple(replace(check, expression=self._text(one.name, check.expression)) for check in one.checks),
+            foreign_keys=tuple(replace(key, parent=self.name(key.parent)) for key in one.foreign_keys),
+        )
+        return one if made == one else with_constraint_names(made)
+
+    def index(self, one: IndexDef) -> IndexDef:
+        parts = tuple(replace(part, expression=self._text(one.name, part.expression)) for part in one.columns)
+        where = self._text(one.name, one.where)
+        return replace(one, name=self.name(one.name), table=self.name(one.table), columns=parts, where=where)
+
+    def sequence(self, one: Sequence) -> Sequence:
+        owner = one.owned_by and (self.name(one.owned_by[0]), one.owned_by[1])
+        return replace(one, name=self.name(one.name), owned_by=owner)
+
+    def view(self, one: View) -> View:
+        return replace(one, name=self.name(one.name), query=self._text(one.name, one.query, query=True))
+
+    def comment(self, key: CommentKey) -> CommentKey:
+        name = self.name(key.name, key.kind.lower())
+        return replace(key, name=name, part=sibling_name(name, key.part) if key.kind == "CONSTRAINT" else key.part)

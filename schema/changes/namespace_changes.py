@@ -1,0 +1,226 @@
+"""Applies the statements on schemas and databases, and SET SCHEMA. Each function checks its own privileges."""
+
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.stored_names import (
+    PUBLIC_SCHEMA,
+    SEPARATOR,
+    SYSTEM_SCHEMAS,
+    bare_name,
+    schema_of,
+    split_name,
+    stored_name,
+    stored_schema,
+)
+from exdbsql.schema.changes.cascades import without_defaults_from
+from exdbsql.schema.changes.moves import moved
+from exdbsql.schema.changes.ownership import owned_objects, relation_key, require_schema
+from exdbsql.schema.changes.type_rules import type_missing
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.access import SUPERUSER, Access, ObjectKey, database_key, denied, initial_acl, schema_key
+from exdbsql.schema.types.sql_types import SqlType
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+
+def _with_owner(access: Access, user: str, owner: str | None, *keys: ObjectKey) -> Access:
+    owner = access.role(owner or user).name
+    if not access.is_member(user, owner):
+        raise denied(f'must be member of role "{owner}"')
+    if owner == SUPERUSER:
+        return access
+    return replace(access, objects={**access.objects, **{key: initial_acl(key.kind, owner, key.name) for key in keys}})
+
+
+def _require_new_schema(dictionary: "Dictionary", name: str, user: str) -> None:
+    _require_database(dictionary, split_name(name)[0])
+    dictionary.access.require(user, database_key(name), "CREATE")
+    if bare_name(name).startswith("pg_") or SEPARATOR in bare_name(name):
+        raise ProgrammingError(f'unacceptable schema name "{name}"', sqlstate=sqlstate.RESERVED_NAME)
+    if name in dictionary.schemas or bare_name(name) in SYSTEM_SCHEMAS:
+        raise ProgrammingError(f'schema "{name}" already exists', sqlstate=sqlstate.DUPLICATE_SCHEMA)
+
+
+def _create_schema(dictionary: "Dictionary", statement: ddl.CreateSchema) -> "Dictionary":
+    name = statement.name
+    if statement.if_not_exists and name in dictionary.schemas:
+        return dictionary
+    _require_new_schema(dictionary, name, statement.role)
+    access = _with_owner(dictionary.access, statement.role, statement.owner, ObjectKey("schema", name))
+    return dictionary.changed(schemas=dictionary.schemas | {name}, access=access)
+
+
+def _rename_schema(dictionary: "Dictionary", statement: ddl.AlterSchema) -> "Dictionary":
+    dictionary.access.require_owner(statement.role, require_schema(dictionary, statement.name))
+    _require_new_schema(dictionary, statement.new_name, statement.role)
+    return _with_schemas_renamed(dictionary, {statement.name: statement.new_name}, {})
+
+
+def _in_schema(schema: str, name: str) -> str:
+    return stored_name(split_name(schema)[0], bare_name(schema), bare_name(name))
+
+
+def _with_schemas_renamed(dictionary: "Dictionary", schemas: dict[str, str], databases: dict[str, str]) -> "Dictionary":
+    relations, types = (
+        {name: _in_schema(schemas[schema_of(name)], name) for name in names if schema_of(name) in schemas}
+        for names in (dictionary.relation_names(), dictionary.types)
+    )
+    lists = {
+        key: dictionary.access.acl(key)
+        for key in (ObjectKey("schema", name) for name in schemas if name in dictionary.schemas)
+    }
+    explicit = replace(dictionary.access, objects={**dictionary.access.objects, **lists})  # initial lists vary by name
+    return moved(
+        replace(dictionary, access=explicit), relation=relations, type=types, schema=schemas, database=databases
+    )
+
+
+def _drop_schemas(dictionary: "Dictionary", statement: ddl.DropSchema) -> "Dictionary":
+    gone = [name for name in statement.names if name in dictionary.schemas or not statement.if_exists]
+    for name in gone:
+        dictionary.access.require_owner(statement.role, require_schema(dictionary, name))
+        if not statement.cascade and (members := _members(dictionary, {name})):
+            raise ProgrammingError(
+                f"cannot drop schema {name} because other objects depend on it",
+                sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
+                detail="\n".join(f"{key} depends on schema {name}" for key in members),
+                hint="Use DROP ... CASCADE to drop the dependent objects too.",
+            )
+    return _without_schemas(dictionary, gone) if gone else dictionary
+
+
+def _members(dictionary: "Dictionary", schemas: Collection[str]) -> list[ObjectKey]:
+    return sorted(key for key in owned_objects(dictionary).values() if schema_of(key.name) in schemas)
+
+
+def _without_schemas(dictionary: "Dictionary", gone: Collection[str]) -> "Dictionary":
+    members = _members(dictionary, gone)
+    made = without_defaults_from(dictionary, {key.name for key in members if key.kind == "sequence"})
+    drops = ("view", ddl.DropView), ("table", ddl.DropTable), ("sequence", ddl.DropSequence), ("type", ddl.DropType)
+    for kind, drop in drops:
+        made = made.with_ddl(drop(tuple(key.name for key in members if key.kind == kind), True, True))
+    access = replace(
+        made.access,
+        objects={key: acl for key, acl in made.access.objects.items() if key.kind != "schema" or key.name not in gone},
+        defaults={key: grants for key, grants in made.access.defaults.items() if key.schema not in gone},
+    )
+    return made.changed(schemas=made.schemas.difference(gone), access=access)
+
+
+def _set_schema(dictionary: "Dictionary", statement: ddl.SetSchema) -> "Dictionary":
+    name, schema, access = statement.name, statement.schema, dictionary.access
+    key = _moved_object(dictionary, statement)
+    if key is None:
+        return dictionary
+    access.require(statement.role, schema_key(name), "USAGE")
+    access.require_owner(statement.role, key)
+    access.require(statement.role, require_schema(dictionary, schema), "CREATE")
+    if schema_of(name) == schema:
+        return dictionary
+    if key.kind == "type":
+        return moved(dictionary, type={name: _in_schema(schema, name)})
+    names = [name, *(index.name for index in dictionary.indexes_of(name))]
+    names += [one.name for one in dictionary.sequences.values() if one.owned_by and one.owned_by[0] == name]
+    names += [unique.name for unique in dictionary.tables[name].unique_keys] if key.kind == "table" else []
+    return moved(dictionary, relation={one: _in_schema(schema, one) for one in names if schema_of(one) != schema})
+
+
+def moved_types(types: Mapping[str, SqlType], statement: ddl.SetSchema | ddl.AlterSchema) -> dict[str, SqlType]:
+    """The types that a statement moves, by their new names. Later statements of its transaction are parsed with them."""
+    if isinstance(statement, ddl.SetSchema):
+        names, schema = types.keys() & {statement.name}, statement.schema
+    else:
+        names, schema = {name for name in types if schema_of(name) == statement.name}, statement.new_name
+    return {_in_schema(schema, name): replace(types[name], name=_in_schema(schema, name)) for name in names}
+
+
+def _moved_object(dictionary: "Dictionary", statement: ddl.SetSchema) -> ObjectKey | None:
+    name = statement.name
+    if statement.kind in ("type", "domain"):
+        if name not in dictionary.types:
+            raise type_missing(name, dictionary.types)
+        return ObjectKey("type", name)
+    key = relation_key(dictionary, name)
+    if key is None:
+        if statement.if_exists:
+            return None
+        raise ProgrammingError(f'relation "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)
+    if key.name != name or statement.kind not in ("table", key.kind):
+        raise ProgrammingError(f'"{name}" is not a {statement.kind}', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+    if key.kind == "sequence" and dictionary.sequences[name].owned_by:
+        raise NotSupportedError("cannot move an owned sequence into another schema")
+    return key
+
+
+def _require_database(dictionary: "Dictionary", name: str) -> ObjectKey:
+    if name not in dictionary.databases:
+        raise ProgrammingError(f'database "{name}" does not exist', sqlstate=sqlstate.INVALID_CATALOG_NAME)
+    return ObjectKey("database", name)
+
+
+def _require_new_database(dictionary: "Dictionary", name: str, user: str) -> None:
+    if dictionary.access.role(user).attributes.isdisjoint(("superuser", "createdb")):
+        raise denied("permission denied to create database")
+    if SEPARATOR in name:
+        raise ProgrammingError(f'unacceptable database name "{name}"', sqlstate=sqlstate.INVALID_NAME)
+    if name in dictionary.databases or name in ("postgres", "template0", "template1"):
+        raise ProgrammingError(f'database "{name}" already exists', sqlstate=sqlstate.DUPLICATE_DATABASE)
+
+
+def _create_database(dictionary: "Dictionary", statement: ddl.CreateDatabase) -> "Dictionary":
+    name, public = statement.name, stored_schema(statement.name, PUBLIC_SCHEMA)
+    _require_new_database(dictionary, name, statement.role)
+    keys = ObjectKey("database", name), ObjectKey("schema", public)
+    return dictionary.changed(
+        databases={**dictionary.databases, name: {}},
+        schemas=dictionary.schemas | {public},
+        access=_with_owner(dictionary.access, statement.role, statement.owner, *keys),
+    )
+
+
+def _schemas_of(dictionary: "Dictionary", database: str, verb: str) -> list[str]:
+    """The schemas of a database, and the name under which it keeps default privileges for all of them."""
+    if not database:
+        raise NotSupportedError(f"cannot {verb} the default database")
+    return [stored_schema(database, ""), *(name for name in dictionary.schemas if split_name(name)[0] == database)]
+
+
+def _alter_database(dictionary: "Dictionary", statement: ddl.AlterDatabase) -> "Dictionary":
+    name, new_name, setting = statement.name, statement.new_name, statement.setting
+    dictionary.access.require_owner(statement.role, _require_database(dictionary, name))
+    if new_name is not None:
+        _require_new_database(dictionary, new_name, statement.role)
+        schemas = {one: stored_schema(new_name, bare_name(one)) for one in _schemas_of(dictionary, name, "rename")}
+        return _with_schemas_renamed(dictionary, schemas, {name: new_name})
+    values = {key: value for key, value in dictionary.databases[name].items() if setting not in (key, None)}
+    if setting is not None and statement.value is not None:
+        values[setting] = statement.value
+    return dictionary.changed(databases={**dictionary.databases, name: values})
+
+
+def _drop_database(dictionary: "Dictionary", statement: ddl.DropDatabase) -> "Dictionary":
+    if statement.if_exists and statement.name not in dictionary.databases:
+        return dictionary
+    gone = _require_database(dictionary, statement.name)
+    dictionary.access.require_owner(statement.role, gone)
+    made = _without_schemas(dictionary, _schemas_of(dictionary, gone.name, "drop"))
+    return made.changed(
+        databases={name: values for name, values in made.databases.items() if name != gone.name},
+        access=replace(made.access, objects={key: acl for key, acl in made.access.objects.items() if key != gone}),
+    )
+
+
+NAMESPACE_CHANGES: Final[dict[type[ddl.DdlStatement], Callable[["Dictionary", Any], "Dictionary"]]] = {
+    ddl.CreateSchema: _create_schema,
+    ddl.AlterSchema: _rename_schema,
+    ddl.DropSchema: _drop_schemas,
+    ddl.SetSchema: _set_schema,
+    ddl.CreateDatabase: _create_database,
+    ddl.AlterDatabase: _alter_database,
+    ddl.DropDatabase: _drop_database,
+}

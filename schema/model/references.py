@@ -1,0 +1,121 @@
+"""Finds and replaces the names of relations and types in the text of a query or an expression."""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from sqlglot import exp
+
+from exdbsql.schema.base.identifiers import RESERVED_WORDS, quote_name, quote_text
+from exdbsql.schema.base.stored_names import split_name
+from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
+from exdbsql.schema.model.expressions import identifier_name
+from exdbsql.schema.model.queries import parse_query, table_nodes
+from exdbsql.schema.model.search_path import STORED_PATH, Names, split_identifiers
+from exdbsql.schema.types.type_names import is_built_in
+
+_IDENTIFIERS: Final = (TokenKind.WORD, TokenKind.QUOTED_NAME)
+_BEFORE_STRINGS: Final = RESERVED_WORDS | {"zone", "escape", "uescape", "value", "before", "after", "by"}
+
+
+class Reference(NamedTuple):
+    """A name in a text.
+
+    Attributes:
+        kind: "relation", "type", "string" for a relation in a string constant, or "qualifier" for the schema and table
+            before a column.
+    """
+
+    kind: str
+    parts: tuple[str, ...]
+    start: int
+    end: int
+
+    def stored(self, names: Names) -> str:
+        """The stored name of the object."""
+        return names.type(self.parts) if self.kind == "type" else names.relation(self.parts)
+
+    def spelled(self, name: str) -> str:
+        """The text that replaces this reference with `name`, which is SQL text."""
+        return quote_text(name) if self.kind == "string" else name
+
+
+def replaced(text: str, replacements: Mapping[tuple[int, int], str]) -> str:
+    """The text with the spans replaced."""
+    for (start, end), new in sorted(replacements.items(), reverse=True):
+        text = text[:start] + new + text[end:]
+    return text
+
+
+def dotted_name(tokens: Sequence[Token], at: int) -> list[Token]:
+    """The identifiers of the possibly qualified name that begins at an index."""
+    found: list[Token] = []
+    while at < len(tokens) and tokens[at].kind in _IDENTIFIERS and (not found or tokens[at - 1].is_symbol(".")):
+        found.append(tokens[at])
+        at += 2
+    return found
+
+
+def expression_references(tokens: Sequence[Token]) -> Iterator[Reference]:
+    """The possible user-defined types of casts and typed literals, and the relations that string constants name."""
+    calls = [""]
+    for i, token in enumerate(tokens):
+        before = tokens[max(i - 1, 0)]
+        if token.is_symbol("("):
+            calls.append(calls[-1] if before.is_symbol("(") else before.value)
+        elif token.is_symbol(")") and len(calls) > 1:
+            calls.pop()
+        elif token.kind is TokenKind.STRING:
+            after = [one.value for one in tokens[i + 1 : i + 3]]
+            is_first = before.is_symbol("(") and calls[-1] in ("nextval", "currval", "setval")
+            if (is_first and after[:1] != ["||"]) or after in (["::", "regclass"], ["as", "regclass"]):
+                yield Reference("string", split_identifiers(token.value), token.start, token.end)
+        elif not before.is_symbol(".") and (name := dotted_name(tokens, i)):
+            following = tokens[min(i + 2 * len(name) - 1, len(tokens) - 1)]
+            is_literal = following.kind is TokenKind.STRING and not token.is_word(*_BEFORE_STRINGS)
+            is_cast = before.is_symbol("::") or (before.is_word("as") and calls[-1] == "cast")
+            if (is_cast or is_literal) and (len(name) > 1 or not is_built_in(token.value)):
+                yield Reference("type", tuple(part.value for part in name), token.start, name[-1].end)
+
+
+def query_references(text: str, offset: int = 0) -> Iterator[Reference]:
+    """The relations and qualifiers of the query that begins at `offset`."""
+    root = parse_query(text[offset:])
+    names = [("relation", table.parts) for table in table_nodes(root)]
+    names += [("qualifier", column.parts[:-1]) for column in root.find_all(exp.Column) if column.args.get("db")]
+    for kind, parts in names:
+        start, end = parts[0].meta["start"], parts[-1].meta["end"] + 1
+        yield Reference(kind, tuple(map(identifier_name, parts)), offset + start, offset + end)
+
+
+def _rewritten(text: str, new_name: Callable[[Reference], str | None], *, query: bool) -> str:
+    found = [*expression_references(tokenize(text)), *(query_references(text) if query else ())]
+    return replaced(text, {(one.start, one.end): one.spelled(new) for one in found if (new := new_name(one))})
+
+
+def shown_text(text: str, names: Names, *, query: bool = False) -> str:
+    """A stored expression or query as the session would write it."""
+    known = names.dictionary
+    stored_names = Names(known, STORED_PATH)
+
+    def shown(reference: Reference) -> str | None:
+        if reference.kind == "qualifier":
+            return None
+        stored = reference.stored(stored_names)
+        exists = stored in known.types if reference.kind == "type" else names.is_relation(stored)
+        return names.shown(stored) if exists else None
+
+    return _rewritten(text, shown, query=query)
+
+
+def with_moved_names(
+    text: str, names: Names, relations: Mapping[str, str], types: Mapping[str, str], *, query: bool = False
+) -> str:
+    """A stored expression or query after objects have got other stored names. `names` are those of its database."""
+
+    def moved(reference: Reference) -> str | None:
+        new = (types if reference.kind == "type" else relations).get(reference.stored(names))
+        if new is None:
+            return None
+        return ".".join(map(quote_name, split_name(new)[1:] if reference.kind == "qualifier" else (new,)))
+
+    return _rewritten(text, moved, query=query)
