@@ -19,6 +19,9 @@ log = logging.getLogger("exdbsql.cluster")
 EXTENDED_DDL: Final = 1
 """DDL forms and definitions that a node of level 0 cannot read."""
 
+NOTIFICATIONS: Final = 1
+"""Log entries that carry notifications."""
+
 SUPPORTED_LEVEL: Final = EXTENDED_DDL
 """The highest level of this version. A level includes all lower ones."""
 

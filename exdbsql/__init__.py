@@ -7,6 +7,7 @@
 from exdbsql.api import connect, connect_async, discover, init_runtime, load_dictionary, open_database
 from exdbsql.cluster.information import ClusterInfo, ExchangeReport, MemberInfo, NodeInfo, QuorumReport
 from exdbsql.cluster.parameters import ClusterNodeParams, ClusterParams, ClusterWindow, ModeMask
+from exdbsql.common.notifications import Notification
 from exdbsql.common.result import ColumnInfo, Result
 from exdbsql.database.database import Database
 from exdbsql.dbapi.async_connection import AsyncConnection
@@ -108,6 +109,7 @@ __all__ = [
     "NodeInfo",
     "NotClusterError",
     "NotSupportedError",
+    "Notification",
     "OperationalError",
     "ProgrammingError",
     "ProtocolError",

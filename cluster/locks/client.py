@@ -51,6 +51,10 @@ class LockClient:
         self._pending.pop(owner, None)
         self.unapplied.pop(owner, None)
 
+    def holds(self, request: LockRequest) -> bool:
+        """Whether a granted lock is neither released nor known to be lost. Any thread may call it."""
+        return self._held.holds(request)
+
     def listing(self) -> list[LockInfo]:
         """The locks that this node's sessions hold or await, except granted leases."""
         return self._held.listing() + describe((request for _, request in self._pending.values()), granted=False)

@@ -11,7 +11,41 @@ PRIORITY: Final = 8
 COMMIT: Final = 16
 """An optimistic commit in progress."""
 
-NAMES: Final = {SHARED: "shared", EXCLUSIVE: "exclusive", CLAIM: "claim", PRIORITY: "priority", COMMIT: "commit"}
+# PostgreSQL's modes, for table locks and advisory locks. They do not guard their spaces.
+ACCESS_SHARE_LOCK: Final = 1 << 5
+ROW_SHARE_LOCK: Final = 1 << 6
+ROW_EXCLUSIVE_LOCK: Final = 1 << 7
+SHARE_UPDATE_EXCLUSIVE_LOCK: Final = 1 << 8
+SHARE_LOCK: Final = 1 << 9
+SHARE_ROW_EXCLUSIVE_LOCK: Final = 1 << 10
+EXCLUSIVE_LOCK: Final = 1 << 11
+ACCESS_EXCLUSIVE_LOCK: Final = 1 << 12
+
+KEYWORDS: Final = {
+    ACCESS_SHARE_LOCK: "access share",
+    ROW_SHARE_LOCK: "row share",
+    ROW_EXCLUSIVE_LOCK: "row exclusive",
+    SHARE_UPDATE_EXCLUSIVE_LOCK: "share update exclusive",
+    SHARE_LOCK: "share",
+    SHARE_ROW_EXCLUSIVE_LOCK: "share row exclusive",
+    EXCLUSIVE_LOCK: "exclusive",
+    ACCESS_EXCLUSIVE_LOCK: "access exclusive",
+}
+OBJECT_LOCKS: Final = sum(KEYWORDS)
+
+
+def _at_least(weakest: int) -> int:
+    return sum(mode for mode in KEYWORDS if mode >= weakest)
+
+
+NAMES: Final = {
+    SHARED: "shared",
+    EXCLUSIVE: "exclusive",
+    CLAIM: "claim",
+    PRIORITY: "priority",
+    COMMIT: "commit",
+    **{mode: words.title().replace(" ", "") + "Lock" for mode, words in KEYWORDS.items()},
+}
 
 CONFLICTS: Final = {
     SHARED: EXCLUSIVE | CLAIM | PRIORITY | COMMIT,
@@ -19,9 +53,17 @@ CONFLICTS: Final = {
     CLAIM: SHARED | EXCLUSIVE | CLAIM,
     PRIORITY: SHARED | EXCLUSIVE | PRIORITY | COMMIT,
     COMMIT: SHARED | EXCLUSIVE | PRIORITY,
+    ACCESS_SHARE_LOCK: ACCESS_EXCLUSIVE_LOCK,
+    ROW_SHARE_LOCK: _at_least(EXCLUSIVE_LOCK),
+    ROW_EXCLUSIVE_LOCK: _at_least(SHARE_LOCK),
+    SHARE_UPDATE_EXCLUSIVE_LOCK: _at_least(SHARE_UPDATE_EXCLUSIVE_LOCK),
+    SHARE_LOCK: _at_least(ROW_EXCLUSIVE_LOCK) & ~SHARE_LOCK,
+    SHARE_ROW_EXCLUSIVE_LOCK: _at_least(ROW_EXCLUSIVE_LOCK),
+    EXCLUSIVE_LOCK: _at_least(ROW_SHARE_LOCK),
+    ACCESS_EXCLUSIVE_LOCK: OBJECT_LOCKS,
 }
 
-EXPLICIT: Final = SHARED | EXCLUSIVE
+EXPLICIT: Final = SHARED | EXCLUSIVE | OBJECT_LOCKS
 """The modes that an application can hold for any length of time."""
 
 IMPLICIT: Final = PRIORITY | COMMIT

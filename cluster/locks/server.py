@@ -10,6 +10,7 @@ from typing import Final
 
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.channel import Message
+from exdbsql.cluster.locks.modes import OBJECT_LOCKS
 from exdbsql.cluster.locks.table import GRANTED, WAITING, LockTable, Space
 
 GRACE_S: Final = 2.0
@@ -68,7 +69,9 @@ class LockServer:
             case (messages.RECLAIM, held, applied):
                 self._note_applied(applied)
                 for fields in held:
-                    if self.table.acquire(messages.from_wire(node_id, fields)) != GRANTED:
+                    request = messages.from_wire(node_id, fields)
+                    is_late = request.mode & OBJECT_LOCKS and node_id not in self._awaited  # others may have held it
+                    if is_late or self.table.acquire(request) != GRANTED:
                         self._send(node_id, (messages.LOST, fields))
                 self._stop_awaiting({node_id})
             case _ if self._awaited:

@@ -173,6 +173,11 @@ class LockTable:
                 else:
                     del self.guarded[space]
 
+    def holds(self, request: LockRequest) -> bool:
+        """Whether all keys of a request are granted. Any thread may call it."""
+        hold = (request.owner, request.mode, request.for_session)
+        return request.keys <= self._held.get(request.space, {}).get(hold, set())
+
     def held(self) -> Iterator[LockRequest]:
         """The granted locks, as requests that do not wait."""
         for space, holds in self._held.items():

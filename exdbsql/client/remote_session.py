@@ -21,6 +21,7 @@ from exdbsql.cluster.threads import callbacks
 from exdbsql.common.address import Address, SharedName, parse_target
 from exdbsql.common.forking import close_in_children, hint_after_fork
 from exdbsql.common.interface import DISCONNECTED, IDLE, KEPT_NOTICES, OPEN
+from exdbsql.common.notifications import Notification
 from exdbsql.common.result import Answer, Parameters, Result, Row, Shape, result_of
 from exdbsql.common.statement_arguments import check_text, sendable
 from exdbsql.protocol import messages
@@ -186,6 +187,10 @@ class RemoteSession:
     def dictionary(self) -> Dictionary:
         """The database's dictionary as it is now."""
         return dictionary_from_wire(self._ask("dictionary"))
+
+    def receive_notifications(self, timeout_s: float) -> list[Notification]:
+        """Wait for the next batch of notifications. Return none after the timeout."""
+        return [Notification(*fields) for fields in self._ask("call", "notifications", [float(timeout_s)])]
 
     def take_notices(self) -> list[str]:
         """Return and clear the pending notices."""

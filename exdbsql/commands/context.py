@@ -83,6 +83,28 @@ class CommandBlock(Protocol):
         """Execute ROLLBACK TO SAVEPOINT."""
 
 
+class CommandCoordination(Protocol):
+    """The table locks, advisory locks and notifications of a session."""
+
+    def begin_statement(self) -> None:
+        """Prepare for the lock requests of a statement."""
+
+    def lock_table(self, store: TableStore, mode: int, waits: bool) -> bool:
+        """Lock a table, or return False."""
+
+    def verify(self) -> None:
+        """Raise an error if the session has lost a lock."""
+
+    def notify(self, channel: str, payload: str) -> None:
+        """Execute NOTIFY."""
+
+    def listen(self, channel: str, listens: bool) -> None:
+        """Execute LISTEN or UNLISTEN."""
+
+    def reset(self) -> None:
+        """Release the advisory locks and stop listening."""
+
+
 class CommandSession(Protocol):
     """The session that executes a utility statement."""
 
@@ -95,6 +117,10 @@ class CommandSession(Protocol):
     @property
     def block(self) -> CommandBlock:
         """The transaction block."""
+
+    @property
+    def coordination(self) -> CommandCoordination:
+        """The locks and notifications."""
 
     @property
     def cluster(self) -> NodeCalls:

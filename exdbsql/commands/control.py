@@ -17,17 +17,20 @@ Transaction control follows https://www.postgresql.org/docs/current/sql-begin.ht
     SCATTER [TABLE] {x, … | ALL} TO   {ALL | [NODE] 1, …} [ON CONFLICT KEEP {SOURCE | TARGET}]
     GATHER  [TABLE] {x, … | ALL} FROM {ALL | [NODE] 1, …} [ON CONFLICT KEEP {SOURCE | TARGET}]
     CREATE ROLE, GRANT, OWNER TO, …          :mod:`exdbsql.commands.roles`
+    LOCK [TABLE] name, … [IN … MODE] [NOWAIT]
+    LISTEN channel | UNLISTEN {channel | *} | NOTIFY channel [, payload]
     VACUUM, ANALYZE, REINDEX                 :mod:`exdbsql.commands.no_effect`
     ALTER CLUSTER …                          :mod:`exdbsql.commands.cluster_statements`
 
 A mode is ``ISOLATION LEVEL …``, ``READ ONLY``, ``READ WRITE`` or ``[NOT] DEFERRABLE``. DEFERRABLE has no effect,
 because a serializable READ ONLY transaction cannot fail on any snapshot. The grammar needs one token of lookahead. All
-other statements go to the SQL parser. Two-phase commit and LOCK TABLE are rejected as unsupported.
+other statements go to the SQL parser. Two-phase commit is rejected as unsupported.
 """
 
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from exdbsql.cluster.locks.modes import ACCESS_EXCLUSIVE_LOCK, KEYWORDS
 from exdbsql.commands.cluster_statements import AlterCluster, read_alter_cluster
 from exdbsql.commands.copy.statement import Copy, read_copy
 from exdbsql.commands.declared_cursors import Close, Declare, Fetch, read_close, read_declare, read_fetch, read_move
@@ -185,6 +188,31 @@ class Exchange:
     keep: str | None = None
 
 
+@dataclass(frozen=True, slots=True)
+class LockTables:
+    """LOCK TABLE. Each table has its name and the text that spells it."""
+
+    tables: tuple[tuple[str, str], ...]
+    mode: int
+    waits: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Listen:
+    """LISTEN or UNLISTEN. An empty channel means all."""
+
+    channel: str
+    listens: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Notify:
+    """NOTIFY."""
+
+    channel: str
+    payload: str
+
+
 Control = (
     Begin
     | Commit
@@ -195,6 +223,9 @@ Control = (
     | CreateTableAs
     | SetConstraints
     | Truncate
+    | LockTables
+    | Listen
+    | Notify
     | Copy
     | Prepare
     | Execute
@@ -345,10 +376,36 @@ def _discard(reader: TokenReader) -> Control:
 
 
 def _lock(reader: TokenReader) -> Control:
-    raise reader.not_supported(
-        "LOCK TABLE",
-        hint="Transactions take no locks: the first to commit wins. Use ISOLATION LEVEL SERIALIZABLE to protect reads.",
-    )
+    reader.accept("table")
+    tables: list[tuple[str, str]] = []
+    while not tables or reader.accept_symbol(","):
+        reader.accept("only")
+        start = reader.offset
+        tables.append((_table(reader), reader.slice(start, reader.previous_end())))
+        reader.accept_symbol("*")
+    mode = ACCESS_EXCLUSIVE_LOCK
+    if reader.accept("in"):
+        mode = next((one for one, words in KEYWORDS.items() if reader.accept(*words.split(), "mode")), 0)
+        if not mode:
+            raise reader.syntax_error(expected="a lock mode, such as SHARE MODE")
+    return LockTables(tuple(tables), mode, not reader.accept("nowait"))
+
+
+def _listen(reader: TokenReader) -> Control:
+    return Listen(reader.name("the name of a channel"), True)
+
+
+def _unlisten(reader: TokenReader) -> Control:
+    return Listen("" if reader.accept_symbol("*") else reader.name("the name of a channel, or *"), False)
+
+
+def _notify(reader: TokenReader) -> Control:
+    channel = reader.name("the name of a channel")
+    if not reader.accept_symbol(","):
+        return Notify(channel, "")
+    if (token := reader.peek()) is None or token.kind is not TokenKind.STRING:
+        raise reader.syntax_error(hint="The payload must be a string constant. Use pg_notify() for other values.")
+    return Notify(channel, reader.take().value)
 
 
 def _set_constraints(reader: TokenReader) -> Control:
@@ -517,6 +574,9 @@ _READERS: dict[str, Callable[[TokenReader], Control | None]] = {
     "reset": _reset,
     "discard": _discard,
     "lock": _lock,
+    "listen": _listen,
+    "unlisten": _unlisten,
+    "notify": _notify,
     "declare": read_declare,
     "fetch": read_fetch,
     "move": read_move,

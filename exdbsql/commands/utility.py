@@ -16,7 +16,10 @@ from exdbsql.commands.control import (
     CreateTableAs,
     Discard,
     Exchange,
+    Listen,
+    LockTables,
     Modes,
+    Notify,
     Release,
     Rollback,
     RollbackTo,
@@ -31,6 +34,7 @@ from exdbsql.commands.copy.running import run_copy
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.create_table_as import create_table_as
 from exdbsql.commands.declared_cursors import Close, Declare, Fetch, run_cursor
+from exdbsql.commands.lock_table import lock_tables
 from exdbsql.commands.no_effect import NoEffect
 from exdbsql.commands.prepared import Deallocate, Execute, Prepare, run_prepared
 from exdbsql.commands.roles import AccessText, has_effect, parse_access, skips_unknown_role
@@ -82,6 +86,11 @@ def run_utility(session: CommandSession, database: CommandDatabase, statement: C
                 lambda transaction: truncate(transaction, session, statement), replicated=is_replicated
             )
             return _done("TRUNCATE TABLE")
+        case LockTables():
+            lock_tables(session, statement)
+            return _done("LOCK TABLE")
+        case Listen() | Notify():
+            return _listen_or_notify(session, statement)
         case Copy():
             return run_copy(session, statement)
         case Prepare() | Execute() | Deallocate():
@@ -105,9 +114,21 @@ def run_utility(session: CommandSession, database: CommandDatabase, statement: C
             return _change_access(session, database, statement)
         case DdlText():
             block.check_writable(statement.tag)
+            session.coordination.verify()
             session.execute_ddl(statement)
             return _done(statement.tag)
     raise InternalError(f"unhandled utility statement {statement}")
+
+
+def _listen_or_notify(session: CommandSession, statement: Listen | Notify) -> Answer:
+    session.enter_statement(replicated=False)
+    if isinstance(statement, Notify):
+        session.coordination.notify(statement.channel, statement.payload)
+    else:
+        session.coordination.listen(statement.channel, statement.listens)
+    if session.block.autocommitting:
+        session.commit()
+    return _done("NOTIFY" if isinstance(statement, Notify) else "LISTEN" if statement.listens else "UNLISTEN")
 
 
 def _change_access(session: CommandSession, database: CommandDatabase, statement: AccessText) -> Answer:
@@ -243,6 +264,7 @@ def _discard(session: CommandSession, what: str) -> Answer:
         session.settings.set("session_authorization", None)
         session.settings.reset_all()
         session.prepared.clear()
+        session.coordination.reset()
         block.cursors.clear()
     if what in ("all", "temp"):
         session.drop_temporary_tables()

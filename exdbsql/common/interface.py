@@ -10,6 +10,7 @@ from typing import Any, Protocol
 
 from exdbsql.cluster.information import ClusterInfo, ExchangeReport, NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
+from exdbsql.common.notifications import Notification
 from exdbsql.common.result import Answer, ColumnInfo, Parameters, Result
 
 KEPT_NOTICES = 1000
@@ -186,6 +187,10 @@ class SessionInterface(Protocol):
 
     def cancel(self) -> None:
         """Stop the statement that runs now, from another thread; it raises OperationalError 57014."""
+        ...
+
+    def receive_notifications(self, timeout_s: float) -> list[Notification]:
+        """Wait for the next batch of notifications. Return none after the timeout."""
         ...
 
     def take_notices(self) -> list[str]:

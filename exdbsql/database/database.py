@@ -5,6 +5,7 @@
 without network access.
 """
 
+from functools import partial
 from time import monotonic
 from typing import Final, Self
 
@@ -12,6 +13,7 @@ from exdbsql.cluster.features import EXTENDED_DDL
 from exdbsql.cluster.threads import callbacks
 from exdbsql.commands.statement_cache import DdlText, StatementCache
 from exdbsql.common.forking import close_in_children, hint_after_fork
+from exdbsql.common.notifications import NotificationBroker, Sent
 from exdbsql.dbapi.async_connection import AsyncConnection
 from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
@@ -43,6 +45,7 @@ class Database:
         engine: the tables and transactions.
         statements: the statement cache.
         locks: the lock manager.
+        broker: delivers notifications to the sessions.
         watch: the watchdog that enforces statement limits.
         replication: the node's replicator, or None.
         storage: the durable storage, or None for an in-memory database.
@@ -60,6 +63,7 @@ class Database:
         engine.name = name
         self.statements = StatementCache(engine)
         self.locks = LockManager(replication)
+        self.broker = NotificationBroker() if replication is None else replication.log.broker
         self.watch = Watchdog()
         self.replication = replication
         self.storage = storage
@@ -131,12 +135,13 @@ class Database:
 
     # --- changes -----------------------------------------------------------------------------------------------------
 
-    def commit(self, transaction: Transaction, sync: bool = True) -> None:
+    def commit(self, transaction: Transaction, sync: bool = True, sent: Sent | None = None) -> None:
         """Commit a transaction. The transaction ends even if the commit fails.
 
         Args:
             transaction: the transaction to commit.
             sync: whether to wait until a durable database has flushed the commit.
+            sent: its notifications.
 
         Raises:
             ConflictError, IntegrityError: a concurrent commit conflicts. A violation that ON CONFLICT would have
@@ -145,14 +150,23 @@ class Database:
             NoQuorumError, CommitOutcomeUnknownError, ClusterStoppedError: the replicated commit failed.
         """
         try:
-            if self.replication is None:
+            if sent is not None and (self.replication is None or self.replication.is_detached):
+                commit = (
+                    transaction.commit if self.replication is None else partial(self.replication.commit, transaction)
+                )
+                self.broker.commit_locally(sent, commit, partial(self._flush, sync))
+            elif self.replication is None:
                 transaction.commit()
             else:
-                self.replication.commit(transaction)
+                self.replication.commit(transaction, sent)
         except IntegrityError as error:
             if was_looked_for(error, transaction.arbiters):
                 raise unique_conflict(error) from error
             raise
+        if self.storage is not None:
+            self.storage.settle(wait=sync)
+
+    def _flush(self, sync: bool) -> None:
         if self.storage is not None:
             self.storage.settle(wait=sync)
 

@@ -17,7 +17,7 @@ import contextlib
 import inspect
 import sys
 from asyncio import _get_running_loop
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import ContextVar
 from types import TracebackType
@@ -26,6 +26,7 @@ from typing import Any, Final, NoReturn, Self, TypeVar
 from exdbsql.cluster.threads import fibers
 from exdbsql.cluster.threads.fibers import Fiber, Fibers
 from exdbsql.common.interface import DISCONNECTED
+from exdbsql.common.notifications import Notification
 from exdbsql.common.result import Parameters
 from exdbsql.dbapi.async_cluster_calls import AsyncClusterCalls
 from exdbsql.dbapi.async_cursor import AsyncCursor
@@ -164,6 +165,18 @@ class AsyncConnection(AsyncClusterCalls):
                 self._connection.rollback()
             else:
                 await self._in_thread(self._connection.rollback)
+
+    async def notifies(
+        self, *, timeout: float | None = None, stop_after: int | None = None
+    ) -> AsyncIterator[Notification]:
+        """As :meth:`Connection.notifies`, for ``async for``. Other tasks cannot use the connection while it waits."""
+        source = self._connection.notifies(timeout=timeout, stop_after=stop_after)
+        while True:
+            if source.must_fetch:
+                await self.run(source.fetch)
+            if (notification := source.pop()) is None:
+                return
+            yield notification
 
     async def set_autocommit(self, value: bool) -> None:
         """Set `autocommit`."""

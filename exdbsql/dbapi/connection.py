@@ -11,6 +11,7 @@ returns the tag ROLLBACK instead, which most applications do not check.
 import contextlib
 import inspect
 import sys
+from collections import deque
 from collections.abc import Callable, Sequence
 from types import TracebackType
 from typing import Any, NoReturn, Self, TypeVar
@@ -26,9 +27,11 @@ from exdbsql.common.call_arguments import (
     check_window,
 )
 from exdbsql.common.interface import DISCONNECTED, ClusterCalls, SessionInterface
+from exdbsql.common.notifications import Notification
 from exdbsql.common.result import Parameters
 from exdbsql.dbapi.cursor import Cursor
 from exdbsql.dbapi.factory_cursor import FactoryCursor
+from exdbsql.dbapi.notifies import Notifies
 from exdbsql.dbapi.retry import check_arguments, pauses, run_transaction
 from exdbsql.dbapi.row_factories import RowFactory, tuple_row
 from exdbsql.schema import errors
@@ -60,6 +63,7 @@ class Connection:
     def __init__(self, session: SessionInterface) -> None:
         self._closed = False
         self._session = session
+        self._unread: deque[Notification] = deque()
         self.row_factory: RowFactory = tuple_row
 
     @property
@@ -99,6 +103,18 @@ class Connection:
     def take_notices(self) -> list[str]:
         """Return and clear the notices received so far (the newest 1000). Each begins with NOTICE: or WARNING:."""
         return self.session.take_notices()
+
+    def notifies(self, *, timeout: float | None = None, stop_after: int | None = None) -> Notifies:
+        """Iterate over the notifications of the channels given to LISTEN. The loop body may use the connection.
+
+        Args:
+            timeout: the seconds after which it stops waiting. With 0, it returns only what has arrived.
+            stop_after: the greatest number of notifications to return.
+
+        Raises:
+            OperationalError: notifications were lost (54000), or it would wait inside a transaction (25001).
+        """
+        return Notifies(self.session, self._unread, timeout, stop_after)
 
     def create_function(
         self, name: str, arguments: Sequence[str], result: str, function: Callable[..., Any], *, strict: bool = False

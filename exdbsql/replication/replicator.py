@@ -25,6 +25,7 @@ from exdbsql.cluster.parameters import ClusterParams, ModeMask
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.cluster.state_machine import transaction_id as proposal_id
 from exdbsql.common.forking import let_go
+from exdbsql.common.notifications import Sent
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.serializable import SerializableTransaction
@@ -37,7 +38,13 @@ from exdbsql.replication.logged_sequences import LoggedSequences
 from exdbsql.replication.node_interface import Node
 from exdbsql.replication.node_local_writes import with_local_writes
 from exdbsql.replication.node_storage import NodeStorage
-from exdbsql.replication.state_machine import ReplicatedStateMachine, closing_command, ddl_command, transaction_command
+from exdbsql.replication.state_machine import (
+    ReplicatedStateMachine,
+    closing_command,
+    ddl_command,
+    transaction_command,
+    with_notifications,
+)
 from exdbsql.schema.errors import ClusterError, CommitOutcomeUnknownError, Error, NoQuorumError
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.types import codec
@@ -259,8 +266,8 @@ class Replication:
             self.wait_member()
             self.node.require_quorum()
 
-    def commit(self, transaction: Transaction) -> None:
-        """Commit a transaction; it is over either way.
+    def commit(self, transaction: Transaction, sent: Sent | None = None) -> None:
+        """Commit a transaction; it is over either way. With notifications (`sent`), it always uses the log.
 
         Raises:
             ConflictError: another transaction changed the same rows first.
@@ -270,7 +277,7 @@ class Replication:
             ClusterStoppedError: the runtime has stopped; not committed.
         """
         name = commit_ids.current.get()
-        is_local = self._detachment is not None or not _goes_through_log(transaction)
+        is_local = self._detachment is not None or not (_goes_through_log(transaction) or sent is not None)
         ahead = None if self.log.early is None else self.log.early.take(transaction)
         if is_local and self.log.early is not None:
             self.log.early.drop(ahead)
@@ -299,6 +306,8 @@ class Replication:
                 command = transaction_command(token, prepared)
                 if self.log.early is not None:
                     self.log.early.drop(ahead)
+            if sent is not None:
+                command = with_notifications(sent, command)
             if self.storage is not None and prepared.kept_changes:
                 self.storage.keep_prepared(token, prepared)
                 command = with_local_writes(self._take_place(token), token, command)

@@ -9,6 +9,7 @@ A command is the byte "T" followed by a token and a write set, or one of these m
 - ``["ddl", text]``: a DDL statement that is its own transaction.
 - ``["ddl+txn", token, base, texts, sequences, write set]``: a transaction with DDL
   (:mod:`exdbsql.engine.ddl.ddl_commits`).
+- ``["notify", database, pid, channels and payloads, command]``: a transaction that sends notifications if it commits.
 - ``["take", id, number]``, ``["set", id, value]``: sequence operations (:mod:`exdbsql.engine.txn.sequences`).
 - ``["close", name, node, incarnation, ended incarnations]``: closes a commit ID
   (:mod:`exdbsql.replication.commit_ids`).
@@ -22,6 +23,7 @@ from functools import partial
 from typing import Any, Final
 
 from exdbsql.cluster.state_machine import Origin, Part
+from exdbsql.common.notifications import NotificationBroker, Sent
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.empty_stack import with_room
@@ -50,6 +52,7 @@ _DDL: Final = "ddl"
 _EXTENDED_DDL: Final = "ddl1"
 """DDL that was proposed after the feature level EXTENDED_DDL had been activated."""
 _DDL_AND_ROWS: Final = "ddl+txn"
+_NOTIFY: Final = "notify"
 _MAX_SNAPSHOT_BYTES: Final = 1024 * 1024
 
 
@@ -66,6 +69,7 @@ class ReplicatedStateMachine:
     Attributes:
         starting: the storage during recovery, then None.
         early: the rows that this node sent before committing, or None.
+        broker: receives the notifications of committed transactions in log order.
         named: the IDs of recent commits.
     """
 
@@ -80,6 +84,7 @@ class ReplicatedStateMachine:
         self.starting = storage
         self.early: early_data.EarlyData | None = None
         self.named = commit_ids.CommitRegistry()
+        self.broker = NotificationBroker()
         self._engine = engine
         self._node_id = node_id
         self._prepared = prepared
@@ -130,6 +135,8 @@ class ReplicatedStateMachine:
     def _apply_other(self, index: int, origin: Origin, command: object) -> object:
         """An entry that is no plain transaction. Raises ProtocolError where it is nothing that can be read."""
         match command:
+            case [str(kind), str(database), int(pid), list(messages), bytes(inner)] if kind == _NOTIFY:
+                return self._apply_notifying(index, origin, inner, Sent(database, pid, _read_messages(messages)))
             case [str(kind), str(text)] if kind in (_DDL, _EXTENDED_DDL):
                 return with_room(partial(self._apply_ddl, index, text, kind))
             case [str(kind), bytes(ahead), bytes(data)] if kind == early_data.PART:
@@ -181,6 +188,12 @@ class ReplicatedStateMachine:
                 return self._noted(index, token, outcome)
         raise ProtocolError("log entry is neither a transaction nor DDL")
 
+    def _apply_notifying(self, index: int, origin: Origin, command: bytes, sent: Sent) -> object:
+        outcome = self.apply(index, origin, command)
+        if outcome is None:
+            self.broker.deliver(sent)
+        return outcome
+
     def _apply_ddl(self, index: int, text: str, kind: str) -> Error | None:
         statements = self._read_ddl(text)
         if kind == _DDL:
@@ -207,6 +220,7 @@ class ReplicatedStateMachine:
     def restore(self, chunks: Iterator[bytes]) -> None:
         """Replace the replicated state by a snapshot's; on an error nothing changed."""
         with_room(partial(self._restore, chunks))  # it holds definitions
+        self.broker.mark_gap("The node caught up with its cluster from a snapshot.")
 
     def _restore(self, chunks: Iterator[bytes]) -> None:
         if self.starting is not None:
@@ -253,6 +267,18 @@ def transaction_command(token: bytes, prepared: PreparedCommit) -> bytes:
     texts = list(map(marked, definitions.texts))
     moved = sorted(definitions.sequences.items())
     return codec.pack([_DDL_AND_ROWS, token, definitions.base, texts, moved, prepared.to_bytes()])
+
+
+def with_notifications(sent: Sent, command: bytes) -> bytes:
+    """Add notifications to the command of a transaction. This needs the feature level NOTIFICATIONS."""
+    return codec.pack([_NOTIFY, sent.database, sent.pid, sent.messages, command])
+
+
+def _read_messages(messages: list[Any]) -> tuple[tuple[str, str], ...]:
+    try:
+        return tuple([(str(channel), str(payload)) for channel, payload in messages])
+    except (TypeError, ValueError) as problem:
+        raise ProtocolError(f"invalid notifications: {problem}") from problem
 
 
 def closing_command(name: commit_ids.BoundCommitId, over: Iterable[commit_ids.Issuer]) -> bytes:

@@ -173,6 +173,8 @@ class RequestHandler:
             return None
         if transaction is not None and temporary.changed_by(transaction):
             return None
+        if self.session.coordination.advisory or self.session.notifications.is_listening:
+            return None
         return settings.values.session
 
     def _carry_out(self, operation: str, arguments: list[Any]) -> Any:
@@ -219,6 +221,9 @@ class RequestHandler:
             case "dictionary":
                 return dictionary_to_wire(session.dictionary, for_client=True)
             case "call":
+                match arguments:
+                    case ["notifications", [float(timeout_s)]] if timeout_s >= 0:
+                        return [list(one) for one in session.receive_notifications(timeout_s)]
                 return serve_call(session.cluster, *arguments)
             case _:
                 raise ProtocolError(f"{operation} is not a session operation")

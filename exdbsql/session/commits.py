@@ -1,14 +1,18 @@
 """Commits and rolls back a session's transactions."""
 
+from functools import partial
+
 from exdbsql.cluster.threads import callbacks
 from exdbsql.commands.settings import Settings
 from exdbsql.common.cancellation import BUSY
+from exdbsql.common.notifications import Notification
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ConflictError, Error, OperationalError
+from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.consistency import Consistency
-from exdbsql.session.locks import SessionLocks
+from exdbsql.session.coordination import SessionCoordination
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.transaction_block import TransactionBlock
 
@@ -19,6 +23,8 @@ class SessionCommits(ConcurrencyGuard):
     Attributes:
         settings: the session's settings.
         consistency: the session's read and commit guarantees.
+        coordination: the session's table and advisory locks.
+        notifications: the session's channels and notifications.
     """
 
     def __init__(self, database: SessionOwner) -> None:
@@ -27,9 +33,19 @@ class SessionCommits(ConcurrencyGuard):
         self._replication = database.replication
         self.consistency = Consistency(database)
         self.settings = Settings()
-        locks = SessionLocks(database.locks, database.engine, self._running)
+        locks = self.coordination = SessionCoordination(database, self.settings, self._running, self.notice)
+        self.notifications = locks.notifications
         self.block = TransactionBlock(database.engine, self.settings, locks)
         self.block.early = None if database.replication is None else database.replication.log.early
+        self.notifications.in_transaction = lambda: self.block.is_open
+
+    def notice(self, text: str, level: str = "") -> None:
+        """Queue a notice for the client."""
+
+    def receive_notifications(self, timeout_s: float) -> list[Notification]:
+        """Wait for the next batch of notifications. Return none after the timeout."""
+        self._check_may_start()
+        return self.coordination.receive(timeout_s)
 
     def commit(self) -> None:
         """Commit the open transaction, if there is one; returns only if it is committed.
@@ -86,6 +102,11 @@ class SessionCommits(ConcurrencyGuard):
                         block.early.drop(block.early.take(transaction))
                 if block.locks.active:
                     block.locks.end()
+        elif block.locks.active:
+            block.locks.end()
+
+    def _commit_notifying(self, transaction: Transaction) -> None:
+        self.notifications.commit(self.coordination.database_name, partial(self.consistency.commit, transaction))
 
     def _commit_transaction(self, transaction: Transaction) -> None:
         """Every commit of a session passes through this method."""
@@ -94,7 +115,11 @@ class SessionCommits(ConcurrencyGuard):
         try:
             if locks.guarded:
                 locks.before_commit(transaction)
-            if before is None and transaction.temporary is None:
+                if locks.verifies and (transaction.catalog is not None or REPLICATED in transaction.written_kinds):
+                    self.coordination.verify()
+            if self.notifications.pending:
+                temporary.commit(transaction, self._commit_notifying)
+            elif before is None and transaction.temporary is None:
                 self.consistency.commit(transaction)
             else:
                 temporary.commit(transaction, self.consistency.commit)

@@ -32,13 +32,14 @@ from exdbsql.schema.errors import ClusterError, ConflictError, IntegrityError
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.lock_manager import LockManager
 from exdbsql.session.lock_owner import LockOwner
+from exdbsql.session.notifications import SessionNotifications
 from exdbsql.session.priority import TABLE_LOSSES, Losses
 
 ATTEMPTS: Final = 100
 """How often the node runs a statement or a READ COMMITTED transaction before it reports a conflict."""
 
-Mark = tuple[int, int]
-"""The numbers of granted requests and of FOR SHARE rows at a savepoint."""
+Mark = tuple[int, int, int]
+"""The numbers of granted requests, FOR SHARE rows and notification actions at a savepoint."""
 
 
 def rows_of(store: TableStore) -> Space:
@@ -56,12 +57,18 @@ class SessionLocks(LockOwner):
 
     Attributes:
         waits: whether `row_locks` is ``wait``.
+        notifications: the session's notifications, which are undone together with the locks.
+        verifies: whether the session may hold table or advisory locks, which a commit must verify.
         guarded: false if `before_commit` may be skipped.
         selected: the rows that the running statement has selected for locking.
     """
 
-    def __init__(self, manager: LockManager, engine: Engine, running: Cancellation) -> None:
+    def __init__(
+        self, manager: LockManager, engine: Engine, running: Cancellation, notifications: SessionNotifications
+    ) -> None:
         super().__init__(manager, running)
+        self.notifications = notifications
+        self.verifies = False
         self.waits = False
         self.guarded = manager.may_guard
         self.selected: list[tuple[TableStore, Sequence[Key], bool]] = []
@@ -95,6 +102,7 @@ class SessionLocks(LockOwner):
         self.begin_statement()
         engine, mark = self._engine, transaction.savepoint()
         dictionary, may_refresh = engine.dictionary, alone or transaction.isolation == READ_COMMITTED
+        notified = len(self.notifications.pending)
         while True:
             self._stale = self._skipped = None
             outcome = call(transaction, values)
@@ -106,6 +114,7 @@ class SessionLocks(LockOwner):
             if self._stale is None:
                 return outcome
             transaction.rollback_to(mark)
+            self.notifications.rollback_to(notified)
             snapshot, given = transaction.snapshot, transaction.given_values.statement
             if given:
                 given.clear()
@@ -119,7 +128,8 @@ class SessionLocks(LockOwner):
 
     def _lock_writes(self, transaction: Transaction, store: TableStore, keys: Collection[Key]) -> None:
         cluster_wide = store.kind is REPLICATED
-        if store.key_of is not None or any(key in store.rows for key in keys):  # nobody else knows a new row id
+        is_known = store.key_of is not None or any(key in store.rows for key in keys)  # nobody else knows a new row id
+        if is_known or rows_of(store) in self.manager.guarded():
             self.acquire(rows_of(store), keys, EXCLUSIVE, cluster_wide=cluster_wide)
         if store.changed_at > transaction.snapshot or store.dropped:
             self._stale = self._stale or _first_conflict(transaction, store, keys)
@@ -209,6 +219,11 @@ class SessionLocks(LockOwner):
             for store in sorted(transaction.by_table, key=rows_of):
                 if not store.definition.is_temporary:
                     self._lock_for_commit(transaction, store, guarded)
+        elif self.waits:
+            for store, overlay in transaction.by_table.items():
+                if store.key_of is None and rows_of(store) in self.manager.guarded():  # LOCK TABLE came after an INSERT
+                    self.begin_statement()
+                    self.acquire(rows_of(store), overlay.writes, EXCLUSIVE, cluster_wide=store.kind is REPLICATED)
         if self._shared:
             transaction.shared = self._shared_reads()
 
@@ -265,17 +280,20 @@ class SessionLocks(LockOwner):
 
     def mark(self) -> Mark:
         """The position for a savepoint."""
-        return len(self._journal), len(self._shared)
+        return len(self._journal), len(self._shared), len(self.notifications.pending)
 
     def rollback_to(self, mark: Mark) -> None:
         """Release the locks taken since a savepoint."""
         self._unlock_from(mark[0])
+        self.notifications.rollback_to(sum(mark[2:]))
         while len(self._shared) > mark[1]:
             self._shared.popitem()
 
     def end(self) -> None:
         """Release the locks after a commit has been applied, or after a rollback. Call it if `active`."""
         self.release()
+        if self.notifications.pending:
+            self.notifications.rollback_to(0)
         if self._shared:
             self._shared.clear()
         self.guarded = self.manager.may_guard

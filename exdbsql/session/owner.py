@@ -8,6 +8,7 @@ from exdbsql.commands.context import CommandDatabase
 
 if TYPE_CHECKING:
     from exdbsql.commands.statement_cache import DdlText
+    from exdbsql.common.notifications import NotificationBroker, Sent
     from exdbsql.engine.durability.storage import Storage
     from exdbsql.engine.txn.transaction import Transaction
     from exdbsql.replication.node_storage import NodeStorage
@@ -20,6 +21,7 @@ if TYPE_CHECKING:
 class SessionOwner(CommandDatabase, Protocol):
     """The database of a session."""
 
+    broker: NotificationBroker
     locks: LockManager
     watch: Watchdog
     storage: Storage | NodeStorage | None
@@ -39,8 +41,11 @@ class SessionOwner(CommandDatabase, Protocol):
     def wait_ready(self) -> None:
         """Wait until the node has the cluster's rows."""
 
-    def commit(self, transaction: Transaction, sync: bool = True) -> None:
+    def commit(self, transaction: Transaction, sync: bool = True, sent: Sent | None = None) -> None:
         """Commit locally or through the replicated log."""
+
+    def require_level(self, level: int, feature: str) -> None:
+        """Require a feature level on all members."""
 
     def require_ddl_level(self, ddl: DdlText, dictionary: Dictionary) -> bool:
         """Require the feature level that the DDL needs, and return whether it needs one."""

@@ -119,6 +119,7 @@ class StatementLog:
         """
         self.follow()
         locks, session = self._block.locks, self._block.given_values
+        notified = len(locks.notifications.pending)
         for attempt in range(1, ATTEMPTS + 1):
             if planned.dictionary is not self._dictionary():
                 return STALE
@@ -133,6 +134,7 @@ class StatementLog:
             except ConflictError as conflict:
                 if attempt == ATTEMPTS:
                     raise
+                locks.notifications.rollback_to(notified)
                 if not waits:
                     locks.lost(transaction, conflict)
                 elif planned.dictionary is not self._dictionary():

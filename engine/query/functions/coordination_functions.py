@@ -1,0 +1,40 @@
+"""Advisory lock and notification functions. The session implements them (:mod:`exdbsql.session.coordination`)."""
+
+from collections.abc import Iterator
+from itertools import product
+from typing import Any, Final
+
+from exdbsql.engine.query.functions.signatures import Function
+from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, TEXT, SqlType
+
+VOID: Final = TEXT
+
+
+def _function(name: str, args: tuple[SqlType, ...], result: SqlType, *call: object, **more: Any) -> Function:
+    """`call` is the name of the session's method, followed by its first arguments."""
+    is_void = result is VOID and "rows" not in more
+
+    def run(session: Any, transaction: Any, *values: Any) -> Any:
+        if session is None:
+            raise NotSupportedError(f"{name} outside a session is not supported")
+        outcome = session.call(transaction, *call, *values)
+        return "" if is_void else outcome
+
+    slots = "".join(f", {{{i}}}" for i in range(len(args)))
+    return Function(name, args, result, f"{name}(txn.given_values.locker, txn{slots})", names=((name, run),), **more)
+
+
+def _functions() -> Iterator[Function]:
+    for key, shared in product(((BIGINT,), (INTEGER, INTEGER)), (False, True)):
+        suffix = "_shared" if shared else ""
+        yield _function(f"pg_advisory_unlock{suffix}", key, BOOLEAN, "advisory_unlock", shared)
+        for for_session, waits in product((False, True), repeat=2):
+            name = f"pg_{'' if waits else 'try_'}advisory_{'' if for_session else 'xact_'}lock{suffix}"
+            yield _function(name, key, VOID if waits else BOOLEAN, "advisory_lock", shared, for_session, waits)
+    yield _function("pg_advisory_unlock_all", (), VOID, "advisory_unlock_all")
+    yield _function("pg_notify", (TEXT, TEXT), VOID, "notify", strict=False)
+    yield _function("pg_listening_channels", (), TEXT, "listening_channels", rows=(("pg_listening_channels", TEXT),))
+
+
+FUNCTIONS: Final = list(_functions())

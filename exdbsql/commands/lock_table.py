@@ -1,0 +1,38 @@
+"""Executes LOCK TABLE. It takes no snapshot, so the next statement sees what the previous holder committed."""
+
+from exdbsql.cluster.locks.modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK
+from exdbsql.commands.context import CommandSession
+from exdbsql.commands.control import LockTables, Modes
+from exdbsql.commands.truncate import named_table
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import OperationalError
+
+
+def lock_tables(session: CommandSession, statement: LockTables) -> None:
+    """Lock the tables in the order given."""
+    block, mode = session.block, statement.mode
+    if block.autocommitting:
+        raise OperationalError(
+            "LOCK TABLE can only be used in transaction blocks", sqlstate=sqlstate.NO_ACTIVE_SQL_TRANSACTION
+        )
+    if not block.is_open:
+        block.begin(Modes())
+    privileges = ["SELECT"] if mode == ACCESS_SHARE_LOCK else []
+    privileges += ["INSERT"] if mode <= ROW_EXCLUSIVE_LOCK else []
+    session.coordination.begin_statement()
+    for name, text in statement.tables:
+        for store in _tables_of(session, name, text):
+            session.require_privilege(store.definition, *privileges, "UPDATE", "DELETE", "TRUNCATE")
+            if not (store.definition.is_temporary or session.coordination.lock_table(store, mode, statement.waits)):
+                raise OperationalError(
+                    f'could not obtain lock on relation "{store.name}"', sqlstate=sqlstate.LOCK_NOT_AVAILABLE
+                )
+
+
+def _tables_of(session: CommandSession, name: str, text: str) -> list[TableStore]:
+    """A table, or the tables of a view. The planner reports an unknown name."""
+    store = named_table(session.tables, name)
+    if store is not None:
+        return [store]
+    return [session.tables[table] for table in sorted(session.plan_query(f"SELECT 1 FROM {text}").tables)]
