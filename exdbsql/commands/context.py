@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
+from exdbsql.schema.model.search_path import Names
+
 if TYPE_CHECKING:
     from exdbsql.commands.cluster_calls import NodeCalls
     from exdbsql.commands.control import Modes
@@ -153,6 +155,10 @@ class CommandSession(Protocol):
 
     def require_privilege(self, table: Table, *privileges: str) -> None:
         """Raise 42501 unless the current role has one of the privileges."""
+
+    @property
+    def names(self) -> Names:
+        """The definitions under the session's search path."""
 
     def require_create(self, *, temporary: bool) -> None:
         """Raise 42501 unless the current role may create a relation."""

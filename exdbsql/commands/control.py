@@ -42,6 +42,7 @@ from exdbsql.commands.no_effect import (
 )
 from exdbsql.commands.prepared import Deallocate, Execute, Prepare, read_deallocate, read_execute, read_prepare
 from exdbsql.commands.roles import AccessText, access_text
+from exdbsql.schema.base.identifiers import quote_names
 from exdbsql.schema.base.tokens import TokenKind, scan, tokenize
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
 from exdbsql.schema.ddl.table import accept_temporary, read_on_commit
@@ -341,7 +342,7 @@ def _set(reader: TokenReader) -> Control:
     values = [_value(reader)]
     while name in _LISTS and reader.accept_symbol(","):
         values.append(_value(reader))
-    return SetVariable(name, ", ".join(values), local)
+    return SetVariable(name, quote_names(values) if name == "search_path" else ", ".join(values), local)
 
 
 _SHORT_FORMS = {"names": "client_encoding", "schema": "search_path"}
@@ -411,9 +412,9 @@ def _notify(reader: TokenReader) -> Control:
 def _set_constraints(reader: TokenReader) -> Control:
     names = None
     if not reader.accept("all"):
-        found = [reader.name("the name of a constraint, or ALL")]
+        found = [_dotted(reader, reader.name("the name of a constraint, or ALL"))]
         while reader.accept_symbol(","):
-            found.append(reader.name("the name of a constraint"))
+            found.append(_dotted(reader, reader.name("the name of a constraint")))
         names = tuple(found)
     return SetConstraints(names, _one_of(reader, "deferred", "immediate") == "deferred")
 
@@ -435,7 +436,7 @@ def _truncate(reader: TokenReader) -> Control:
 
 
 def _table(reader: TokenReader) -> str:
-    return _dotted(reader, reader.name("the name of a table"))
+    return ".".join(reader.dotted_name("the name of a table"))
 
 
 def _create_table_as(reader: TokenReader) -> Control | None:
@@ -538,9 +539,9 @@ def _tables(reader: TokenReader) -> tuple[str, ...] | None:
         return None
     if reader.peek() is None or reader.next_is("to") or reader.next_is("from"):
         raise reader.syntax_error(expected="the name of a DISTRIBUTED table, or ALL")
-    tables = [reader.name("the name of a DISTRIBUTED table")]
+    tables = [".".join(reader.dotted_name("the name of a DISTRIBUTED table"))]
     while reader.accept_symbol(","):
-        tables.append(reader.name("the name of a DISTRIBUTED table"))
+        tables.append(".".join(reader.dotted_name("the name of a DISTRIBUTED table")))
     return tuple(tables)
 
 
