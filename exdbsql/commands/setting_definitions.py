@@ -14,7 +14,9 @@ from typing import Final
 from exdbsql.commands.control import READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.encodings import python_encoding
+from exdbsql.schema.base.identifiers import quote_names
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model.search_path import split_identifiers
 from exdbsql.schema.values.session_zone import parse_zone
 
 SERVER_VERSION = version("exdbsql")
@@ -135,11 +137,7 @@ def _encoding(name: str, value: str) -> str:
 
 
 def _search_path(name: str, value: str) -> str:
-    """Unqualified names always mean the schema public, so a path must not select another schema in its place."""
-    schemas = [part.strip().strip('"') for part in value.split(",")]
-    if "public" not in schemas and not set(schemas) <= {"", "$user", "pg_catalog", "pg_temp"}:
-        raise _unsupported(name, value, "The only schema for tables is public.")
-    return ", ".join('"$user"' if schema == "$user" else schema for schema in schemas)
+    return quote_names(split_identifiers(value, ",")) if value.strip() else ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -24,6 +24,7 @@ from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.control import Show
 from exdbsql.common.result import Answer, ColumnInfo, Row, Shape
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.stored_names import split_name, without_prefixes
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.dictionary import Dictionary, Table
@@ -58,15 +59,16 @@ def show(database: CommandDatabase, session: CommandSession, statement: Show) ->
 def _show(database: CommandDatabase, session: CommandSession, statement: Show) -> Answer:
     match statement.words:
         case ("tables",):
-            return _tables(database, session)
+            return _with_shown_names(session, _tables(database, session))
         case ("columns", "from" | "in", name):
-            return _columns(session.dictionary.table(name))
+            return _with_shown_names(session, _columns(_table(session, name)))
         case ("indexes" | "index",):
-            return _indexes(session.dictionary, session.dictionary.tables.values())
+            return _with_shown_names(session, _indexes(session.dictionary, _own_tables(session)))
         case ("indexes" | "index", "from" | "in" | "on", name):
-            return _indexes(session.dictionary, [session.dictionary.table(name)])
+            return _with_shown_names(session, _indexes(session.dictionary, [_table(session, name)]))
         case ("create", "table", name):
-            return _answer(_CREATE_TABLE, [(name, _create_table(session.dictionary, name))])
+            text = _create_table(session.dictionary, _table(session, name).name)
+            return _answer(_CREATE_TABLE, [(name, session.names.shown_sql(text))])
         case ("cluster",):
             return _cluster(session)
         case ("nodes",):
@@ -127,9 +129,34 @@ _CREATE_TABLE: Final = _shape("SHOW", "table", "create table")
 _ALL: Final = _shape("SHOW", "name", "setting")
 
 
+def _table(session: CommandSession, name: str) -> Table:
+    return session.dictionary.table(session.names.loosely(name, name.split(".", 1)))
+
+
+def _own_tables(session: CommandSession) -> list[Table]:
+    names = session.names
+    return [table for table in names.dictionary.tables.values() if names.in_database(table.name)]
+
+
+def _with_shown_names(session: CommandSession, answer: Answer) -> Answer:
+    """An answer without stored names. A table outside the search path has its schema before it."""
+    names = session.names
+
+    def shown(value: object, is_table: bool) -> object:
+        if not isinstance(value, str):
+            return value
+        if is_table and not names.is_visible(value):
+            return ".".join(split_name(value)[1:])
+        return without_prefixes(names.shown_sql(value))
+
+    shape, rows = answer[0], answer[1] or ()
+    tables = [column.name == "table" for column in shape.columns or ()]
+    return _answer(shape, [tuple(map(shown, row, tables)) for row in rows])
+
+
 def _tables(database: CommandDatabase, session: CommandSession) -> Answer:
     counts = database.engine.stats()["rows"]
-    tables = [table for _, table in sorted(session.dictionary.tables.items())]
+    tables = sorted(_own_tables(session), key=lambda table: split_name(table.name))
     access, user = session.dictionary.access, session.settings.current_user
     hidden = [name for name in counts if not access.allows(user, ObjectKey("table", name), "SELECT")]
     counts = {**counts, **dict.fromkeys(hidden)}

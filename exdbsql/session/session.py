@@ -117,7 +117,7 @@ class Session(SessionDefinitions):
     @property
     def target_description(self) -> tuple[str, int | None]:
         """The database's name, and the node's id where it is in a cluster."""
-        return self._database.name, self._database.node_id
+        return self.database_name, self._database.node_id
 
     @property
     def autocommit(self) -> bool:
@@ -539,6 +539,7 @@ class Session(SessionDefinitions):
             variables.run(current_date_style.set, style)
             self._in_own_context = variables.run
             self._choose_catalog()
+        self._follow_path()
         self.block.given_values.settings_changed()
         self.limit_statements()
 

@@ -9,7 +9,7 @@ from typing import Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import uses_old_rules
-from exdbsql.schema.base.identifiers import did_you_mean, quote_name
+from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.types import sql_types as t
@@ -109,15 +109,11 @@ def read_type(reader: TokenReader) -> SqlType:
     token = reader.peek()
     if token is None or token.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME):
         raise reader.syntax_error(expected="a type")
-    schema = _read_schema(reader, token)
-    token = reader.peek() or token
-    with reader.at(token):
-        name = reader.take()
-        made = reader.types.get(name.value)
-        if made is None or schema == "pg_catalog" or (schema is None and is_built_in(name.value)):
-            found = _read_plain_type(reader, name)
-        else:
-            found = made
+    found = reader.user_type(is_built_in)
+    if found is None:
+        _read_schema(reader, token)
+        with reader.at(reader.peek() or token):
+            found = _read_plain_type(reader, reader.take())
     return array_of(found) if _read_array_suffix(reader) else found
 
 
@@ -255,6 +251,10 @@ def _unknown(reader: TokenReader, token: Token) -> Exception:
         return reader.not_supported(f"the type {name}", at=token, hint=_MISSING[name])
     following = reader.peek()
     if following is not None and following.is_symbol("."):
-        return reader.not_supported(f"a type in a schema ({quote_name(name)}. ...)", at=token)
-    hint = f'did you mean "{_ELSEWHERE[name]}"?' if name in _ELSEWHERE else did_you_mean(name, (*_KNOWN, *reader.types))
+        name += reader.take().value + reader.take().value
+    hint = (
+        f'did you mean "{_ELSEWHERE[name]}"?'
+        if name in _ELSEWHERE
+        else did_you_mean(name, (*_KNOWN, *filter(str.isprintable, reader.types)))
+    )
     return ProgrammingError(f'type "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT, hint=hint)
