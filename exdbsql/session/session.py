@@ -397,7 +397,7 @@ class Session(SessionDefinitions):
             running.thread = BUSY
             if running.requested:
                 running.settle()
-            if planned.writes:
+            if planned.writes or self.notifications.pending:
                 self._commit_transaction(transaction)
             elif self._database.storage is not None:
                 self.consistency.after_query()

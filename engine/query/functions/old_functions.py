@@ -8,7 +8,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, Final
 
-from exdbsql.engine.query.functions import network_functions, session_functions
+from exdbsql.engine.query.functions import coordination_functions, network_functions, session_functions
 from exdbsql.engine.query.functions.catalog_functions import without_session
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.query.library import old_datetime_reading
@@ -35,7 +35,7 @@ _BY_NAME_AND_ARITY: Final[dict[tuple[str, int], Callable[..., Any]]] = {
 
 def old_version(function: Function) -> Function:
     """`function` as it was under version 1."""
-    if function.name in ADDED:
+    if function in coordination_functions.FUNCTIONS or function.name in ADDED:
         refuse_under_old_rules(f"the function {function.name}()")
     if function.name == "current_setting":
         return replace(function, template=without_session(function.template))

@@ -13,6 +13,7 @@ from sqlglot import exp
 from exdbsql.engine.query.functions import (
     array_functions,
     catalog_functions,
+    coordination_functions,
     datetime_functions,
     json_functions,
     network_functions,
@@ -130,7 +131,15 @@ def _moments() -> Iterator[Function]:
 
 def _by_name() -> dict[str, list[Function]]:
     table: dict[str, list[Function]] = {}
-    library = (catalog_functions, number_functions, text_functions, datetime_functions, array_functions, json_functions)
+    library = (
+        coordination_functions,
+        catalog_functions,
+        number_functions,
+        text_functions,
+        datetime_functions,
+        array_functions,
+        json_functions,
+    )
     for function in (
         *_overloads(),
         *network_functions.FUNCTIONS,
