@@ -47,6 +47,7 @@ from exdbsql.schema.base.tokens import TokenKind, scan, tokenize
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
 from exdbsql.schema.ddl.table import accept_temporary, read_on_commit
 from exdbsql.schema.model.table import OnCommit
+from exdbsql.schema.types.sql_types import INTERVAL
 from exdbsql.schema.types.token_reader import TokenReader
 
 READ_COMMITTED = "read committed"
@@ -327,7 +328,7 @@ def _set(reader: TokenReader) -> Control:
     scope = reader.accept_one_of("session", "local")
     local = scope is not None and scope.value == "local"
     if reader.accept("time", "zone"):
-        return SetVariable("timezone", None if reader.accept_one_of("default", "local") else _value(reader), local)
+        return SetVariable("timezone", _time_zone(reader), local)
     if clause := _role_clause(reader):
         if not reader.accept_symbol("="):
             reader.accept("to")
@@ -347,6 +348,15 @@ def _set(reader: TokenReader) -> Control:
 
 _SHORT_FORMS = {"names": "client_encoding", "schema": "search_path"}
 _LISTS = ("datestyle", "search_path")
+
+
+def _time_zone(reader: TokenReader) -> str | None:
+    if reader.accept("interval"):
+        offset = INTERVAL.parse(_value(reader))
+        reader.accept("hour", "to", "minute")
+        return f"{offset.span / 3_600_000_000:f}"
+    reader.accept_symbol("+")
+    return None if reader.accept_one_of("default", "local") else _value(reader)
 
 
 def _setting_name(reader: TokenReader) -> str:

@@ -21,6 +21,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
+from exdbsql.cluster.features import EXTENDED_DDL
 from exdbsql.cluster.parameters import ClusterParams, ModeMask
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.cluster.state_machine import transaction_id as proposal_id
@@ -48,6 +49,7 @@ from exdbsql.replication.state_machine import (
 from exdbsql.schema.errors import ClusterError, CommitOutcomeUnknownError, Error, NoQuorumError
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.types import codec
+from exdbsql.schema.values.infinity import any_infinite
 
 _NEVER_REACHED: Final = 2**62
 """A number that no incarnation gives to a proposal."""
@@ -291,6 +293,14 @@ class Replication:
             return
         if self._unknown:
             self._resolve_unknown()
+        if _has_infinite_date(transaction, replicated=ahead is not None):
+            try:
+                self._allow_infinite_dates()
+            except BaseException:
+                transaction.rollback()
+                if not is_local and self.log.early is not None:
+                    self.log.early.drop(ahead)
+                raise
         if is_local:
             if not self._is_member and self.storage is not None and isinstance(transaction, SerializableTransaction):
                 self._wait_for_earlier_incarnation(transaction)
@@ -308,6 +318,8 @@ class Replication:
                     self.log.early.drop(ahead)
             if sent is not None:
                 command = with_notifications(sent, command)
+            if codec.may_contain_infinite_date(command):
+                self._allow_infinite_dates()
             if self.storage is not None and prepared.kept_changes:
                 self.storage.keep_prepared(token, prepared)
                 command = with_local_writes(self._take_place(token), token, command)
@@ -322,6 +334,10 @@ class Replication:
             self._settle(token, committed=False)
             raise outcome
         self._settle(token, committed=True)
+
+    def _allow_infinite_dates(self) -> None:
+        self.wait_member()
+        self.node.require_level(EXTENDED_DDL, "storing an infinite date")
 
     def _wait_for_earlier_incarnation(self, transaction: Transaction) -> None:
         """Before a SERIALIZABLE transaction changes own tables: a commit that this node had under way when it ended may be about to come, and
@@ -495,3 +511,15 @@ def _goes_through_log(transaction: Transaction) -> bool:
         if overlay.writes and overlay.store.kind is REPLICATED:
             return True
     return transaction.catalog is not None
+
+
+def _has_infinite_date(transaction: Transaction, *, replicated: bool) -> bool:
+    """Search the rows that travel outside the commit's entry: DISTRIBUTED rows, and `replicated` rows sent ahead."""
+    for store, overlay in transaction.by_table.items():
+        if replicated or store.distributed is not None:
+            for at, column in enumerate(store.definition.columns):
+                if (column.type.element or column.type).is_temporal and any_infinite(
+                    [row[at] for row in overlay.writes.values() if row is not None]
+                ):
+                    return True
+    return False
