@@ -44,6 +44,7 @@ class SessionCoordination(SessionLocks):
 
     Attributes:
         advisory: how often the session has taken each session-level advisory lock, by key and mode.
+        database_name: the scope of advisory keys and channels. It is empty for the default database.
     """
 
     def __init__(
@@ -54,11 +55,7 @@ class SessionCoordination(SessionLocks):
         self._database = database
         self._settings = settings
         self._notice = notice
-
-    @property
-    def database_name(self) -> str:
-        """The scope of advisory keys and channels. It is empty for the default database."""
-        return ""
+        self.database_name = ""
 
     def call(self, transaction: Transaction, method: str, *arguments: Any) -> Any:
         """Run a method for an SQL function. A replayed statement gets the first results and has no new effect."""
