@@ -5,6 +5,7 @@ from typing import TypeAlias
 
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import Check, Column, ForeignKey, Identity, UniqueKey
+from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
 
 
@@ -75,6 +76,7 @@ class SetType:
     name: str
     type: SqlType
     using: str | None = None
+    domain: Domain | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,6 +13,7 @@ from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.types import sql_types as t
+from exdbsql.schema.types.domain_types import Domain, base_and_domain
 from exdbsql.schema.types.number_types import NUMERIC_MAX_PRECISION, NUMERIC_MAX_SCALE
 from exdbsql.schema.types.sql_types import SqlType, array_of
 from exdbsql.schema.types.text_types import MAX_LENGTH
@@ -98,14 +99,24 @@ def parse_type(text: str, types: Mapping[str, SqlType] = _NO_TYPES) -> SqlType:
     Raises ProgrammingError 42704 (no such type, with a hint) or 42601, 22023 (bad parameters), and
     NotSupportedError for types of PostgreSQL that we lack.
     """
+    return base_and_domain(parse_declared_type(text, types))[0]
+
+
+def parse_declared_type(text: str, types: Mapping[str, SqlType]) -> SqlType:
+    """Like `parse_type`, but a domain is not replaced by its base type."""
     reader = TokenReader(text, tokenize(text), types=types)
-    found = read_type(reader)
+    found = read_declared_type(reader)
     reader.expect_end()
     return found
 
 
 def read_type(reader: TokenReader) -> SqlType:
     """The type whose name comes next, consumed; raises what `parse_type` raises, with the position."""
+    return base_and_domain(read_declared_type(reader))[0]
+
+
+def read_declared_type(reader: TokenReader) -> SqlType:
+    """Like `read_type`, but a domain is not replaced by its base type."""
     token = reader.peek()
     if token is None or token.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME):
         raise reader.syntax_error(expected="a type")
@@ -114,7 +125,11 @@ def read_type(reader: TokenReader) -> SqlType:
         _read_schema(reader, token)
         with reader.at(reader.peek() or token):
             found = _read_plain_type(reader, reader.take())
-    return array_of(found) if _read_array_suffix(reader) else found
+    if not _read_array_suffix(reader):
+        return found
+    if isinstance(found, Domain):
+        raise reader.not_supported("an array of a domain", at=token, hint="Use a domain over an array.")
+    return array_of(found)
 
 
 def _read_schema(reader: TokenReader, token: Token) -> str | None:

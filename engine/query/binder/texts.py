@@ -12,7 +12,7 @@ from exdbsql.engine.query.ir.expressions import Call, Expr, Not
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import uses_old_rules
-from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
+from exdbsql.schema.types.sql_types import BOOLEAN, INET, TEXT
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.expressions import ExpressionBinder
@@ -87,6 +87,8 @@ def concat(binder: ExpressionBinder, node: exp.Concat | exp.ConcatWs) -> Expr:
         bound = binder.bind(part)
         if bound.type == BOOLEAN:
             bound = Call(TEXT, bound.nullable, "cast", "('t' if {0} else 'f')", (bound,))
+        elif bound.type == INET:  # Unlike a cast, the output omits a netmask of full length.
+            bound = Call(TEXT, bound.nullable, "cast", "str({0})", (bound,))
         is_text = bound.type is not None and bound.type.is_text  # a char(n) keeps its trailing spaces
         args.append(bound if is_text and not uses_old_rules() else operators.coerced(binder.context, part, bound, TEXT))
     name = "concat_ws" if isinstance(node, exp.ConcatWs) else "concat"

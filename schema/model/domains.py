@@ -1,0 +1,57 @@
+"""The meaning and the SQL text of domains.
+
+A column of a domain has the base type and refers to the domain. The engine enforces the domain's rules by treating
+them as rules of the table (`expanded`).
+"""
+
+from dataclasses import replace
+from functools import lru_cache
+from typing import Final
+
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.model.expressions import with_renamed_column
+from exdbsql.schema.model.table import Check, Column, Table, TableKind
+from exdbsql.schema.types.domain_types import Domain
+
+VALUE: Final = "value"
+"""The name of the tested value in a domain's constraints."""
+
+_over_column: Final = lru_cache(maxsize=1024)(with_renamed_column)
+
+
+def expanded(table: Table) -> Table:
+    """An equivalent table without domains. A column's own default takes precedence."""
+    inherited = tuple(
+        Check(check.name, _over_column(check.expression, VALUE, column.name), check.is_valid)
+        for column in table.columns
+        if column.domain is not None
+        for check in column.domain.checks
+    )
+    columns = tuple(map(expanded_column, table.columns))
+    return table if columns == table.columns else replace(table, columns=columns, checks=inherited + table.checks)
+
+
+def expanded_column(column: Column) -> Column:
+    """The column with the default and the NOT NULL of its domain."""
+    domain = column.domain
+    if domain is None:
+        return column
+    default = None if column.generated or column.identity else column.default or domain.default
+    return replace(column, domain=None, not_null=column.not_null or domain.not_null, default=default)
+
+
+def as_table(domain: Domain) -> Table:
+    """A table with the single column VALUE, over which the domain's expressions are bound."""
+    return expanded(Table(0, domain.name, TableKind.LOCAL, (Column(VALUE, domain.base, domain=domain),)))
+
+
+def create_domain_sql(domain: Domain) -> str:
+    """The CREATE DOMAIN statement."""
+    parts = [f"CREATE DOMAIN {domain} AS {domain.base}"]
+    if domain.default is not None:
+        parts.append(f"DEFAULT {domain.default}")
+    if domain.not_null:
+        parts.append("NOT NULL")
+    for name, expression, is_valid in domain.checks:
+        parts.append(f"CONSTRAINT {quote_name(name)} CHECK ({expression}){'' if is_valid else ' NOT VALID'}")
+    return " ".join(parts)
