@@ -27,8 +27,10 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.types.sql_types import (
     BOOLEAN,
+    CIDR,
     DATE,
     DOUBLE,
+    INET,
     INTEGER,
     TEXT,
     TIME,
@@ -86,6 +88,10 @@ def shift(binder: ExpressionBinder, node: exp.Expr) -> Expr:
     """``<<`` and ``>>``."""
     op = "<<" if isinstance(node, exp.BitwiseLeftShift) else ">>"
     left, right = binder.bind(node.this), binder.bind(node.expression)
+    if {left.type, right.type} & {INET, CIDR} and (
+        call := operators.find_operator(binder.context, node, op, left, right)
+    ):
+        return call
     if left.type is None:
         if right.type != INTEGER:
             raise operators.ambiguous(binder.context, node, op)

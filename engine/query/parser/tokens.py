@@ -99,6 +99,9 @@ def rewritten(tokens: list[Token], text: str, functions: Collection[str], types:
         following = tokens[i + 1] if i + 1 < len(tokens) else None
         if kind in OPERATORS:
             out += operator_tokens(OPERATORS[kind], token)
+        elif kind in (TokenType.LT, TokenType.GT) and text.startswith(("<<=", ">>="), token.start):
+            out += operator_tokens(text[token.start : token.start + 3], token)
+            skip = 1
         elif kind == TokenType.PLACEHOLDER and _is_operator(out, following, text):
             out += operator_tokens("?", token)
         elif kind in (TokenType.L_BRACKET, TokenType.R_BRACKET):
@@ -189,7 +192,7 @@ _STRINGS: Final = frozenset({TokenType.STRING, TokenType.RAW_STRING, TokenType.H
 _TYPE_WORDS: Final = frozenset(
     ["bool", "boolean", "int2", "int4", "int8", "int", "integer", "smallint", "bigint", "numeric", "decimal", "real"]
     + ["float4", "float8", "text", "varchar", "bytea", "date", "time", "timestamp", "timestamptz", "uuid", "json"]
-    + ["jsonb"]
+    + ["jsonb", "inet", "cidr"]
 )
 
 
