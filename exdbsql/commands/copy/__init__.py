@@ -5,5 +5,5 @@
 - :mod:`.columns` converts fields to values.
 - :mod:`.copy_in` and :mod:`.copy_out` execute COPY on streams. :mod:`.running` executes it on files.
 
-The binary format, PROGRAM and FREEZE are rejected as unsupported. This package shares the import rules of `commands`.
+PROGRAM is rejected as unsupported. This package shares the import rules of `commands`.
 """

@@ -12,6 +12,7 @@ from typing import Any, Final, TypeVar
 
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.copy.advice import BLANK_LINE
+from exdbsql.commands.copy.binary_format import BinaryReader
 from exdbsql.commands.copy.reading import RowReader, place, type_mismatch
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.copy.writing import RowWriter
@@ -49,11 +50,18 @@ class CopyIn:
         self._insert = _insert_text(table, self._columns)
         session.check_may_run(session.plan(self._insert))
         names = [column.name for column in self._columns]
-        self._reader = RowReader(table.name, names, [column.type for column in self._columns], copy.options)
+        kinds = [column.type for column in self._columns]
+        self._reader = RowReader(table.name, names, kinds, copy.options)
+        self._binary = BinaryReader(kinds, copy.options.encoding) if copy.options.is_binary else None
         self._is_wanted = _condition(session, copy, table, self._columns)
         self._received = 0
         self._is_cancelled = False
         session.copying = self
+
+    @property
+    def width(self) -> int:
+        """The number of input columns."""
+        return len(self._columns)
 
     @property
     def is_logged(self) -> bool:
@@ -105,12 +113,25 @@ class CopyIn:
         self._session.block.fail()
 
     def _feed(self, data: bytes | str, last: bool = False) -> None:
-        self._reader.feed(data, last=last)
+        if self._binary is None:
+            self._reader.feed(data, last=last)
+        elif data or self._received:  # write_rows needs no header
+            self._add_decoded(self._binary.feed(data, last=last))
         self._received += len(data)
         engine = self._session.engine
         if engine.memory_limit is not None and engine.memory_used + self._received > engine.memory_limit:
             self._reader.rows.clear()
             raise refuse_growth(engine.memory_limit, engine.memory_used, self._received)
+
+    def _add_decoded(self, decoded: Iterable[tuple[Any, ...]]) -> None:
+        rows, lines = self._reader.rows, self._reader.lines
+        try:
+            for row in decoded:
+                rows.append(row)
+                lines.append(len(rows))
+        except DataError as error:
+            error.context = place(self._copy.table, len(rows) + 1)
+            raise
 
     def _wanted_rows(self) -> list[tuple[Any, ...]]:
         if self._is_wanted is None:

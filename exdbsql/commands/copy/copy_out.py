@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.copy.copy_in import check_forced, column_names, no_relation
 from exdbsql.commands.copy.statement import Copy
@@ -39,6 +41,13 @@ class CopyOut:
         writer = RowWriter(names, [column.type for column in described], copy.options)
         self._header = writer.header()
         self._chunks = writer.chunks(rows or [])
+        self._records = writer.records(rows or [])
+
+    def records(self) -> Iterator[bytes]:
+        """The output row by row, as an alternative to `read`."""
+        if self._header:
+            yield self._header
+        yield from self._records
 
     def read(self) -> bytes:
         """The next part of the text; empty at the end."""

@@ -11,6 +11,7 @@ from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 
 TEXT: Final = "text"
 CSV: Final = "csv"
+BINARY: Final = "binary"
 EVERY: Final = ("*",)
 """FORCE_QUOTE *."""
 
@@ -22,7 +23,7 @@ class CopyOptions:
     """The format options of a COPY.
 
     Attributes:
-        format: "text" or "csv".
+        format: "text", "csv" or "binary".
         header: "false", "true" or "match".
         header_lines: how many records at the start are not data.
         skip_blank_lines: whether records of only spaces and delimiters are omitted.
@@ -32,6 +33,7 @@ class CopyOptions:
         force_null: columns where also a quoted `null` is NULL.
         force_not_null: columns where `null` is never NULL.
         encoding: Python's name of it.
+        has_encoding: whether the statement names the encoding.
     """
 
     format: str = TEXT
@@ -46,6 +48,12 @@ class CopyOptions:
     encoding: str = "utf-8"
     header_lines: int = 0
     skip_blank_lines: bool = False
+    has_encoding: bool = False
+
+    @property
+    def is_binary(self) -> bool:
+        """Whether the format is binary."""
+        return self.format == BINARY
 
     @property
     def is_csv(self) -> bool:
@@ -76,7 +84,11 @@ def options_of(given: dict[str, Any], *, is_from: bool) -> CopyOptions:
         force_null=given.get("force_null", ()),
         force_not_null=given.get("force_not_null", ()),
         encoding=_encoding(given.get("encoding", "utf-8")),
+        has_encoding="encoding" in given,
     )
+    for name in ("delimiter", "null", "header", "skip_blank_lines") if options.is_binary else ():
+        if given.get(name, False) not in (False, None):
+            raise ProgrammingError(f"cannot specify {name.upper()} in BINARY mode", sqlstate=states.SYNTAX_ERROR)
     _check_characters(options, given)
     _check_csv_only(given, csv=csv, is_from=is_from)
     _check_null(options)

@@ -10,10 +10,10 @@ ESCAPE AS '"' FORCE QUOTE a, b FORCE NOT NULL c``.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from exdbsql.commands.copy.options import CSV, EVERY, TEXT, CopyOptions, options_of, repeated
+from exdbsql.commands.copy.options import BINARY, CSV, EVERY, TEXT, CopyOptions, options_of, repeated
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.errors import ProgrammingError
@@ -46,11 +46,14 @@ class Copy:
     position: int
     text: str
 
+    def with_default_encoding(self, encoding: str) -> Copy:
+        """The statement with this encoding, unless it names one."""
+        return self if self.options.has_encoding else replace(self, options=replace(self.options, encoding=encoding))
+
 
 def read_copy(reader: TokenReader) -> Copy:
     """What follows COPY."""
-    if reader.next_is("binary"):
-        raise reader.not_supported("COPY BINARY")
+    leading = {"format": BINARY} if reader.accept("binary") else {}
     position = reader.offset
     table, query = "", ""
     columns: tuple[str, ...] = ()
@@ -62,7 +65,7 @@ def read_copy(reader: TokenReader) -> Copy:
     is_from = _direction(reader, may_be_from=not query)
     file = _file(reader, is_from=is_from)
     with reader.at(reader.offset):
-        options = options_of(_options(reader), is_from=is_from)
+        options = options_of(_options(reader) | leading, is_from=is_from)
     where = _where(reader, is_from=is_from)
     return Copy(table, columns, query, is_from, file, options, where, position, reader.text)
 
@@ -175,8 +178,8 @@ def _older_option(reader: TokenReader) -> tuple[str, Any]:
         return "force_null", _names(reader)
     if flag := reader.accept_one_of("freeze", "skip_blank_lines"):
         return flag.value, True
-    if reader.next_is("binary"):
-        raise reader.not_supported("COPY ... BINARY")
+    if reader.accept("binary"):
+        return "format", BINARY
     raise reader.syntax_error(expected="an option of COPY")
 
 
@@ -205,9 +208,7 @@ def _format(reader: TokenReader) -> str:
     at = reader.offset
     name = _word_or_string(reader)
     with reader.at(at):
-        if name == "binary":
-            raise reader.not_supported("COPY ... (FORMAT binary)")
-        if name not in (TEXT, CSV):
+        if name not in (TEXT, CSV, BINARY):
             message = f'COPY format "{name}" not recognized'
             raise ProgrammingError(message, sqlstate=states.INVALID_PARAMETER_VALUE)
     return name

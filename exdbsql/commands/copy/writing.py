@@ -5,8 +5,10 @@ from __future__ import annotations
 import codecs
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from itertools import islice
 from typing import Any, Final
 
+from exdbsql.commands.copy.binary_format import binary_records
 from exdbsql.commands.copy.columns import format_column
 from exdbsql.commands.copy.csv_format import csv_writer
 from exdbsql.commands.copy.options import CopyOptions
@@ -44,8 +46,21 @@ class RowWriter:
 
     def chunks(self, rows: Sequence[tuple[Any, ...]]) -> Iterator[bytes]:
         """The text of the rows, in parts of bounded numbers of rows."""
+        if self._options.is_binary:
+            records = self.records(rows)
+            yield from iter(lambda: b"".join(islice(records, ROWS_AT_ONCE)), b"")
+            return
         for start in range(0, len(rows), ROWS_AT_ONCE):
             yield self.text(rows[start : start + ROWS_AT_ONCE])
+
+    def records(self, rows: Sequence[tuple[Any, ...]]) -> Iterator[bytes]:
+        """The output row by row."""
+        if self._options.is_binary:
+            yield from binary_records(self._kinds, rows, self._options.encoding)
+            return
+        for start in range(0, len(rows), ROWS_AT_ONCE):
+            for line in self._lines(rows[start : start + ROWS_AT_ONCE]):
+                yield self._encoded(line + "\n")
 
     def text(self, rows: Sequence[tuple[Any, ...]]) -> bytes:
         """The text of some rows.
@@ -53,13 +68,16 @@ class RowWriter:
         Raises:
             DataError: 22P05, a character that the encoding does not have.
         """
+        return self._encoded("\n".join(self._lines(rows)) + "\n")
+
+    def _lines(self, rows: Sequence[tuple[Any, ...]]) -> Iterator[str]:
         if not self._names:
-            return b"\n" * len(rows)
+            return iter([""] * len(rows))
         columns = [
             write(self._date_style.run(format_column, kind, values))
             for kind, write, values in zip(self._kinds, self._writers, zip(*rows, strict=True), strict=True)
         ]
-        return self._encoded("\n".join(map(self._options.delimiter.join, zip(*columns, strict=True))) + "\n")
+        return map(self._options.delimiter.join, zip(*columns, strict=True))
 
     def _encoded(self, text: str) -> bytes:
         try:

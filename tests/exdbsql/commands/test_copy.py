@@ -161,7 +161,7 @@ def test_what_cannot_be_copied(connect: Connect) -> None:
         "COPY none FROM STDIN": "42P01",
         "COPY none TO STDOUT": "42P01",
         "COPY (DELETE FROM t) TO STDOUT": "0A000",
-        "COPY t FROM STDIN (FORMAT binary)": "0A000",
+        "COPY t FROM STDIN (FORMAT binary, DELIMITER ',')": "42601",
         "COPY t FROM PROGRAM 'ls'": "0A000",
         "COPY t FROM 'file'": "42601",
         "COPY t TO STDOUT WHERE id > 1": "42601",

@@ -1,0 +1,218 @@
+"""PostgreSQL's binary format of values, which its protocol and COPY (FORMAT binary) share."""
+
+import math
+import struct
+from collections.abc import Callable
+from datetime import UTC, date, datetime, time, timedelta
+from decimal import Decimal
+from functools import lru_cache, partial
+from struct import Struct
+from typing import Any, Final, NamedTuple
+from uuid import UUID
+
+from exdbsql.engine.query.catalog.oids import type_oid
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import DataError, ProgrammingError
+from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.values.array import MAX_DIMENSIONS, Array
+from exdbsql.schema.values.interval import MICROSECONDS_PER_DAY, Interval
+
+INT16: Final = Struct("!h")
+INT32: Final = Struct("!i")
+NULL: Final = INT32.pack(-1)
+INVALID_BINARY: Final = "22P03"
+
+_INT64: Final = Struct("!q")
+_INTERVAL: Final = Struct("!qii")
+_NUMERIC: Final = Struct("!HhHH")
+_ARRAY: Final = Struct("!iiI")
+_DIMENSION: Final = Struct("!ii")
+_EPOCH: Final = datetime(2000, 1, 1)
+_MICROSECOND: Final = timedelta(microseconds=1)
+_NEGATIVE: Final = 0x4000
+_MAX_SCALE: Final = 0x3FFF
+_SPECIAL_NUMERICS: Final = {0xC000: "NaN", 0xD000: "Infinity", 0xF000: "-Infinity"}
+_TEXT_OIDS: Final = frozenset({18, 19, 25, 1042, 1043})
+_FIXED_WIDTH: Final = {
+    "boolean": Struct("!?"),
+    "smallint": INT16,
+    "integer": INT32,
+    "bigint": _INT64,
+    "oid": Struct("!I"),
+    "real": Struct("!f"),
+    "double precision": Struct("!d"),
+}
+
+
+class Codec(NamedTuple):
+    """Converts the values of one type, except NULL."""
+
+    encode: Callable[[Any], bytes]
+    decode: Callable[[bytes], Any]
+
+
+def decode_text(data: bytes, encoding: str) -> str:
+    """Decode a client's text. Raises DataError 22021."""
+    try:
+        if 0 not in data:
+            return data.decode(encoding)
+        byte = 0
+    except UnicodeDecodeError as error:
+        byte = data[error.start]
+    name = encoding.upper().replace("UTF-8", "UTF8")
+    raise DataError(f'invalid byte sequence for encoding "{name}": 0x{byte:02x}', sqlstate="22021")
+
+
+@lru_cache(512)
+def binary_codec(kind: SqlType, encoding: str = "utf-8") -> Codec:
+    """The codec of a type. Its `decode` returns a stored value, or raises DataError."""
+    encode, read = _codec(kind, encoding)
+    coerce = kind.coerce
+
+    def decode(data: bytes) -> Any:
+        try:
+            return coerce(read(data))
+        except OverflowError:
+            raise DataError(f"{kind.name} out of range", sqlstate=states.DATETIME_FIELD_OVERFLOW) from None
+        except (struct.error, ValueError):
+            raise DataError(f"incorrect binary data format for type {kind.name}", sqlstate=INVALID_BINARY) from None
+
+    return Codec(encode, decode)
+
+
+def _codec(kind: SqlType, encoding: str) -> Codec:
+    if kind.element is not None:
+        element, oid = binary_codec(kind.element, encoding), type_oid(kind.element)
+        return Codec(partial(_encode_array, element, oid), partial(_decode_array, element, oid))
+    if kind.is_text or kind.is_enum or kind.name == "json":
+        return Codec(lambda value: str(value).encode(encoding), partial(decode_text, encoding=encoding))
+    if (layout := _FIXED_WIDTH.get(kind.name)) is not None:
+        return Codec(layout.pack, lambda data: layout.unpack(data)[0])
+    match kind.name:
+        case "bytea":
+            return Codec(bytes, bytes)
+        case "uuid":
+            return Codec(lambda value: value.bytes, lambda data: UUID(bytes=data))
+        case "numeric":
+            return Codec(_encode_numeric, _decode_numeric)
+        case "jsonb":
+            return Codec(lambda value: b"\1" + str(value).encode(encoding), partial(_decode_jsonb, encoding))
+        case "date":
+            return _since_epoch(kind, _EPOCH.date(), timedelta(days=1), INT32)
+        case "timestamp without time zone":
+            return _since_epoch(kind, _EPOCH, _MICROSECOND, _INT64)
+        case "timestamp with time zone":
+            return _since_epoch(kind, _EPOCH.replace(tzinfo=UTC), _MICROSECOND, _INT64)
+        case "time without time zone":
+            return Codec(_encode_time, _decode_time)
+        case "interval":
+            return Codec(
+                lambda value: _INTERVAL.pack(value.microseconds, value.days, value.months),
+                lambda data: Interval(*reversed(_INTERVAL.unpack(data))),
+            )
+    raise ProgrammingError(f"type {kind.name} has no binary format", sqlstate=states.UNDEFINED_FUNCTION)
+
+
+def _since_epoch(kind: SqlType, epoch: date, unit: timedelta, layout: Struct) -> Codec:
+    """A count of units since the year 2000. The extreme counts are the infinities."""
+    limit = 1 << (8 * layout.size - 1)
+    counts = {"infinity": limit - 1, "-infinity": -limit}
+    words = {count: word for word, count in counts.items()}
+
+    def encode(value: date) -> bytes:
+        if value.year in (1, 9999) and (word := kind.format(value)) in counts:
+            return layout.pack(counts[word])
+        return layout.pack((value - epoch) // unit)
+
+    def decode(data: bytes) -> Any:
+        (count,) = layout.unpack(data)
+        return words.get(count) or epoch + count * unit
+
+    return Codec(encode, decode)
+
+
+def _encode_time(value: time) -> bytes:
+    return _INT64.pack((datetime.combine(_EPOCH, value) - _EPOCH) // _MICROSECOND)
+
+
+def _decode_time(data: bytes) -> time:
+    (count,) = _INT64.unpack(data)
+    if not 0 <= count < MICROSECONDS_PER_DAY:
+        raise OverflowError
+    return (_EPOCH + timedelta(microseconds=count)).time()
+
+
+def _decode_jsonb(encoding: str, data: bytes) -> str:
+    if data[:1] != b"\1":
+        raise ValueError("unknown version")
+    return decode_text(data[1:], encoding)
+
+
+def _encode_numeric(value: Decimal) -> bytes:
+    """Digit count, weight of the first digit, sign, scale, and the digits in base 10000."""
+    text = format(Decimal(value), "f")
+    if not text[-1].isdigit():
+        return _NUMERIC.pack(0, 0, next(sign for sign, word in _SPECIAL_NUMERICS.items() if word == text), 0)
+    whole, _, fraction = text.lstrip("-").partition(".")
+    padded = "0" * (-len(whole) % 4) + whole + fraction + "0" * (-len(fraction) % 4)
+    start, end = (len(padded) - len(padded.lstrip("0"))) // 4, len(padded.rstrip("0"))
+    digits = [int(padded[at : at + 4]) for at in range(4 * start, end, 4)]
+    weight = (len(whole) - 1) // 4 - start if digits else 0
+    sign = _NEGATIVE if digits and text[0] == "-" else 0
+    return _NUMERIC.pack(len(digits), weight, sign, len(fraction)) + struct.pack(f"!{len(digits)}H", *digits)
+
+
+def _decode_numeric(data: bytes) -> str:
+    count, weight, sign, scale = _NUMERIC.unpack_from(data)
+    digits = struct.unpack(f"!{count}H", data[_NUMERIC.size :])
+    if sign in _SPECIAL_NUMERICS:
+        return _SPECIAL_NUMERICS[sign]
+    if sign not in (0, _NEGATIVE) or scale > _MAX_SCALE or max(digits, default=0) > 9999:
+        raise ValueError("invalid numeric")
+    length = max(0, 4 * (weight + 1) + scale)
+    text = "".join(f"{digit:04}" for digit in digits).ljust(length, "0")[:length].zfill(scale + 1)
+    point = len(text) - scale
+    return f"{'-' if sign else ''}{text[:point]}.{text[point:]}"
+
+
+def _encode_array(element: Codec, oid: int, array: Array) -> bytes:
+    dimensions, values = array.dimensions, list(array.flat())
+    parts = [_ARRAY.pack(len(dimensions), any(value is None for value in values), oid)]
+    parts += [_DIMENSION.pack(length, 1) for length in dimensions]
+    parts += [NULL if value is None else INT32.pack(len(data := element.encode(value))) + data for value in values]
+    return b"".join(parts)
+
+
+def _decode_array(element: Codec, oid: int, data: bytes) -> Array:
+    count, _, sent = _ARRAY.unpack_from(data)
+    if not 0 <= count <= MAX_DIMENSIONS or not (sent == oid or {sent, oid} <= _TEXT_OIDS):
+        raise ValueError("invalid array header")
+    lengths = [_DIMENSION.unpack_from(data, _ARRAY.size + _DIMENSION.size * n)[0] for n in range(count)]
+    fields, end = read_fields(data, _ARRAY.size + _DIMENSION.size * count, math.prod(lengths) if lengths else 0)
+    if end != len(data) or min(lengths, default=0) < 0:
+        raise ValueError("invalid array size")
+    values = tuple(None if field is None else element.decode(field) for field in fields)
+    for length in reversed(lengths[1:] if values else ()):
+        values = tuple(Array.of_elements(values[at : at + length]) for at in range(0, len(values), length))
+    return Array.of_elements(values)
+
+
+def read_fields(data: bytes, at: int, count: int) -> tuple[list[bytes | None], int]:
+    """Read values that have a length prefix, and return them with their end, which may lie beyond the data.
+
+    Raises:
+        struct.error: a length is missing.
+        ValueError: a length is invalid.
+    """
+    fields: list[bytes | None] = []
+    for _ in range(count):
+        (length,) = INT32.unpack_from(data, at)
+        at += 4
+        if length >= 0:
+            fields.append(data[at : at + length])
+            at += length
+        elif length == -1:
+            fields.append(None)
+        else:
+            raise ValueError("invalid field size")
+    return fields, at
