@@ -1,6 +1,8 @@
 """The server's side of the connection phase: TLS, hello and password (:mod:`exdbsql.protocol.login_messages`).
 
-A client gets no session before it has logged in. Until then, it may send four messages of limited size within
+The first bytes select the native protocol or PostgreSQL's (:mod:`exdbsql.pgwire.startup`).
+
+A client gets no session before it has logged in. Until then, it may send a few messages of limited size within
 `authentication_timeout`.
 """
 
@@ -12,10 +14,12 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.auth.peer import Peer
 from exdbsql.auth.scram import MECHANISM
 from exdbsql.auth.tls_transport import TlsTransport
+from exdbsql.pgwire import backend, frontend, startup
 from exdbsql.protocol import login_messages, messages
 from exdbsql.protocol.wire_socket import notice_vanished
 from exdbsql.schema.errors import Error, ProtocolError
 from exdbsql.server.client_connection import ClientConnection
+from exdbsql.session.session import Session
 
 if TYPE_CHECKING:
     from exdbsql.server.service import SqlService
@@ -23,47 +27,51 @@ if TYPE_CHECKING:
 log = logging.getLogger("exdbsql.service")
 
 TLS_BYTE_LIMIT: Final = 2 * messages.HANDSHAKE_LIMIT
+REFUSAL_S: Final = 1.0
+"""The time that a connection beyond `max_connections` has to name its protocol, or to cancel a statement."""
 
 
 class Login(asyncio.Protocol):
-    """A new connection, until it passes its transport to a ClientConnection. Runs in the event loop's thread."""
+    """A new connection, until it passes its transport to that of a protocol. Runs in the event loop's thread."""
 
-    _transport: asyncio.Transport
-    _peer: Peer
+    transport: asyncio.Transport
+    peer: Peer
     _timer: asyncio.TimerHandle
 
     def __init__(self, service: "SqlService") -> None:
-        self._service = service
+        self.service = service
+        self.buffer = bytearray()
         self._authenticator = service.authenticator
-        self._buffer = bytearray()
+        self._is_postgresql = False
+        self._refusal: Error | None = None
         self._steps = self._log_in()
-        next(self._steps)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Apply the limits on connections, and start the timer."""
         assert isinstance(transport, asyncio.Transport)
-        self._transport = transport
-        self._peer = Peer.of(transport.get_extra_info("peername"))
-        self._timer = asyncio.get_running_loop().call_later(self._authenticator.policy.timeout_s, transport.abort)
-        connected = transport.get_extra_info("socket")
+        self.transport = transport
+        self.peer = Peer.of(transport.get_extra_info("peername"))
+        connected, loop = transport.get_extra_info("socket"), asyncio.get_running_loop()
         notice_vanished(connected)
-        if (refusal := self._service.refusal(connected)) is not None:
-            self.refuse(refusal)
-            return
-        self._service.logins.add(self)
-        if not self._authenticator.trusts(self._peer):
-            self._authenticator.pending.add(self, self._peer.source)
+        self._refusal = self.service.refusal(connected)
+        if self._refusal is None:
+            self._timer = loop.call_later(self._authenticator.policy.timeout_s, transport.abort)
+        else:
+            self._timer = loop.call_later(REFUSAL_S, self.refuse, self._refusal)
+            if self._refusal.sqlstate != "53300":
+                self.refuse(self._refusal)
+                return
+        self.service.logins.add(self)
+        if self._refusal is not None or not self._authenticator.trusts(self.peer):
+            self._authenticator.pending.add(self, self.peer.source)
 
     def data_received(self, data: bytes) -> None:
-        """Pass each complete message to the next step."""
-        self._buffer += data
+        """Continue the login as far as the data allows."""
+        self.buffer += data
         try:
-            while (message := login_messages.take_message(self._buffer)) is not None:
-                self._steps.send(message)
-        except StopIteration:
-            pass
+            next(self._steps, None)
         except Error as error:
-            log.info("refused a connection from %s: %.200r", self._peer.host, error.message)
+            log.info("refused a connection from %s: %.200r", self.peer.host, error.message)
             self.refuse(error)
 
     def connection_lost(self, error: Exception | None) -> None:
@@ -75,51 +83,84 @@ class Login(asyncio.Protocol):
     def refuse(self, error: Error) -> None:
         """Report the error and close the connection."""
         self._unregister()
-        self._send(messages.refused(error))
-        self._transport.close()
+        if self._is_postgresql:
+            self.transport.write(backend.error_response(error, "FATAL"))
+        else:
+            self._send(messages.refused(error))
+        self.transport.close()
 
     def _unregister(self) -> None:
-        self._service.logins.discard(self)
+        self.service.logins.discard(self)
         self._authenticator.pending.discard(self)
 
-    def _send(self, message: list[Any]) -> None:
-        self._transport.write(messages.encode(message))
+    def _log_in(self) -> Generator[None, None, None]:
+        """Each ``yield`` waits for more data. A length that neither protocol allows is refused at once."""
+        while len(self.buffer) < frontend.DETECTION_BYTES and not any(self.buffer[:2]):
+            yield
+        self._is_postgresql = frontend.is_startup(self.buffer)
+        yield from startup.log_in(self) if self._is_postgresql else self._log_in_natively()
 
-    def _log_in(self) -> Generator[None, list[Any], None]:
-        """Each ``yield`` receives a message."""
-        authenticator = self._authenticator
-        hello = login_messages.check_hello((yield))
-        certificate = authenticator.policy.certificate
-        if hello.get("tls") and certificate is not None:
-            if self._buffer:
-                raise ProtocolError("received unencrypted data after the request for TLS")
-            self._send(login_messages.START_TLS)
-            self._transport = TlsTransport(self._transport, self, certificate.context(), TLS_BYTE_LIMIT)
-            hello = login_messages.check_hello((yield))
-        peer, user = self._peer, hello.get("user")
-        authenticator.check_encryption(peer, user, is_encrypted=isinstance(self._transport, TlsTransport))
-        role = authenticator.trusted_role(peer, user, has_password=bool(hello.get("has_password")))
-        if role is None:
-            if MECHANISM not in (hello.get("mechanisms") or ()):
-                message = f"the node requires a password, but the client does not support {MECHANISM}"
-                raise authenticator.refusal(peer, user, message, "Upgrade exdbsql on the client.")
-            attempt = authenticator.begin(peer, user)
-            self._send(login_messages.AUTHENTICATE)
-            self._send(login_messages.sasl(attempt.challenge(login_messages.check_sasl((yield)))))
-            self._send(login_messages.sasl(attempt.verify(login_messages.check_sasl((yield)))))
-            role = attempt.role
-        self._admit(hello.get("database"), role)
+    # --- steps of both protocols -------------------------------------------------------------------------------------
 
-    def _admit(self, database: str | None, role: str) -> None:
-        service, transport = self._service, self._transport
+    def start_tls(self, acceptance: bytes) -> bool:
+        """Send `acceptance` and switch to TLS. Return False, with no effect, if the node has no certificate."""
+        certificate = self._authenticator.policy.certificate
+        if certificate is None:
+            return False
+        if self.buffer:
+            raise ProtocolError("received unencrypted data after the request for TLS")
+        self.transport.write(acceptance)
+        self.transport = TlsTransport(self.transport, self, certificate.context(), TLS_BYTE_LIMIT)
+        return True
+
+    def trusted_role(self, user: str | None, *, has_password: bool = False) -> str | None:
+        """Check that the client may log in. Return its role, or None if it must prove its password."""
+        if self._refusal is not None:
+            raise self._refusal
+        self._authenticator.check_encryption(self.peer, user, is_encrypted=isinstance(self.transport, TlsTransport))
+        return self._authenticator.trusted_role(self.peer, user, has_password=has_password)
+
+    def open_session(self, database: str | None, role: str) -> Session:
+        """Open the session of an authenticated client, if the node still has room."""
         self._unregister()
-        if (refusal := service.refusal(transport.get_extra_info("socket"))) is not None:
+        if (refusal := self.service.refusal(self.transport.get_extra_info("socket"))) is not None:
             raise refusal
-        connection = ClientConnection(service, service.open_session(database, role))
+        return self.service.open_session(database, role)
+
+    def admit(self, connection: asyncio.Protocol) -> None:
+        """Pass on the transport and the unread data."""
+        transport = self.transport
         self._timer.cancel()
         if isinstance(transport, TlsTransport):
             transport.byte_limit = None
         transport.set_protocol(connection)
         connection.connection_made(transport)
-        if self._buffer:
-            connection.data_received(bytes(self._buffer))
+        if self.buffer:
+            connection.data_received(bytes(self.buffer))
+
+    # --- the native protocol -----------------------------------------------------------------------------------------
+
+    def _send(self, message: list[Any]) -> None:
+        self.transport.write(messages.encode(message))
+
+    def _receive(self) -> Generator[None, None, list[Any]]:
+        while (message := login_messages.take_message(self.buffer)) is None:
+            yield
+        return message
+
+    def _log_in_natively(self) -> Generator[None, None, None]:
+        hello = login_messages.check_hello((yield from self._receive()))
+        if hello.get("tls") and self.start_tls(messages.encode(login_messages.START_TLS)):
+            hello = login_messages.check_hello((yield from self._receive()))
+        user = hello.get("user")
+        role = self.trusted_role(user, has_password=bool(hello.get("has_password")))
+        if role is None:
+            if MECHANISM not in (hello.get("mechanisms") or ()):
+                message = f"the node requires a password, but the client does not support {MECHANISM}"
+                raise self._authenticator.refusal(self.peer, user, message, "Upgrade exdbsql on the client.")
+            attempt = self._authenticator.begin(self.peer, user)
+            self._send(login_messages.AUTHENTICATE)
+            for step in (attempt.challenge, attempt.verify):
+                self._send(login_messages.sasl(step(login_messages.check_sasl((yield from self._receive())))))
+            role = attempt.role
+        self.admit(ClientConnection(self.service, self.open_session(hello.get("database"), role)))

@@ -1,0 +1,101 @@
+"""Encodes the messages of the server, without I/O. Rows are in :mod:`.results`."""
+
+import struct
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from exdbsql.common.binary_values import INT32
+from exdbsql.common.interface import DISCONNECTED, FAILED, IDLE, OPEN
+from exdbsql.schema.errors import Error, NotSupportedError
+
+AUTHENTICATED, SASL, SASL_CONTINUE, SASL_FINAL = 0, 10, 11, 12
+
+
+def message(kind: bytes, body: bytes = b"") -> bytes:
+    """Add the type and the length to a body."""
+    return kind + INT32.pack(len(body) + 4) + body
+
+
+PARSE_COMPLETE: Final = message(b"1")
+BIND_COMPLETE: Final = message(b"2")
+CLOSE_COMPLETE: Final = message(b"3")
+NO_DATA: Final = message(b"n")
+EMPTY_QUERY: Final = message(b"I")
+PORTAL_SUSPENDED: Final = message(b"s")
+COPY_DONE: Final = message(b"c")
+READY: Final = {
+    state: message(b"Z", code) for state, code in {IDLE: b"I", OPEN: b"T", FAILED: b"E", DISCONNECTED: b"I"}.items()
+}
+
+
+class ResultTypeChanged(NotSupportedError):
+    """DDL has changed the columns of a prepared statement. Drivers recognize the routine and prepare it again."""
+
+    routine = "RevalidateCachedQuery"
+
+
+def string(text: str, encoding: str = "utf-8") -> bytes:
+    """A zero-terminated string. Characters that cannot be sent are replaced."""
+    return text.replace("\0", "?").encode(encoding, "replace") + b"\0"
+
+
+def authentication(code: int, data: str = "") -> bytes:
+    """One of the Authentication messages."""
+    return message(b"R", INT32.pack(code) + data.encode())
+
+
+def negotiate_version(unknown_options: Sequence[str]) -> bytes:
+    """NegotiateProtocolVersion, for version 3.0."""
+    return message(b"v", struct.pack("!ii", 3 << 16, len(unknown_options)) + b"".join(map(string, unknown_options)))
+
+
+def parameter_status(name: str, value: str, encoding: str) -> bytes:
+    """ParameterStatus."""
+    return message(b"S", string(name) + string(value, encoding))
+
+
+def parameter_description(oids: Sequence[int]) -> bytes:
+    """ParameterDescription."""
+    return message(b"t", struct.pack(f"!H{len(oids)}I", len(oids), *oids))
+
+
+def command_complete(tag: str) -> bytes:
+    """CommandComplete."""
+    return b"C%b%b\0" % (INT32.pack(len(tag) + 5), tag.encode("ascii", "replace"))
+
+
+def copy_response(columns: int, *, is_from: bool, is_binary: bool) -> bytes:
+    """CopyInResponse or CopyOutResponse."""
+    return message(b"G" if is_from else b"H", struct.pack(f"!BH{columns}H", is_binary, columns, *[is_binary] * columns))
+
+
+def error_response(error: Error, severity: str = "ERROR", encoding: str = "utf-8") -> bytes:
+    """ErrorResponse."""
+    table = getattr(error, "table", None)
+    fields = {
+        "C": error.sqlstate,
+        "M": error.message,
+        "D": error.detail,
+        "H": error.hint,
+        "P": None if error.position is None else str(error.position + 1),
+        "W": error.context,
+        "s": table and "public",
+        "t": table,
+        "c": getattr(error, "column", None),
+        "n": getattr(error, "constraint", None),
+        "R": getattr(error, "routine", None),
+    }
+    return _report(b"E", severity, fields, encoding)
+
+
+def notice_response(notice: str, encoding: str) -> bytes:
+    """NoticeResponse for a session's notice, which may begin with its severity."""
+    severity, _, text = notice.partition(": ")
+    if severity not in ("WARNING", "NOTICE", "INFO"):
+        severity, text = "NOTICE", notice
+    return _report(b"N", severity, {"C": "01000" if severity == "WARNING" else "00000", "M": text}, encoding)
+
+
+def _report(kind: bytes, severity: str, fields: Mapping[str, str | None], encoding: str) -> bytes:
+    fields = {"S": severity, "V": severity, **fields}
+    return message(kind, b"".join(string(code + text, encoding) for code, text in fields.items() if text) + b"\0")

@@ -1,0 +1,101 @@
+"""Serves one connection after its login: groups its messages into requests for :mod:`exdbsql.server.scheduler`."""
+
+import asyncio
+import itertools
+import logging
+import secrets
+from collections import deque
+from typing import TYPE_CHECKING, Final
+
+from exdbsql.pgwire import backend
+from exdbsql.pgwire.frontend import EXECUTE, FLUSH, FUNCTION_CALL, QUERY, SYNC, TERMINATE, MessageReader
+from exdbsql.pgwire.handler import MessageHandler, Request
+from exdbsql.schema.errors import Error
+from exdbsql.server.scheduler import SHARE, ScheduledConnection
+from exdbsql.session.session import Session
+
+if TYPE_CHECKING:
+    from exdbsql.server.service import SqlService
+
+log = logging.getLogger("exdbsql.service")
+
+_ENDS_REQUEST: Final = frozenset({QUERY, SYNC, FLUSH, FUNCTION_CALL, TERMINATE})
+_process_ids: Final = itertools.count(1)
+
+
+class PostgresConnection(ScheduledConnection[Request]):
+    """One client connection. Runs in the event loop's thread."""
+
+    _handler: MessageHandler
+    _transport: asyncio.Transport
+
+    def __init__(self, service: "SqlService", session: Session) -> None:
+        super().__init__(service)
+        self._reader = MessageReader(service.frame_limit)
+        self._handler = MessageHandler(session)
+        self._cancel_key = (next(_process_ids) % 2**31).to_bytes(4) + secrets.token_bytes(4)
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """Complete the startup."""
+        assert isinstance(transport, asyncio.Transport)
+        self._transport = transport
+        self._service.links.add(self)
+        transport.write(self._handler.greeting(self._cancel_key))
+
+    def data_received(self, data: bytes) -> None:
+        """Submit the complete messages. A malformed one ends the connection."""
+        if self._is_closing:
+            return
+        self._share = self._share and SHARE
+        request: Request = deque()
+        previous = SYNC
+        try:
+            for message in self._reader.feed(data):
+                kind = message[0]
+                if previous == EXECUTE and kind != SYNC:
+                    self.submit(request)
+                    request = deque()
+                request.append(message)
+                if kind in _ENDS_REQUEST:
+                    self.submit(request)
+                    request = deque()
+                previous = kind
+        except Error as error:
+            log.info("closing a client connection: %s", error.message)
+            self._terminate(error)
+            return
+        if request:
+            self.submit(request)
+
+    def cancel_with(self, key: bytes) -> None:
+        """Apply a CancelRequest if it has this connection's key. An idle connection is not affected."""
+        if not secrets.compare_digest(key, self._cancel_key):
+            return
+        if self._running is not None:
+            self.cancel(lambda request: request is self._running)
+        elif self._handler.session.copying is not None:
+            self._handler.session.cancel()
+
+    def _finished(self, reply: bytes | None, error: BaseException | None) -> None:
+        """Queue what remains of the request, so that its output follows the client's pace."""
+        rest = self._running
+        if self._handler.has_ended:
+            self._is_closing = True
+        elif rest and not self._is_closing:
+            if self._is_cancelled:
+                self._handler.cancel_rest(rest)
+            self._queue.appendleft(rest)
+        super()._finished(reply, error)
+        if self._handler.has_ended and not self._is_running:
+            self._transport.close()
+
+    def _refuse(self, error: Error) -> None:
+        if not self._is_closing:
+            self._write(backend.error_response(error, "FATAL", self._handler.encoding))
+        self._is_closing = True
+        self._transport.close()
+
+    def _refuse_queue(self, error: Error) -> None:
+        """At shutdown, one fatal error answers all remaining requests."""
+        self._queue.clear()
+        self._refuse(error)

@@ -1,0 +1,557 @@
+"""Executes the messages of one client in its session, without I/O.
+
+A request is a queue of messages with at most one Query or Execute. A message that needs several steps puts internal
+messages at the front of the queue. A Query thus becomes its statements and a Sync, so both sub-protocols share their
+error handling. `reply` returns early when it has a chunk of output, and the connection submits the rest again.
+
+The statements before a Sync form an implicit transaction. A single statement runs in autocommit mode, which is faster.
+"""
+
+from collections import deque
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import Any, Final
+
+from exdbsql.commands.control import parse_control
+from exdbsql.commands.copy.copy_in import CopyIn
+from exdbsql.commands.copy.copy_out import CopyOut
+from exdbsql.commands.copy.statement import Copy
+from exdbsql.commands.statement_cache import PlannedStatement
+from exdbsql.common.binary_values import decode_text
+from exdbsql.common.interface import DISCONNECTED, IDLE
+from exdbsql.common.result import Answer, Shape
+from exdbsql.pgwire import backend, frontend
+from exdbsql.pgwire.frontend import BIND, DESCRIBE, EXECUTE, PARSE, QUERY, SYNC, Message
+from exdbsql.pgwire.results import CHUNK_BYTES, RowFormat
+from exdbsql.pgwire.settings import reported
+from exdbsql.pgwire.statements import DESCRIBED_LATE, NamedStatement, ParsedStatement, Statement, from_sql, split
+from exdbsql.replication import commit_ids
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.encodings import python_encoding
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.statements import first_keywords
+from exdbsql.schema.errors import DataError, Error, NotSupportedError, OperationalError, ProgrammingError, ProtocolError
+from exdbsql.schema.values.date_style import DEFAULT
+from exdbsql.server.executors import Executor, ExecutorPolicy
+from exdbsql.session.concurrency_guard import as_error
+from exdbsql.session.session import SHORT_TEXT, Session
+
+Request = deque[Message]
+
+_RUN, _SEND_ROWS, _SEND_RECORDS, _CANCEL = range(4)
+_SYNC: Final = (SYNC,)
+_CACHED: Final = 128
+_BUFFERED_BYTES: Final = 8192
+_ENDS_TRANSACTION: Final = frozenset({"COMMIT", "END", "ROLLBACK", "ABORT"})
+_BEGINS_TRANSACTION: Final = frozenset({"BEGIN", "START"})
+_WAITS_FOR_NODES: Final = frozenset({"SCATTER", "GATHER"})
+_OPENS_NO_BLOCK: Final = _ENDS_TRANSACTION | _BEGINS_TRANSACTION | _WAITS_FOR_NODES | {"DISCARD", "VACUUM", "SAVEPOINT"}
+_DURING_COPY: Final = (frontend.COPY_DATA, frontend.COPY_DONE, frontend.COPY_FAIL, frontend.TERMINATE)
+
+
+@dataclass(slots=True)
+class Portal:
+    """A statement with its parameters. The first Execute computes the whole answer."""
+
+    statement: Statement
+    values: tuple[Any, ...] = ()
+    formats: bytes = b""
+    answer: Answer | None = None
+    position: int = 0
+
+
+class MessageHandler:
+    """The :class:`~exdbsql.server.scheduler.Handler` of PostgreSQL's protocol.
+
+    Attributes:
+        encoding: Python's name of `client_encoding`.
+        has_ended: whether the connection must close after the last reply.
+    """
+
+    def __init__(self, session: Session) -> None:
+        self.session = session
+        self.ending: Error | None = None
+        self.encoding = "utf-8"
+        self.has_ended = False
+        self._policy = ExecutorPolicy(session)
+        self._request: Request = deque()
+        self._out = bytearray()
+        self._must_flush = self._is_skipping = self._is_implicit = False
+        self._unnamed: ParsedStatement | None = None
+        self._portals: dict[bytes, Portal] = {}
+        self._parsed: dict[tuple[bytes, tuple[int, ...]], ParsedStatement] = {}
+        self._row_formats: dict[tuple[Shape, bytes], RowFormat] = {}
+        self._settings: object = None
+        self._reported: dict[str, str] = {}
+        self._copy_in: CopyIn | None = None
+        self._after_copy: list[Message] = []
+
+    def greeting(self, cancel_key: bytes) -> bytes:
+        """The messages that follow a successful login."""
+        self._out += backend.authentication(backend.AUTHENTICATED)
+        self._report_settings()
+        self._out += backend.message(b"K", cancel_key) + backend.READY[IDLE]
+        return self._take_output()
+
+    # --- scheduling --------------------------------------------------------------------------------------------------
+
+    def executor_for(self, request: Request) -> Executor:
+        """Choose where the request runs.
+
+        The choice depends on the statement and its values, so leading messages that need no planning are handled here.
+        They have no effect if they fail, and `reply` then repeats them to report the error.
+        """
+        if self._is_skipping or self._copy_in is not None:
+            return "pool"
+        self._request = request
+        while request:
+            message = request[0]
+            kind = message[0]
+            if kind in (EXECUTE, _RUN):
+                portal = self._portals.get(message[1]) if kind == EXECUTE else message[1]
+                if portal is None or portal.answer is not None or len(request) > 2:
+                    return "pool"
+                if portal.statement.word in _WAITS_FOR_NODES:
+                    return "thread"
+                if self._is_implicit and len(request) > 1:
+                    return "pool"
+                return self._policy.for_statement(portal.statement.text, portal.values)
+            if kind == SYNC:
+                return self._policy.for_commit() if self._is_implicit else "loop"
+            if not self._is_quick(message):
+                return "pool"
+            try:
+                _STEPS[kind](self, request.popleft())
+            except Exception:  # noqa: BLE001
+                request.appendleft(message)
+                return "pool"
+        return "loop"
+
+    def _is_quick(self, message: Message) -> bool:
+        kind = message[0]
+        if kind == QUERY:
+            return len(message[1]) <= SHORT_TEXT
+        if kind == BIND:
+            name = message[2]
+            is_parsed = not name or type(self.session.prepared.get(name.decode("latin-1"))) is NamedStatement
+            return is_parsed and sum(map(len, filter(None, message[4]))) <= SHORT_TEXT
+        if kind == DESCRIBE:
+            portal = self._portals.get(message[2]) if message[1] else None
+            return portal is not None and portal.statement.word not in DESCRIBED_LATE
+        if kind == PARSE:
+            known = self._parsed.get(message[2:])
+            return known is not None and known.is_current(self.session)
+        return kind in (frontend.CLOSE, frontend.FLUSH, frontend.TERMINATE)
+
+    def is_statement(self, request: Request) -> bool:
+        """Every error fails the open transaction."""
+        return True
+
+    def outlives_client(self, request: Request) -> bool:
+        """The protocol cannot ask for the outcome of a commit."""
+        return False
+
+    def reply(self, request: Request) -> bytes:
+        """Remove messages from the request and execute them, until it is empty or the output fills a chunk."""
+        self._request, out = request, self._out
+        commit_ids.current.set(None)
+        while request and len(out) < CHUNK_BYTES:
+            message = request.popleft()
+            kind = message[0]
+            try:
+                if self._copy_in is not None and kind not in _DURING_COPY:
+                    if kind not in (SYNC, frontend.FLUSH):
+                        raise ProtocolError(f"unexpected message type 0x{kind:02X} during COPY from stdin")
+                elif not self._is_skipping or kind in (SYNC, frontend.TERMINATE):
+                    _STEPS[kind](self, message)
+            except Exception as problem:  # noqa: BLE001 - an internal error must not end the connection
+                self._fail(problem)
+                if kind in (QUERY, frontend.FUNCTION_CALL) or (kind == SYNC and isinstance(problem, Error)):
+                    request.appendleft(_SYNC)
+        return self._take_output() if self._must_flush or len(out) >= _BUFFERED_BYTES else b""
+
+    def refuse(self, request: Request, error: Error) -> bytes:
+        """Fail a request that was cancelled before it began."""
+        self._request = request
+        if not self._is_skipping:
+            if request and request[-1][0] in (QUERY, frontend.FUNCTION_CALL):
+                request.append(_SYNC)
+            self._fail(error)
+        return self.reply(request)
+
+    def cancel_rest(self, request: Request) -> None:
+        """Stop the output of a request that `reply` has not finished, unless that would hide a commit."""
+        kind, *fields = request[0]
+        if kind == _RUN or (kind == _SEND_ROWS and fields[0].statement.word == "SELECT"):
+            request.appendleft((_CANCEL,))
+
+    def close(self) -> None:
+        """Roll back and close the session."""
+        self._portals.clear()
+        self._copy_in = None
+        self.session.close()
+
+    def _take_output(self) -> bytes:
+        data, self._must_flush = bytes(self._out), False
+        self._out.clear()
+        return data
+
+    def _fail(self, problem: Exception) -> None:
+        """Report an error, and skip the messages before the next Sync."""
+        session, error = self.session, _as_error(problem)
+        if self._copy_in is not None:
+            self._end_copy(self._copy_in).abort(error.message)
+        session.block.fail()
+        if self._is_implicit:
+            self._is_implicit = False
+            session.block.rollback()
+        if self.ending is not None and error.sqlstate == states.QUERY_CANCELED:
+            error = self.ending
+        if error is self.ending or session.transaction_state == DISCONNECTED:
+            self.has_ended = True
+            self._request.clear()
+        self._send_notices()
+        self._out += backend.error_response(error, "FATAL" if self.has_ended else "ERROR", self.encoding)
+        self._is_skipping = self._must_flush = True
+
+    # --- messages ----------------------------------------------------------------------------------------------------
+
+    def _query(self, message: Message) -> None:
+        parts = split(decode_text(message[1], self.encoding)) or [("", 0)]
+        self._unnamed = None
+        self._portals.pop(b"", None)
+        for text, offset in parts:
+            self._request.append((_RUN, Portal(Statement(text, offset))))
+        self._request.append(_SYNC)
+
+    def _parse(self, message: Message) -> None:
+        _, name, sql, oids = message
+        session = self.session
+        if not name:
+            self._unnamed = None
+        statement = self._parsed.get((sql, oids))
+        if statement is None or not statement.is_current(session):
+            statement = ParsedStatement(session, decode_text(sql, self.encoding), oids)
+            if len(sql) <= SHORT_TEXT:
+                _remember(self._parsed, (sql, oids), statement)
+        if session.block.failed:
+            self._check_runs_after_error(statement)
+        if not name:
+            self._unnamed = statement
+        elif (key := decode_text(name, self.encoding)) in session.prepared:
+            raise ProgrammingError(
+                f'prepared statement "{key}" already exists', sqlstate=states.DUPLICATE_PREPARED_STATEMENT
+            )
+        else:
+            session.prepared[key] = NamedStatement(key, (), statement.text, statement)
+        self._out += backend.PARSE_COMPLETE
+
+    def _bind(self, message: Message) -> None:
+        _, name, source, formats, fields, result_formats = message
+        statement, style = self._statement(source), self.session.date_style
+        if self.session.block.failed:
+            self._check_runs_after_error(statement)
+        if name and name in self._portals:
+            raise ProgrammingError(f'portal "{decode_text(name, self.encoding)}" already exists', sqlstate="42P03")
+        if style is DEFAULT:
+            values = statement.decode(formats, fields, self.encoding)
+        else:
+            values = style.run(statement.decode, formats, fields, self.encoding)
+        if statement.takes_literals:
+            self._portals[name] = Portal(style.run(statement.with_literals, values))
+        else:
+            self._portals[name] = Portal(statement, values, result_formats)
+        self._out += backend.BIND_COMPLETE
+
+    def _describe(self, message: Message) -> None:
+        _, is_portal, name = message
+        if is_portal:
+            portal = self._portals.get(name) or self._cursor_portal(name, 0)
+        else:
+            statement = self._statement(name)
+            portal = Portal(statement)
+            self._out += backend.parameter_description(statement.oids)
+        shape = portal.statement.shape(self.session)
+        self._out += backend.NO_DATA if shape.columns is None else self._row_format(shape, portal.formats).description
+
+    def _execute(self, message: Message) -> None:
+        _, name, limit = message
+        portal = self._portals.get(name) or self._cursor_portal(name, limit)
+        if portal.answer is None:
+            self._start(portal, limit, is_simple=False)
+            return
+        self.session.block.check_not_failed()
+        if portal.answer[1] is None:
+            raise OperationalError(
+                f'portal "{decode_text(name, self.encoding)}" cannot be run',
+                sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE,
+            )
+        self._send_rows((_SEND_ROWS, portal, portal.position, limit))
+
+    def _close(self, message: Message) -> None:
+        _, is_portal, name = message
+        key = decode_text(name, self.encoding)
+        if is_portal:
+            self._portals.pop(name, None)
+            self.session.block.cursors.pop(key, None)
+        elif name:
+            self.session.prepared.pop(key, None)
+        else:
+            self._unnamed = None
+        self._out += backend.CLOSE_COMPLETE
+
+    def _flush(self, message: Message) -> None:
+        self._must_flush = True
+
+    def _sync(self, message: Message) -> None:
+        session = self.session
+        if self._is_implicit:
+            self._is_implicit = False
+            session.commit()
+            self._send_notices()
+        if session.settings.values is not self._settings:
+            self._report_settings()
+        state = session.transaction_state
+        if state == IDLE:
+            self._portals.clear()
+        self._out += backend.READY[state]
+        self._is_skipping, self._must_flush = False, True
+
+    def _function_call(self, message: Message) -> None:
+        raise NotSupportedError("the FunctionCall message is not supported", hint="Call the function with SELECT.")
+
+    def _cancel(self, message: Message) -> None:
+        raise OperationalError("canceling statement due to user request", sqlstate=states.QUERY_CANCELED)
+
+    def _terminate(self, message: Message) -> None:
+        self.has_ended = True
+
+    # --- statements and portals --------------------------------------------------------------------------------------
+
+    def _statement(self, name: bytes) -> ParsedStatement:
+        if not name and self._unnamed is not None:
+            return self._unnamed
+        key = decode_text(name, self.encoding)
+        prepared = self.session.prepared.get(key)
+        if prepared is None:
+            what = f'prepared statement "{key}"' if name else "unnamed prepared statement"
+            raise ProgrammingError(f"{what} does not exist", sqlstate=states.UNDEFINED_PREPARED_STATEMENT)
+        return from_sql(self.session, prepared)
+
+    def _cursor_portal(self, name: bytes, limit: int) -> Portal:
+        """A cursor of DECLARE is also a portal."""
+        key = decode_text(name, self.encoding)
+        if key not in self.session.block.cursors:
+            raise ProgrammingError(f'portal "{key}" does not exist', sqlstate="34000")
+        return Portal(Statement(f"FETCH {limit if limit > 0 else 'ALL'} FROM {quote_name(key)}", 0))
+
+    def _check_runs_after_error(self, statement: Statement) -> None:
+        if statement.text and statement.word not in _ENDS_TRANSACTION:
+            self.session.block.check_not_failed()
+
+    def _run(self, message: Message) -> None:
+        self._start(message[1], 0, is_simple=True)
+
+    def _start(self, portal: Portal, limit: int, *, is_simple: bool) -> None:
+        """Run the statement of a portal, and begin to send its answer."""
+        statement, session, request = portal.statement, self.session, self._request
+        if not statement.text:
+            self._out += backend.EMPTY_QUERY
+            return
+        if not (request and request[0] == _SYNC) and session.block.autocommitting and _opens_block(statement):
+            self._is_implicit = session.block.begin_if_idle()
+        try:
+            if statement.word == "COPY" and self._start_copy(statement.text, is_simple=is_simple):
+                return
+            plan = statement.plan
+            if plan is not None and plan.dictionary is not session.dictionary:  # before the statement has an effect
+                statement.plan = plan = _replanned(session, statement.text, plan)
+            if self._is_implicit:
+                answer = self._run_in_implicit_block(portal)
+            else:
+                answer = self._policy.run(statement.text, portal.values)
+        except Error as error:
+            statement.locate(error)
+            raise
+        shape, rows, count, _ = portal.answer = answer
+        self._send_notices()
+        if rows is None:
+            self._out += backend.command_complete(shape.tag(count))
+            if statement.word in _ENDS_TRANSACTION and not session.block.has_savepoints:
+                self._portals.clear()
+            return
+        if is_simple:
+            self._out += self._row_format(shape, b"").description
+        elif plan is not None and shape is not plan.shape:
+            _check_same_types(plan.shape, shape)
+        self._send_rows((_SEND_ROWS, portal, 0, limit))
+
+    def _run_in_implicit_block(self, portal: Portal) -> Answer:
+        """BEGIN makes the block explicit, and COMMIT and ROLLBACK end it."""
+        word = portal.statement.word
+        if word == "SAVEPOINT":
+            raise OperationalError(
+                "SAVEPOINT can only be used in transaction blocks", sqlstate=states.NO_ACTIVE_SQL_TRANSACTION
+            )
+        answer = self._policy.run(portal.statement.text, portal.values)
+        if word in _BEGINS_TRANSACTION:
+            self.session.take_notices()  # the warning that a transaction is in progress
+        self._is_implicit = self.session.block.is_open and word not in _BEGINS_TRANSACTION
+        return answer
+
+    # --- output ------------------------------------------------------------------------------------------------------
+
+    def _row_format(self, shape: Shape, formats: bytes) -> RowFormat:
+        found = self._row_formats.get((shape, formats))
+        if found is None:
+            found = RowFormat(shape.columns or (), formats, self.encoding, self.session.dictionary.types)
+            _remember(self._row_formats, (shape, formats), found)
+        return found
+
+    def _send_rows(self, message: Message) -> None:
+        _, portal, first, limit = message
+        shape, rows, count, _ = portal.answer
+        is_suspended = 0 < limit <= len(rows) - first
+        end = first + limit if is_suspended else len(rows)
+        write, style = self._row_format(shape, portal.formats).write, self.session.date_style
+        if style is DEFAULT:
+            portal.position = write(self._out, rows, portal.position, end)
+        else:
+            portal.position = style.run(write, self._out, rows, portal.position, end)
+        if portal.position < end:
+            self._request.appendleft(message)
+        elif is_suspended:
+            self._out += backend.PORTAL_SUSPENDED
+        else:
+            self._out += backend.command_complete(shape.tag(count - first))
+
+    def _send_notices(self) -> None:
+        for notice in self.session.take_notices():
+            self._out += backend.notice_response(notice, self.encoding)
+
+    def _report_settings(self) -> None:
+        self._settings = self.session.settings.values
+        before, self._reported = self._reported, reported(self.session)
+        encoding = python_encoding(self._reported["client_encoding"]) or "utf-8"
+        if encoding != self.encoding:
+            self.encoding = encoding
+            self._parsed.clear()
+            self._row_formats.clear()
+        for name, value in self._reported.items():
+            if before.get(name) != value:
+                self._out += backend.parameter_status(name, value, encoding)
+
+    # --- COPY --------------------------------------------------------------------------------------------------------
+
+    def _start_copy(self, text: str, *, is_simple: bool) -> bool:
+        """Begin a COPY through the connection. Return False for a COPY with a file."""
+        copy, session = parse_control(text), self.session
+        if not isinstance(copy, Copy) or copy.file is not None:
+            return False
+        session.block.check_not_failed()
+        copy = copy.with_default_encoding(self.encoding)
+        if copy.is_from:
+            self._copy_in = session.date_style.run(CopyIn, session, copy)
+            width, self._must_flush = self._copy_in.width, True
+            if is_simple:
+                self._after_copy = list(self._request)
+                self._request.clear()
+        else:
+            outgoing = session.date_style.run(CopyOut, session, copy)
+            width = len(outgoing.columns)
+            self._request.appendleft((_SEND_RECORDS, outgoing.records(), outgoing.finish()))
+        self._out += backend.copy_response(width, is_from=copy.is_from, is_binary=copy.options.is_binary)
+        return True
+
+    def _send_records(self, message: Message) -> None:
+        records: Iterator[bytes] = message[1]
+        for record in records:
+            self._out += backend.message(b"d", record)
+            if len(self._out) >= CHUNK_BYTES:
+                self._request.appendleft(message)
+                return
+        self._out += backend.COPY_DONE
+        self._complete_copy(message[2])
+
+    def _copy_message(self, message: Message) -> None:
+        """After an error, the client's remaining COPY messages are dropped."""
+        incoming = self._copy_in
+        if incoming is None:
+            return
+        if message[0] == frontend.COPY_DATA:
+            parts, request = [message[1]], self._request
+            while request and request[0][0] == frontend.COPY_DATA:
+                parts.append(request.popleft()[1])
+            incoming.write(b"".join(parts))
+        elif message[0] == frontend.COPY_DONE:
+            self._complete_copy(incoming.finish())
+            self._end_copy(incoming)
+        else:
+            reason = decode_text(message[1], self.encoding)
+            raise OperationalError(f"COPY from stdin failed: {reason}", sqlstate=states.QUERY_CANCELED)
+
+    def _end_copy(self, incoming: CopyIn) -> CopyIn:
+        """Leave copy-in mode, and continue the Query that began it."""
+        self._request.extendleft(reversed(self._after_copy))
+        self._copy_in, self._after_copy = None, []
+        return incoming
+
+    def _complete_copy(self, answer: Answer) -> None:
+        self._send_notices()
+        self._out += backend.command_complete(answer[0].tag(answer[2]))
+
+
+_STEPS: Final[dict[int, Callable[[MessageHandler, Message], None]]] = {
+    QUERY: MessageHandler._query,
+    PARSE: MessageHandler._parse,
+    BIND: MessageHandler._bind,
+    DESCRIBE: MessageHandler._describe,
+    EXECUTE: MessageHandler._execute,
+    SYNC: MessageHandler._sync,
+    frontend.CLOSE: MessageHandler._close,
+    frontend.FLUSH: MessageHandler._flush,
+    frontend.FUNCTION_CALL: MessageHandler._function_call,
+    frontend.TERMINATE: MessageHandler._terminate,
+    frontend.COPY_DATA: MessageHandler._copy_message,
+    frontend.COPY_DONE: MessageHandler._copy_message,
+    frontend.COPY_FAIL: MessageHandler._copy_message,
+    _CANCEL: MessageHandler._cancel,
+    _RUN: MessageHandler._run,
+    _SEND_ROWS: MessageHandler._send_rows,
+    _SEND_RECORDS: MessageHandler._send_records,
+}
+
+
+def _opens_block(statement: Statement) -> bool:
+    """Whether the statement can be the first of an implicit transaction."""
+    if statement.word in ("CREATE", "ALTER", "DROP"):
+        return first_keywords(statement.text)[-1] not in ("DATABASE", "CLUSTER")
+    return statement.word not in _OPENS_NO_BLOCK
+
+
+def _replanned(session: Session, text: str, old: PlannedStatement) -> PlannedStatement:
+    new = session.plan(text)
+    _check_same_types(old.shape, new.shape)
+    return new
+
+
+def _check_same_types(described: Shape, actual: Shape) -> None:
+    if [column.type_name for column in described.columns or ()] != [
+        column.type_name for column in actual.columns or ()
+    ]:
+        raise backend.ResultTypeChanged("cached plan must not change result type")
+
+
+def _as_error(problem: Exception) -> Error:
+    if isinstance(problem, UnicodeEncodeError):
+        return DataError(
+            f"character U+{ord(problem.object[problem.start]):04X} has no equivalent in the client's encoding",
+            sqlstate=states.UNTRANSLATABLE_CHARACTER,
+        )
+    return problem if isinstance(problem, Error) else as_error(problem)
+
+
+def _remember(cache: dict[Any, Any], key: object, value: object) -> None:
+    if len(cache) >= _CACHED:
+        del cache[next(iter(cache))]
+    cache[key] = value

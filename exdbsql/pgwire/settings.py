@@ -1,0 +1,62 @@
+"""The settings of a startup packet, and those that ParameterStatus reports."""
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from exdbsql.commands.control import READ_COMMITTED
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.session.session import Session
+
+SERVER_VERSION: Final = "15.0"
+EXTENSION_PREFIX: Final = "_pq_."
+
+_DEFAULTS: Final = {"default_transaction_isolation": READ_COMMITTED, "row_locks": "wait"}
+_NOT_SETTINGS: Final = ("user", "database", "options", "replication")
+_REPORTED: Final = (
+    *("application_name", "client_encoding", "DateStyle", "default_transaction_read_only", "integer_datetimes"),
+    *("IntervalStyle", "server_encoding", "session_authorization", "standard_conforming_strings", "TimeZone"),
+)
+
+
+def apply_startup(session: Session, parameters: Mapping[str, str]) -> None:
+    """Set the session's defaults. The client's values override the role's, which override the protocol's."""
+    if parameters.get("replication", "off").lower() not in ("off", "false", "no", "0"):
+        raise NotSupportedError("replication connections are not supported")
+    given = dict(_options(parameters.get("options", "")))
+    for name, value in parameters.items():
+        if name not in _NOT_SETTINGS and not name.startswith(EXTENSION_PREFIX):
+            given[name.lower()] = value
+    settings = session.settings
+    of_role = dict(session.dictionary.access.role(settings.session_user).settings)
+    for name in ("session_authorization", "role"):
+        if name in given:
+            settings.set(name, given.pop(name))  # unlike set_defaults, this checks the membership
+    settings.set_defaults({name: value for name, value in _DEFAULTS.items() if name not in of_role} | given)
+    session.autocommit = True
+
+
+def _options(text: str) -> Iterator[tuple[str, str]]:
+    """Read ``-c name=value`` and ``--name=value``. A backslash escapes the next character."""
+    words = (re.sub(r"\\(.)", r"\1", word) for word in re.findall(r"(?:\\.|\S)+", text))
+    for word in words:
+        name, equals, value = (next(words, "") if word == "-c" else word[2:]).partition("=")
+        if not equals or not word.startswith(("-c", "--")):
+            raise ProgrammingError(
+                f"invalid command-line argument for server process: {word}",
+                sqlstate=states.SYNTAX_ERROR,
+                hint="Write options as -c name=value.",
+            )
+        yield name.lower().replace("-", "_"), value
+
+
+def reported(session: Session) -> dict[str, str]:
+    """The values that a client must be told when they change."""
+    settings = session.settings
+    return {
+        **{name: settings.get(name.lower()) for name in _REPORTED},
+        "in_hot_standby": "off",
+        "is_superuser": "on" if session.dictionary.access.is_superuser(settings.current_user) else "off",
+        "server_version": SERVER_VERSION,
+    }

@@ -1,0 +1,237 @@
+"""Prepared statements: their parameter types, result columns and parameter values.
+
+A parameter with a declared type gets a cast in the text, so that the session's caches tell the declarations apart. The
+planner infers the other types. Values never become part of a planned statement's text.
+"""
+
+import re
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cache
+from typing import Any, Final
+
+from exdbsql.cluster.information import ExchangeReport
+from exdbsql.commands.control import Control, CreateTableAs, Exchange, Show, parse_control
+from exdbsql.commands.declared_cursors import Declare, Fetch
+from exdbsql.commands.prepared import Execute, Prepare
+from exdbsql.commands.show import exchange_answer
+from exdbsql.commands.statement_cache import PlannedStatement
+from exdbsql.common.binary_values import binary_codec, decode_text
+from exdbsql.common.result import Shape
+from exdbsql.engine.query.catalog.oids import TYPES, type_oid
+from exdbsql.pgwire.frontend import binary_flags
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.statements import first_keywords, split_statements
+from exdbsql.schema.base.tokens import scan
+from exdbsql.schema.ddl.parser import is_ddl
+from exdbsql.schema.errors import Error, ProgrammingError, ProtocolError
+from exdbsql.schema.types.sql_types import BIGINT, REAL, TEXT, SqlType, array_of
+from exdbsql.session.session import Session
+
+Decoder = Callable[[bytes], Any]
+
+_UNSPECIFIED: Final = (0, 705)
+_FIRST_WORD: Final = re.compile(r"\s*([A-Za-z]+)")
+_PLACEHOLDER: Final = re.compile(r"\$([0-9]{1,5})")
+_NO_ROWS: Final = Shape("")
+
+
+def split(sql: str) -> Sequence[tuple[str, int]]:
+    """The statements of a text, with their offsets. A single statement is usually not tokenized."""
+    text = sql.rstrip("; \t\r\n")
+    return [(text, 0)] if ";" not in text and _FIRST_WORD.match(text) else split_statements(sql)
+
+
+def first_word(text: str) -> str:
+    """The first keyword of a statement from `split`, in upper case."""
+    match = _FIRST_WORD.match(text)
+    return match[1].upper() if match else ""
+
+
+class Statement:
+    """One statement of a client, without parameters.
+
+    Attributes:
+        text: what the session runs; empty for an empty query.
+        word: its first keyword.
+    """
+
+    plan: PlannedStatement | None = None
+
+    def __init__(self, text: str, offset: int) -> None:
+        self.text = text
+        self.word = first_word(text)
+        self._shifts = [(0, offset)]
+
+    def locate(self, error: Error) -> None:
+        """Make the position of an error refer to the client's text."""
+        position = error.position
+        if position is not None:
+            is_own = error.statement is None or len(error.statement) == len(self.text)
+            error.position = position + sum(by for start, by in self._shifts if start <= position) if is_own else None
+
+    def shape(self, session: Session) -> Shape:
+        """The result's columns, without any effect of the statement."""
+        if self.plan is not None:
+            return self.plan.shape
+        if self.word not in DESCRIBED_LATE:
+            return _NO_ROWS
+        match parse_control(self.text):
+            case Show():
+                return session.run(self.text)[0]
+            case Fetch(name) if name in session.block.cursors:
+                return session.block.cursors[name].shape
+            case Execute(name) if name in session.prepared:
+                return from_sql(session, session.prepared[name]).shape(session)
+            case Exchange():
+                return exchange_answer(self.word, ExchangeReport({}))[0]
+        return _NO_ROWS
+
+
+DESCRIBED_LATE: Final = frozenset({"SHOW", "DESCRIBE", "FETCH", "EXECUTE", "SCATTER", "GATHER"})
+"""Utility statements that return rows."""
+
+
+class ParsedStatement(Statement):
+    """The result of Parse.
+
+    Attributes:
+        oids: the parameter types.
+        plan: the plan at the time of Parse, or None for a utility statement.
+        takes_literals: whether it is a utility statement around a query with parameters.
+    """
+
+    def __init__(self, session: Session, sql: str, oids: Sequence[int]) -> None:
+        parts = split(sql)
+        if len(parts) > 1:
+            raise ProgrammingError(
+                "cannot insert multiple commands into a prepared statement", sqlstate=states.SYNTAX_ERROR
+            )
+        super().__init__(*(parts[0] if parts else ("", 0)))
+        self.takes_literals = False
+        declared = {n: _declared_type(oid, session) for n, oid in enumerate(oids) if oid not in _UNSPECIFIED}
+        try:
+            if declared:
+                self._replace_placeholders({n: f"(${n + 1}::{kind})" for n, kind in declared.items()})
+            inferred = self._plan(session) if self.text else []
+        except Error as error:
+            session.redact(error)
+            self.locate(error)
+            raise
+        self._used = len(inferred)
+        inferred += [TEXT] * (len(oids) - len(inferred))
+        self._types = [declared.get(n, kind) for n, kind in enumerate(inferred)]
+        self.oids = [oids[n] if n in declared else type_oid(kind) for n, kind in enumerate(inferred)]
+        self._formats: tuple[bytes, str] | None = None
+        self._decoders: list[Decoder] = []
+
+    def _replace_placeholders(self, replacements: Mapping[int, str]) -> None:
+        self.text, shifts = _replace(self.text, replacements)
+        self._shifts += shifts
+
+    def _plan(self, session: Session) -> list[SqlType]:
+        """Plan the statement, and return the types of its placeholders."""
+        control: Control | None = parse_control(self.text)
+        if isinstance(control, Declare | CreateTableAs) and "$" in control.query:
+            plan, self.takes_literals = session.plan(control.query), True
+        elif control is None and not is_ddl(first_keywords(self.text)):
+            plan = self.plan = session.plan(self.text)
+        else:
+            return []
+        return [(slot.type or TEXT).unconstrained for slot in plan.statement.slots]
+
+    def is_current(self, session: Session) -> bool:
+        """Whether parsing the same text again would give the same statement."""
+        plan = self.plan
+        if plan is None:
+            return not self.oids
+        known = session.known_plan(self.text)
+        return known is not None and known.statement is plan.statement and plan.dictionary is session.dictionary
+
+    def decode(self, formats: bytes, fields: Sequence[bytes | None], encoding: str) -> tuple[Any, ...]:
+        """The parameter values of a Bind message."""
+        if len(fields) != len(self.oids):
+            raise ProtocolError(
+                f"bind message supplies {len(fields)} parameters, but the prepared statement requires {len(self.oids)}"
+            )
+        if (formats, encoding) != self._formats:
+            flags = binary_flags(formats, len(fields), "parameters")
+            self._decoders = [_decoder(self._types[n], flags[n], encoding) for n in range(self._used)]
+            self._formats = formats, encoding
+        values: list[Any] = []
+        try:
+            for decode, field in zip(self._decoders, fields):  # noqa: B905 - unused parameters are dropped
+                values.append(None if field is None else decode(field))
+        except Error as error:
+            error.position, error.context = None, f"portal parameter ${len(values) + 1}"
+            raise
+        return tuple(values)
+
+    def with_literals(self, values: Sequence[Any]) -> Statement:
+        """The statement with quoted values in place of its placeholders."""
+        literals = {}
+        for n, (kind, value) in enumerate(zip(self._types, values, strict=False)):
+            text = "NULL" if value is None else "'" + kind.format(kind.coerce(value)).replace("'", "''") + "'"
+            literals[n] = f"({text}::{kind})"
+        return Statement(_replace(self.text, literals)[0], 0)
+
+
+@dataclass(frozen=True, slots=True)
+class NamedStatement(Prepare):
+    """An entry of `Session.prepared`: Parse and PREPARE share their names, so DEALLOCATE applies to both."""
+
+    statement: ParsedStatement
+
+
+def from_sql(session: Session, prepared: Prepare) -> ParsedStatement:
+    """The statement for an entry of `Session.prepared`."""
+    if isinstance(prepared, NamedStatement):
+        return prepared.statement
+    casts = {n: f"(${n + 1}::{name})" for n, name in enumerate(prepared.types)}
+    return ParsedStatement(session, _replace(prepared.text, casts)[0], ())
+
+
+def _replace(text: str, replacements: Mapping[int, str]) -> tuple[str, list[tuple[int, int]]]:
+    """Replace placeholders, numbered from 0. Also return where positions in the new text shift, and by how much."""
+    parts, shifts = [], []
+    done = growth = 0
+    for token in scan(text):
+        match = _PLACEHOLDER.fullmatch(text, token.start, token.end)
+        if match and (new := replacements.get(int(match[1]) - 1)):
+            parts += [text[done : token.start], new]
+            done, growth = token.end, growth + len(new) - len(match[0])
+            shifts.append((done + growth, len(match[0]) - len(new)))
+    return "".join(parts) + text[done:], shifts
+
+
+@cache
+def _built_in_types() -> dict[int, SqlType]:
+    """By OID. Catalog types that columns cannot have map to their nearest equivalents."""
+    types = {18: TEXT, 19: TEXT, 26: BIGINT, 1003: array_of(TEXT), 1028: array_of(BIGINT)}
+    for name, (oid, _, array_oid) in TYPES.items():
+        with suppress(Error):
+            types |= {oid: SqlType(name), array_oid: array_of(SqlType(name))}
+    return types
+
+
+def _declared_type(oid: int, session: Session) -> SqlType:
+    if (kind := _built_in_types().get(oid)) is not None:
+        return kind
+    for element in session.dictionary.types.values():
+        for kind in (element, array_of(element)):
+            if type_oid(kind) == oid:
+                return kind
+    raise ProgrammingError(f"type with OID {oid} does not exist", sqlstate=states.UNDEFINED_OBJECT)
+
+
+def _decoder(kind: SqlType, is_binary: bool, encoding: str) -> Decoder:
+    element, parse = kind.element or kind, kind.parse
+    # A float would make its parameter double precision, and the labels of an enum may change after Parse.
+    stays_text = element == REAL or element.is_enum
+    if kind.is_text or kind.is_enum or (stays_text and not is_binary):
+        return lambda data: decode_text(data, encoding)
+    if not is_binary:
+        return lambda data: parse(decode_text(data, encoding))
+    decode = binary_codec(kind, encoding).decode
+    return (lambda data: kind.format(decode(data))) if stays_text else decode
