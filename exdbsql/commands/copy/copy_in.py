@@ -23,7 +23,7 @@ from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.mvcc.memory import refuse_growth
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.identifiers import did_you_mean, quote_name, quote_names
+from exdbsql.schema.base.identifiers import did_you_mean, quote_names
 from exdbsql.schema.errors import DataError, IntegrityError, NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.model.table import Column, Identity, Table
 
@@ -47,7 +47,7 @@ class CopyIn:
         self._copy = copy
         table = _table_of(session, copy)
         self._columns = _columns_of(table, copy)
-        self._insert = _insert_text(table, self._columns)
+        self._insert = _insert_text(session.names.shown(table.name), self._columns)
         session.check_may_run(session.plan(self._insert))
         names = [column.name for column in self._columns]
         kinds = [column.type for column in self._columns]
@@ -266,11 +266,11 @@ def _no_column(message: str, name: str, table: Table | None) -> ProgrammingError
     return ProgrammingError(message, sqlstate=states.UNDEFINED_COLUMN, hint=hint)
 
 
-def _insert_text(table: Table, columns: Sequence[Column]) -> str:
+def _insert_text(table: str, columns: Sequence[Column]) -> str:
     names = quote_names(column.name for column in columns)
     overriding = "OVERRIDING SYSTEM VALUE " if any(column.identity is Identity.ALWAYS for column in columns) else ""
     places = ", ".join(f"${number}" for number in range(1, len(columns) + 1))
-    return f"INSERT INTO {quote_name(table.name)} ({names}) {overriding}VALUES ({places})"
+    return f"INSERT INTO {table} ({names}) {overriding}VALUES ({places})"
 
 
 def _condition(

@@ -11,7 +11,7 @@ from exdbsql.commands.copy.writing import RowWriter
 from exdbsql.commands.truncate import named_table
 from exdbsql.common.result import Answer, ColumnInfo, Shape
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.identifiers import quote_name, quote_names
+from exdbsql.schema.base.identifiers import quote_names
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 
 
@@ -73,4 +73,4 @@ def _query_of(session: CommandSession, copy: Copy) -> str:
             )
         raise no_relation(copy, dictionary.tables)
     names = column_names(store.definition, copy)
-    return f"SELECT {quote_names(names)} FROM {quote_name(store.name)}"
+    return f"SELECT {quote_names(names)} FROM {session.names.shown(store.name)}"
