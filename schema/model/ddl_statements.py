@@ -14,6 +14,7 @@ from exdbsql.schema.model.access_actions import AccessAction
 from exdbsql.schema.model.ddl_actions import AlterAction
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import CommentKey, IndexDef, Table, View
+from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
 
 
@@ -70,6 +71,19 @@ class CreateType(Statement):
 
 
 @dataclass(frozen=True, slots=True)
+class CreateDomain(CreateType):
+    """``CREATE DOMAIN``."""
+
+
+@dataclass(frozen=True, slots=True)
+class AlterDomain(Statement):
+    """``ALTER DOMAIN``: the definition that the statement was parsed against, and the new one."""
+
+    old: Domain
+    new: Domain
+
+
+@dataclass(frozen=True, slots=True)
 class AddLabel:
     """``ADD VALUE [IF NOT EXISTS] 'label' [BEFORE | AFTER 'neighbour']``."""
 
@@ -109,6 +123,11 @@ class DropType(Statement):
     names: tuple[str, ...]
     if_exists: bool = False
     cascade: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class DropDomain(DropType):
+    """``DROP DOMAIN``."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -295,6 +314,7 @@ DdlStatement: TypeAlias = (
     | DropIndex
     | CreateType
     | AlterType
+    | AlterDomain
     | DropType
     | CreateSequence
     | AlterSequence
