@@ -1,0 +1,76 @@
+"""A Django test runner that records the outcome of each test that may use a database."""
+
+import faulthandler
+import json
+import os
+import traceback
+import unittest
+
+from django.test import SimpleTestCase
+from django.test.runner import DiscoverRunner
+from django.test.utils import iter_test_cases
+
+TEST_TIMEOUT_S = 120
+
+
+def describe(error):
+    """Return the outcome for an exception. The earliest database error in its chain counts as the cause."""
+    cause = link = error
+    while link is not None:
+        if getattr(link, "sqlstate", None):
+            cause = link
+        link = link.__cause__ or link.__context__
+    return {
+        "status": "failed" if isinstance(error, AssertionError) else "error",
+        "sqlstate": getattr(cause, "sqlstate", None) or "",
+        "message": f"{type(cause).__name__}: {cause}".splitlines()[0],
+        "detail": "".join(traceback.format_exception(error)),
+    }
+
+
+def write(name, outcome):
+    with open(os.environ["CONFORMANCE_RESULTS"], "a", encoding="utf-8") as results:
+        print(json.dumps({"test": name} | outcome), file=results)
+
+
+class Result(unittest.TextTestResult):
+    outcome = None
+
+    def startTest(self, test):
+        super().startTest(test)
+        self.outcome = None
+        faulthandler.dump_traceback_later(TEST_TIMEOUT_S, exit=True, file=2)
+
+    def stopTest(self, test):
+        super().stopTest(test)
+        write(test.id(), self.outcome or {"status": "skipped"})
+
+    def addSuccess(self, test):
+        super().addSuccess(test)
+        self.outcome = {"status": "passed"}
+
+    def addError(self, test, err):
+        super().addError(test, err)
+        if not isinstance(test, unittest.TestCase):  # The ID has the form "setUpClass (module.Class)".
+            write(test.id().partition("(")[2].rstrip(")"), describe(err[1]))
+        elif self.outcome is None:
+            self.outcome = describe(err[1])
+
+    def addFailure(self, test, err):
+        super().addFailure(test, err)
+        self.outcome = self.outcome or describe(err[1])
+
+    def addSubTest(self, test, subtest, err):
+        super().addSubTest(test, subtest, err)
+        if err is not None:
+            self.outcome = self.outcome or describe(err[1])
+
+
+class Runner(DiscoverRunner):
+    def get_resultclass(self):
+        return Result
+
+    def build_suite(self, *args, **kwargs):
+        """Omit the tests for which Django forbids queries, because they would inflate the pass rate."""
+        tests = iter_test_cases(super().build_suite(*args, **kwargs))
+        return self.test_suite(test for test in tests if not isinstance(test, SimpleTestCase) or test.databases)

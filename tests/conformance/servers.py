@@ -1,0 +1,28 @@
+"""Temporary servers for the suites. Each context manager yields a connection string."""
+
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from benchmarks.postgres_server import PostgresServer
+from examples import local_cluster, loopback
+
+
+@contextmanager
+def postgresql() -> Iterator[str]:
+    server = PostgresServer(loopback.free_ports(1)[0])
+    try:
+        yield server.address
+    finally:
+        server.stop()
+
+
+@contextmanager
+def exdbsql(nodes: int) -> Iterator[str]:
+    ports = loopback.free_ports(2 * nodes)
+    with tempfile.TemporaryDirectory() as temporary:
+        folder = Path(temporary) / "cluster"
+        local_cluster.init(folder, nodes, ports[0], ports[nodes])
+        with local_cluster.running(folder, nodes):
+            yield f"host=127.0.0.1 port={ports[0]} user=exdb dbname=exdb"
