@@ -13,6 +13,7 @@ from exdbsql.schema.base.identifiers import did_you_mean, fold
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.model.access import SUPERUSER, ObjectKey
+from exdbsql.schema.model.search_path import DEFAULT_PATH
 from exdbsql.schema.model.table import Sequence
 from exdbsql.schema.sqlstate import (
     OBJECT_NOT_IN_PREREQUISITE_STATE,
@@ -52,6 +53,7 @@ class SessionValues:
     Attributes:
         by_id: the last value of each sequence.
         current_user, session_user: the roles of the session.
+        path: the database and search path of the session.
         last: the id of the sequence used last.
         locker: the session's row locks, if any.
         former: by sequence, earlier values that a re-executed statement has yet to reuse.
@@ -59,11 +61,23 @@ class SessionValues:
         statement: by sequence, the current statement's values if it may be re-executed; otherwise None.
     """
 
-    __slots__ = ("_copy", "by_id", "current_user", "former", "last", "locker", "session_user", "settings", "statement")
+    __slots__ = (
+        "_copy",
+        "by_id",
+        "current_user",
+        "former",
+        "last",
+        "locker",
+        "path",
+        "session_user",
+        "settings",
+        "statement",
+    )
 
     def __init__(self) -> None:
         self.by_id: dict[int, int] = {}
         self.current_user = self.session_user = SUPERUSER
+        self.path = DEFAULT_PATH
         self.last: int | None = None
         self.locker: RowLocker | None = None
         self.settings: SessionSettings | None = None
@@ -83,7 +97,7 @@ class SessionValues:
         """
         given = SessionValues()
         given.by_id.update(self.by_id)
-        given.last = self.last
+        given.last, given.path = self.last, self.path
         given.locker = self.locker
         given.current_user, given.session_user = self.current_user, self.session_user
         given.settings = None if self.settings is None else self.settings.copy()
