@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Final
 
+from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
 
 
@@ -47,6 +48,7 @@ class Column:
         default: text of a SQL expression, or None.
         generated: text of the expression that the stored value is computed by, or None.
         identity: for an identity column, how its sequence is used; the sequence says that the column owns it.
+        domain: the declared domain, whose base type is `type`.
     """
 
     name: str
@@ -55,6 +57,7 @@ class Column:
     default: str | None = None
     generated: str | None = None
     identity: Identity | None = None
+    domain: Domain | None = None
 
 
 @dataclass(frozen=True, slots=True)

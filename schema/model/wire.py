@@ -21,8 +21,9 @@ from exdbsql.schema.model.table import (
     UniqueKey,
     View,
 )
+from exdbsql.schema.types.domain_types import Domain, DomainCheck, base_and_domain
 from exdbsql.schema.types.sql_types import SqlType, enum_type
-from exdbsql.schema.types.type_names import parse_type
+from exdbsql.schema.types.type_names import parse_declared_type, parse_type
 
 
 def table_to_wire(table: Table) -> list[Any]:
@@ -40,12 +41,20 @@ def table_to_wire(table: Table) -> list[Any]:
 
 
 def type_to_wire(enum: SqlType) -> list[Any]:
-    """name, labels of an enum type."""
+    """name, labels of an enum type; or name, base type, NOT NULL, default, checks of a domain."""
+    if isinstance(enum, Domain):
+        return [enum.name, str(enum.base), enum.not_null, enum.default, list(map(list, enum.checks))]
     return [enum.name, list(enum.labels or ())]
 
 
 def type_from_wire(packed: Any) -> SqlType:
-    """The enum type that `type_to_wire` gave."""
+    """The type that `type_to_wire` gave."""
+    if len(packed) > 2:
+        name, base, not_null, default, listed = packed
+        checks = tuple(DomainCheck(_text(called), _text(text), bool(is_valid)) for called, text, is_valid in listed)
+        return Domain(
+            _text(name), base=parse_type(_text(base)), not_null=bool(not_null), default=_or_none(default), checks=checks
+        )
     name, labels = packed
     return enum_type(_text(name), map(_text, labels))
 
@@ -164,14 +173,16 @@ def _key_from_wire(packed: Any) -> UniqueKey:
 
 def _column_to_wire(column: Column) -> list[Any]:
     identity = column.identity.value if column.identity else None
-    return [column.name, str(column.type), column.not_null, column.default, column.generated, identity]
+    return [column.name, str(column.domain or column.type), column.not_null, column.default, column.generated, identity]
 
 
 def _column_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Column:
     name, type_text, not_null, default, generated, identity = packed
+    base, domain = base_and_domain(parse_declared_type(_text(type_text), types))
     return Column(
         name=_text(name),
-        type=parse_type(_text(type_text), types),
+        type=base,
+        domain=domain,
         not_null=bool(not_null),
         default=_or_none(default),
         generated=_or_none(generated),
