@@ -8,6 +8,7 @@ dictionary for which it was planned.
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final
+from weakref import WeakValueDictionary
 
 from exdbsql.commands.binding import fast_binder
 from exdbsql.commands.control import Control, parse_control
@@ -37,10 +38,12 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.ddl.access import as_role
 from exdbsql.schema.ddl.parser import is_ddl, parse_ddl
+from exdbsql.schema.ddl.resolution import resolved_ddl
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.ddl_statements import DdlStatement, command_tag
 from exdbsql.schema.model.dictionary import Dictionary, TableKind
+from exdbsql.schema.model.search_path import DEFAULT_PATH, Names, SearchPath
 
 LIMIT: Final = 1000
 """Texts that are kept. At the limit the cache starts anew: simple, and no slower on average for programs below it."""
@@ -48,6 +51,8 @@ LIMIT: Final = 1000
 _TYPE_ERRORS: Final = frozenset(
     {states.UNDEFINED_FUNCTION, states.DATATYPE_MISMATCH, states.WRONG_OBJECT_TYPE, "42725"}
 )
+_IDLE_PATHS: Final = 256
+"""Search paths whose plans are kept while no session uses them."""
 _TYPED_PLANS: Final = 64
 """Typed plans that are kept for one text."""
 
@@ -242,10 +247,15 @@ class DdlText:
 class StatementCache:
     """The statement cache of one catalog. It is thread-safe because each step is one atomic dict operation."""
 
-    def __init__(self, catalog: Catalog, user_functions: UserFunctions | None = None) -> None:
+    def __init__(
+        self, catalog: Catalog, user_functions: UserFunctions | None = None, path: SearchPath = DEFAULT_PATH
+    ) -> None:
+        self.path = path
+        self._other_paths: dict[SearchPath, StatementCache] = {}
+        self._in_use: WeakValueDictionary[SearchPath, StatementCache] = WeakValueDictionary()
         self._catalog = catalog
         self.user_functions = user_functions or UserFunctions()
-        self._planner = Planner(catalog, self.user_functions)
+        self._planner = Planner(catalog, self.user_functions, path)
         self.planned: dict[str, PlannedStatement] = {}
         self._authorized: dict[object, dict[str, PlannedStatement]] = {}
         self._last_found: tuple[str, PlannedStatement] | None = None
@@ -286,7 +296,7 @@ class StatementCache:
                 _remember(self._controls, sql, control)
             return control
         if is_ddl(first_keywords(sql)):
-            return _read_ddl(sql, self._catalog.dictionary)
+            return _read_ddl(sql, self._catalog.dictionary, self.path)
         if self._catalog.dictionary is not self._dictionary:
             self.forget()
         if parameters and sql in self._only_typed:
@@ -303,6 +313,16 @@ class StatementCache:
         if keep:
             _remember(self.planned, sql, planned)
         return planned
+
+    def for_path(self, path: SearchPath) -> "StatementCache":
+        """The cache that the sessions with a search path share."""
+        if path == self.path:
+            return self
+        found = self._in_use.get(path)
+        if found is None:
+            found = self._in_use.setdefault(path, StatementCache(self._catalog, self.user_functions, path))
+        _remember(self._other_paths, path, found, _IDLE_PATHS)
+        return found
 
     def authorized(self, identity: object) -> dict[str, PlannedStatement]:
         """The entries of `planned` that sessions with this identity have been allowed to run."""
@@ -367,6 +387,10 @@ class StatementCache:
         self._only_typed.clear()
         self._last_found = None
         self._bases.clear()
+        self._other_paths.clear()
+        for reference in self._in_use.valuerefs():
+            if (other := reference()) is not None:
+                other.forget_plans()
 
 
 def _remember(cache: dict[Any, Any], key: Any, entry: Any, limit: int | None = None) -> None:
@@ -375,7 +399,8 @@ def _remember(cache: dict[Any, Any], key: Any, entry: Any, limit: int | None = N
     cache[key] = entry
 
 
-def _read_ddl(sql: str, dictionary: Dictionary) -> DdlText:
+def _read_ddl(sql: str, dictionary: Dictionary, path: SearchPath) -> DdlText:
+    sql = resolved_ddl(sql, Names(dictionary, path))
     sql = with_iso_dates(sql, dictionary)
     statements: Sequence[DdlStatement] = parse_ddl(sql, dictionary.types)
     if len(statements) != 1:
