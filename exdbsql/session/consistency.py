@@ -18,6 +18,7 @@ meet both guarantees without communication.
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.commands.settings import Settings
+from exdbsql.common.notifications import Sent
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.txn.transaction import READ_COMMITTED, Transaction
 from exdbsql.schema.model.table import TableKind
@@ -75,9 +76,9 @@ class Consistency:
         if self._sync and isinstance(storage, Storage):
             storage.settle_sequences()
 
-    def commit(self, transaction: Transaction) -> None:
+    def commit(self, transaction: Transaction, sent: Sent | None = None) -> None:
         """Commit, and wait for as many nodes as the session asks for; errors as ``Database.commit``."""
-        replicated = self._everywhere and TableKind.REPLICATED in transaction.written_kinds
-        self._database.commit(transaction, self._sync)
+        replicated = self._everywhere and (sent is not None or TableKind.REPLICATED in transaction.written_kinds)
+        self._database.commit(transaction, self._sync, sent)
         if replicated and self._database.replication is not None:
             self._database.replication.wait_applied_everywhere()

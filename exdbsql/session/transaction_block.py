@@ -100,7 +100,7 @@ class TransactionBlock:
     def has_writes(self) -> bool:
         """Whether it has changed something."""
         transaction = self.transaction
-        return transaction is not None and transaction.has_writes
+        return transaction is not None and (transaction.has_writes or bool(self.locks.notifications.pending))
 
     @property
     def has_savepoints(self) -> bool:
@@ -241,7 +241,7 @@ class TransactionBlock:
             self.rollback()
         self.failed = self.is_open
         if self.locks.active:
-            self.locks.rollback_to(self._savepoints[-1].locks if self._savepoints else (0, 0))
+            self.locks.rollback_to(self._savepoints[-1].locks if self._savepoints else (0, 0, 0))
 
     def check_not_failed(self) -> None:
         """Refuse a statement in a failed block.
