@@ -27,7 +27,7 @@ from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.base.recursion import too_complex
 from exdbsql.schema.errors import DdlNotSupportedError
-from exdbsql.schema.model.ddl_statements import AlterType, DdlStatement
+from exdbsql.schema.model.ddl_statements import AlterType, DdlStatement, NamespaceStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import IndexDef, Table, TableKind
 
@@ -226,7 +226,9 @@ def _single_step(
             raise DdlNotSupportedError(
                 f"renaming an enum label used in the key of {table.kind.value} table {table.name} is not supported"
             )
-        has_functions = isinstance(statement, AlterType) and any(not index.is_plain for index in indexes)
+        has_functions = isinstance(statement, AlterType | NamespaceStatement) and any(
+            not index.is_plain for index in indexes
+        )
         is_changed = needs_rebuild(old, table) or has_functions
         if table.id in written or is_changed or own_values:
             schema_change.indexes.pop(store, None)

@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from exdbsql.commands.control import Control, CreateTableAs, Exchange, SetConstraints, Truncate
+from exdbsql.commands.control import Control, CreateTableAs, LockTables, SetConstraints, Truncate
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.no_effect import NoEffect
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name
@@ -12,7 +12,7 @@ from exdbsql.schema.model.references import dotted_name
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION
 
-WITH_NAMES = (Truncate, Exchange, Copy, CreateTableAs, NoEffect, SetConstraints)
+WITH_NAMES = (Truncate, LockTables, Copy, CreateTableAs, NoEffect, SetConstraints)
 
 
 def resolved_statement(statement: Control, sql: str, names: Names) -> Control:
@@ -28,8 +28,10 @@ def resolved_statement(statement: Control, sql: str, names: Names) -> Control:
         return name if parts[:-1] == (TEMPORARY_SCHEMA,) or names.is_temporary(stored) else stored
 
     match statement:
-        case Truncate() | Exchange() if statement.tables:
+        case Truncate():
             return replace(statement, tables=tuple(map(relation, statement.tables)))
+        case LockTables():
+            return replace(statement, tables=tuple((relation(name), text) for name, text in statement.tables))
         case Copy() if statement.table:
             return replace(statement, table=relation(statement.table))
         case NoEffect():

@@ -26,6 +26,7 @@ from exdbsql.engine.query.binder import (
 )
 from exdbsql.engine.query.binder import literal_lists as runs
 from exdbsql.engine.query.binder import special_functions as special
+from exdbsql.engine.query.binder.path_functions import under_search_path
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, AGGREGATE_NODES, WINDOW_FUNCTIONS
 from exdbsql.engine.query.functions.catalog_functions import TYPE_ALIASES
 from exdbsql.engine.query.functions.conversions import common_type, convert, retyped
@@ -417,7 +418,7 @@ class ExpressionBinder:
         if known is not None:
             return known
         try:
-            found = parse_type(text, self.context.dictionary.types)
+            found = parse_type(text, self.context.names.types)
         except DatabaseError as error:
             error.position = error.statement = None
             self.context.located(error, place)
@@ -483,7 +484,7 @@ class ExpressionBinder:
             raise self.context.error(
                 node, f"function {name}({shown}) does not exist", sqlstate.UNDEFINED_FUNCTION, takes(name, overloads)
             )
-        made = operators.call_of(self.context, node, found, args)
+        made = under_search_path(self.context, operators.call_of(self.context, node, found, args))
         if found.function.rows is None:
             absent = any(isinstance(a, Const) and a.value is None for a in made.args)
             return null(made.type) if made.strict and absent else made

@@ -307,7 +307,7 @@ class FromBinder:
 def _system_value(value: Any, t: SqlType | None) -> Expr:
     """A value of a system view; the name of the database is known to the statement when it runs."""
     if value is CATALOG:
-        return Call(TEXT, False, "current_database", "txn.database_name", ())
+        return Call(TEXT, False, "current_database", "(txn.given_values.path.database or txn.database_name)", ())
     return Const(t, value is None, value)
 
 

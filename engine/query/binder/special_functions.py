@@ -16,6 +16,7 @@ from exdbsql.engine.query.library.datetime_values import age_today
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import name_of
 from exdbsql.schema import sqlstate
+from exdbsql.schema.changes.type_rules import enum_of
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.types.sql_types import (
     DATE,
@@ -111,6 +112,8 @@ def pg_typeof(binder: ExpressionBinder, node: exp.Anonymous) -> Expr:
     if len(node.expressions) != 1:
         raise binder.context.error(node, "function pg_typeof takes one argument", sqlstate.UNDEFINED_FUNCTION)
     arg = binder.bind(node.expressions[0])
+    if arg.type is not None and (enum := enum_of(arg.type)) is not None:
+        return Const(TEXT, False, binder.context.names.shown(enum.name) + ("" if enum is arg.type else "[]"))
     return Const(TEXT, False, "unknown" if arg.type is None else arg.type.name)
 
 

@@ -1,0 +1,51 @@
+"""Binds the functions that depend on the session's database and search path."""
+
+from dataclasses import replace
+from functools import lru_cache
+from typing import Any, Final
+
+from exdbsql.engine.query.ir.expressions import Call
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA
+from exdbsql.schema.model.search_path import Names, split_identifiers
+from exdbsql.schema.types.sql_types import TEXT
+from exdbsql.schema.values.array import Array
+
+_TAKE_RELATIONS: Final = frozenset({"nextval", "currval", "setval", "table_digest"})
+
+
+def under_search_path(context: StatementContext, call: Call) -> Call:
+    """The call with the session's names. A stored definition finds its session when it runs."""
+    names = context.names
+    if call.name == "current_database":
+        return replace(call, template="(txn.given_values.path.database or txn.database_name)")
+    if call.name == "current_schema":
+        return replace(call, nullable=True, template="first_schema(txn)", names=(("first_schema", _current_schema),))
+    if names.path.is_stored:
+        return call
+    if call.name == "current_schemas":
+        implicit = () if "pg_catalog" in names.searched else ("pg_catalog",)
+        paths = Array.of_elements(names.searched), Array.of_elements((*implicit, *names.searched))
+        return replace(call, template="search_paths[{0}]", names=(("search_paths", paths),))
+    if call.name in _TAKE_RELATIONS and call.args[0].type is not None and call.args[0].type.is_text:
+        resolve = _table if call.name == "table_digest" else _sequence
+        function = context.made.setdefault(resolve.__name__, lru_cache(64)(lambda text: resolve(names, text)))
+        name = Call(
+            TEXT, call.args[0].nullable, "regclass", "stored({0})", call.args[:1], names=(("stored", function),)
+        )
+        return replace(call, args=(name, *call.args[1:]))
+    return call
+
+
+def _current_schema(transaction: Any) -> str | None:
+    return next(iter(Names(transaction.below, transaction.given_values.path).searched), None)
+
+
+def _sequence(names: Names, text: str) -> str:
+    parts = split_identifiers(text)
+    return text if parts[:-1] == (TEMPORARY_SCHEMA,) else quote_name(names.loosely(".".join(parts), parts))
+
+
+def _table(names: Names, text: str) -> str:
+    return names.loosely(text, split_identifiers(text))
