@@ -316,7 +316,7 @@ class QueryBinder:
 
     def _star_of(self, target: exp.Column, scope: Scope) -> list[Output]:
         alias = name_of(target.args["table"])
-        source = scope.source(alias)
+        source = scope.source(alias, target.args.get("db"))
         if source is None:
             raise self.context.error(
                 target.args["table"],
