@@ -23,6 +23,7 @@ from exdbsql.engine.txn.rebuilds import RowChange, has_labels_of
 from exdbsql.schema.model.ddl_actions import SetType
 from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement, RenameLabel
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.domains import expanded, expanded_column
 from exdbsql.schema.model.table import Column, Table
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.array import Array
@@ -66,6 +67,7 @@ def row_change(
 
 def _accepted(made: Dictionary, new: Table) -> RowChange:
     """The function that refuses rows which `new` does not allow, whenever they are asked about."""
+    new = expanded(new)
     lasting = tuple(
         check for check in new.checks if check.is_valid and not compiler().check_is_volatile(made, new, check)
     )
@@ -79,6 +81,7 @@ def check_now(old: Table, made: Dictionary, new: Table, rows: Callable[[], Itera
         IntegrityError: 23514.
         DataError: an expression fails.
     """
+    old, new = expanded(old), expanded(new)
     added = [
         check
         for check in new.checks
@@ -134,9 +137,7 @@ def _parts(statement: DdlStatement, old: Table, new: Table) -> list[tuple[str | 
         return [(using.get(c.name) or at, c.type) for at, c in enumerate(new.columns)]
     if len(old.columns) == len(new.columns):
         return None
-    return [
-        (old.column_index(c.name) if old.has_column(c.name) else _first_value(c.default), c.type) for c in new.columns
-    ]
+    return [(old.column_index(c.name) if old.has_column(c.name) else _first_value(c), c.type) for c in new.columns]
 
 
 def with_types_of(new: Table, old: Table) -> Table:
@@ -155,9 +156,7 @@ def with_types_of(new: Table, old: Table) -> Table:
 
 def change_by_names(before: Dictionary, old: Table, made: Dictionary, new: Table) -> RowChange:
     """Like `row_change`, but match the columns by name."""
-    parts = [
-        (old.column_index(c.name) if old.has_column(c.name) else _first_value(c.default), c.type) for c in new.columns
-    ]
+    parts = [(old.column_index(c.name) if old.has_column(c.name) else _first_value(c), c.type) for c in new.columns]
     typed = with_types_of(new, old)
     relabelled = _relabelling(old, typed, {})
     change = compiler().change_function(typed, Definitions(before, _NO_TABLES), parts, new.column_names)
@@ -167,8 +166,8 @@ def change_by_names(before: Dictionary, old: Table, made: Dictionary, new: Table
     )
 
 
-def _first_value(default: str | None) -> str:
-    return "NULL" if default is None else default
+def _first_value(column: Column) -> str:
+    return expanded_column(column).default or "NULL"
 
 
 def check_first_values(before: Dictionary, old: Table, made: Dictionary, new: Table) -> None:
@@ -184,7 +183,7 @@ def check_first_values(before: Dictionary, old: Table, made: Dictionary, new: Ta
     if len(new.columns) <= len(old.columns):
         return
     added = tuple(column for column in new.columns if not old.has_column(column.name))
-    parts: list[tuple[str | int, SqlType]] = [(_first_value(column.default), column.type) for column in added]
+    parts: list[tuple[str | int, SqlType]] = [(_first_value(column), column.type) for column in added]
     values = compiler().change_function(old, Definitions(before, _NO_TABLES), parts, [column.name for column in added])
     alone = replace(new, columns=added, primary_key=None, uniques=(), checks=(), foreign_keys=())
     accepted = compiler().row_functions(alone, Definitions(made, _NO_TABLES)).accepted
@@ -206,5 +205,5 @@ def check_expressions(before: Dictionary, made: Dictionary) -> None:
     """
     if made.views:
         ISO_LITERALS.run(compiler().check_views, before, made)
-    if made.tables != before.tables or made.indexes != before.indexes:
+    if made.tables != before.tables or made.indexes != before.indexes or made.types != before.types:
         ISO_LITERALS.run(compiler().check_definitions, before, made)

@@ -19,9 +19,10 @@ from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.engine.txn.rebuilds import RowChange
 from exdbsql.schema.errors import ConflictError, DdlNotSupportedError, NotSupportedError
 from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, AlterAction, SetType, ValidateConstraint
-from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
+from exdbsql.schema.model.ddl_statements import AlterDomain, AlterTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Check, Table
+from exdbsql.schema.types.domain_types import Domain
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.catalogs import PrivateCatalog
@@ -52,7 +53,7 @@ def computes_values(statement: DdlStatement, before: Dictionary, old: Table) -> 
 def needs_transaction(statement: DdlStatement, dictionary: Dictionary) -> bool:
     """Whether a statement may need a transaction even in autocommit, for computed values or a volatile CHECK."""
     if not isinstance(statement, AlterTable):
-        return False
+        return isinstance(statement, AlterDomain) and _domain_names_a_function(statement.new)
     table = dictionary.tables.get(statement.name)
     return any(_needs_transaction(action, table) for action in statement.actions)
 
@@ -60,19 +61,26 @@ def needs_transaction(statement: DdlStatement, dictionary: Dictionary) -> bool:
 def _needs_transaction(action: AlterAction, table: Table | None) -> bool:
     if isinstance(action, SetType):
         is_same = table is not None and table.has_column(action.name) and table.column(action.name).type == action.type
-        return action.using is not None and (is_same or _names_a_function(action.using))
+        computes = action.using is not None and (is_same or _names_a_function(action.using))
+        return computes or _domain_names_a_function(action.domain)
     if isinstance(action, ValidateConstraint):
         return table is not None and any(
             c.name == action.name and _names_a_function(c.expression) for c in table.checks
         )
     if isinstance(action, AddColumn):
         has_value = action.sequence is not None or _names_a_function(action.column.default or "")
+        has_value = has_value or _domain_names_a_function(action.column.domain)
         return has_value or any(_needs_transaction(constraint, table) for constraint in action.constraints)
     return (
         isinstance(action, AddConstraint)
         and isinstance(action.constraint, Check)
         and _names_a_function(action.constraint.expression)
     )
+
+
+def _domain_names_a_function(domain: Domain | None) -> bool:
+    texts = [] if domain is None else [domain.default or "", *(check.expression for check in domain.checks)]
+    return any(map(_names_a_function, texts))
 
 
 def _names_a_function(expression: str) -> bool:

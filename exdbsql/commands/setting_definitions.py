@@ -216,7 +216,7 @@ _RESTRICTED: Final = {
     "extra_float_digits": _only(
         "1", "2", "3", reason="Floating-point values are always written in the shortest exact form."
     ),
-    "intervalstyle": _only("postgres", reason="Intervals are always written in the postgres style."),
+    "intervalstyle": _only("postgres", "iso_8601", reason="The supported styles are postgres and iso_8601."),
     "search_path": Setting('"$user", public', _search_path),
     "session_replication_role": _only(
         "origin", "local", reason="Foreign keys are always checked. Load the rows before adding the keys."

@@ -108,8 +108,10 @@ class Settings:
         return other
 
     def date_style(self) -> DateStyle:
-        """The values of DateStyle and TimeZone."""
+        """The values of DateStyle, IntervalStyle and TimeZone."""
         style, (_, zone) = parse_date_style(self.get("datestyle")), parse_zone(self.get("timezone"))
+        if self.get("intervalstyle") == "iso_8601":
+            style = replace(style, iso_intervals=True)
         return style if zone is None else replace(style, zone=zone)
 
     def reset_value(self, name: str) -> str:

@@ -192,7 +192,7 @@ def _create_table(dictionary: Dictionary, name: str) -> str:
 def _columns(table: Table) -> Answer:
     return _answer(
         _COLUMNS,
-        [(c.name, str(c.type), not c.not_null, c.default, _key_of(table, c.name)) for c in table.columns],
+        [(c.name, str(c.domain or c.type), not c.not_null, c.default, _key_of(table, c.name)) for c in table.columns],
     )
 
 

@@ -31,7 +31,7 @@ def without_uses_of_type(dictionary: "Dictionary", name: str) -> "Dictionary":
 
 
 def _is_of_type(column: Column, name: str) -> bool:
-    enum = enum_of(column.type)
+    enum = column.domain or enum_of(column.type)
     if enum is not None and enum.name == name:
         return True
     return column.generated is not None and name in referenced_types(column.generated)

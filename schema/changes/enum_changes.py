@@ -1,15 +1,22 @@
-"""Applies ALTER TYPE to a dictionary: renames an enum type, adds a label or renames a label."""
+"""Applies ALTER TYPE and ALTER DOMAIN to a dictionary."""
 
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean, quote_text
-from exdbsql.schema.changes.type_rules import enum_of, require_new_type, type_missing
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.changes.type_rules import enum_of, require_domain, require_new_type, type_missing
+from exdbsql.schema.errors import ConflictError, ProgrammingError
 from exdbsql.schema.model.canonical import with_renamed_type
-from exdbsql.schema.model.ddl_statements import AddLabel, AlterType, RenameLabel, RenameType
+from exdbsql.schema.model.ddl_statements import (
+    AddLabel,
+    AlterDomain,
+    AlterType,
+    RenameLabel,
+    RenameType,
+)
 from exdbsql.schema.model.table import Column, CommentKey, IndexDef, Table
+from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.enum_types import check_labels
 from exdbsql.schema.types.sql_types import SqlType, array_of, enum_type
 
@@ -34,11 +41,20 @@ def alter_type(dictionary: "Dictionary", stmt: AlterType) -> "Dictionary":
     return _with_type(dictionary, old, made, action if isinstance(action, RenameLabel) else None)
 
 
+def alter_domain(dictionary: "Dictionary", stmt: AlterDomain) -> "Dictionary":
+    """The dictionary with the domain changed, in the tables that use it too."""
+    if require_domain(stmt.old.name, dictionary.types) != stmt.old:
+        raise ConflictError(f"another transaction changed domain {stmt.old}", hint="Run the transaction again.")
+    return dictionary if stmt.new == stmt.old else _with_type(dictionary, stmt.old, stmt.new, None)
+
+
 def altered_type(old: SqlType, action: AddLabel | RenameLabel | RenameType) -> SqlType:
     """The type itself after ALTER TYPE. Raises ProgrammingError: 42710, 22023, 42602."""
     labels = list(old.labels or ())
     if isinstance(action, RenameType):
-        return enum_type(action.name, labels)
+        return replace(old, name=action.name)
+    if not old.is_enum:
+        raise ProgrammingError(f'"{old.name}" is not an enum', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
     if isinstance(action, RenameLabel):
         return enum_type(old.name, _with_renamed(labels, action))
     if action.label in labels and action.if_not_exists:
@@ -82,6 +98,8 @@ def _with_type(dictionary: "Dictionary", old: SqlType, made: SqlType, renamed: R
         return expression if old.name == made.name else with_renamed_type(expression, old.name, made.name)
 
     def column(one: Column) -> Column:
+        if isinstance(made, Domain) and one.domain == old:
+            one = replace(one, domain=made)
         enum = enum_of(one.type)
         if enum is not None and enum == old:
             default = one.default

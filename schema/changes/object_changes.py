@@ -9,7 +9,13 @@ from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.changes.cascades import without_defaults_from, without_uses_of_type
 from exdbsql.schema.changes.object_renames import rename_sequence
 from exdbsql.schema.changes.table_changes import require_sequences_unused, views_reading
-from exdbsql.schema.changes.type_rules import require_new_type, require_no_such_type, require_unused, type_missing
+from exdbsql.schema.changes.type_rules import (
+    require_domain,
+    require_new_type,
+    require_no_such_type,
+    require_unused,
+    type_missing,
+)
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import (
     AlterSequence,
@@ -17,6 +23,7 @@ from exdbsql.schema.model.ddl_statements import (
     CreateSequence,
     CreateType,
     CreateView,
+    DropDomain,
     DropSequence,
     DropType,
     DropView,
@@ -47,6 +54,8 @@ def drop_types(dictionary: "Dictionary", stmt: DropType) -> "Dictionary":
     if not gone:
         return dictionary
     for name in gone:
+        if isinstance(stmt, DropDomain):
+            require_domain(name, dictionary.types)
         if stmt.cascade:
             dictionary = without_uses_of_type(dictionary, name)
         else:

@@ -10,6 +10,7 @@ from exdbsql.schema.model.expressions import referenced_types
 from exdbsql.schema.model.queries import types_in_query
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.table_rules import index_expressions
+from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.type_names import is_built_in
 
@@ -38,9 +39,19 @@ def _taken(name: str) -> ProgrammingError:
 def require_types(table: Table, types: Mapping[str, SqlType]) -> None:
     """The enum types of a table's columns exist, with the same labels (42704)."""
     for column in table.columns:
-        enum = enum_of(column.type)
+        enum = column.domain or enum_of(column.type)
         if enum is not None and types.get(enum.name) != enum:
             raise type_missing(enum.name, types)
+
+
+def require_domain(name: str, types: Mapping[str, SqlType]) -> Domain:
+    """The domain of this name (42704, 42809)."""
+    found = types.get(name)
+    if found is None:
+        raise type_missing(name, types)
+    if not isinstance(found, Domain):
+        raise ProgrammingError(f'"{name}" is not a domain', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+    return found
 
 
 def type_missing(name: str, types: Iterable[str]) -> ProgrammingError:
@@ -66,7 +77,7 @@ def require_unused(name: str, dictionary: "Dictionary") -> None:
 def _uses(name: str, table: Table) -> list[str]:
     lines = []
     for column in table.columns:
-        enum = enum_of(column.type)
+        enum = column.domain or enum_of(column.type)
         if (
             enum is not None
             and enum.name == name

@@ -31,8 +31,9 @@ from exdbsql.schema.model.ddl_actions import (
 from exdbsql.schema.model.ddl_statements import AlterTable
 from exdbsql.schema.model.expressions import check_expression, default_expression, generated_expression
 from exdbsql.schema.model.table import Check, UniqueKey
+from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.token_reader import TokenReader
-from exdbsql.schema.types.type_names import read_type
+from exdbsql.schema.types.type_names import read_declared_type
 
 _CONSTRAINT_WORDS = ("constraint", "primary", "unique", "check", "foreign", "exclude")
 _FEATURE_WORDS = ("always", "replica", "trigger", "rule", "force", "row", "level", "security", "partition", "schema")
@@ -173,10 +174,12 @@ def _read_identity_action(reader: TokenReader, name: str) -> AlterAction:
 
 
 def _read_set_type(reader: TokenReader, name: str) -> SetType:
-    sql_type = read_type(reader)
+    sql_type, domain = base_and_domain(read_declared_type(reader))
     accept_collation(reader)
     if not reader.accept("using"):
-        return SetType(name, sql_type)
+        return SetType(name, sql_type, domain=domain)
     start, end = skip_expression(reader)
     with within(reader, start):
-        return SetType(name, sql_type, check_expression(reader.slice(start, end), "", None, "transform expressions"))
+        return SetType(
+            name, sql_type, check_expression(reader.slice(start, end), "", None, "transform expressions"), domain
+        )

@@ -222,7 +222,7 @@ def _expect_column_end(reader: TokenReader) -> bool:
 def _read_default(reader: TokenReader, column: Column) -> str | None:
     start, end = skip_expression(reader)
     with within(reader, start):
-        return default_expression(reader.slice(start, end), column.type)
+        return default_expression(reader.slice(start, end), column.type) or ("NULL" if column.domain else None)
 
 
 def skip_expression(reader: TokenReader) -> tuple[int, int]:

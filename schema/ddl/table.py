@@ -22,9 +22,10 @@ from exdbsql.schema.model.table_rules import (
     require_new_column,
     require_order,
 )
+from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.sql_types import BIGINT, INTEGER, SMALLINT, SqlType
 from exdbsql.schema.types.token_reader import TokenReader
-from exdbsql.schema.types.type_names import read_type
+from exdbsql.schema.types.type_names import read_declared_type
 
 _KIND_WORDS: Final = tuple(kind.value.lower() for kind in TableKind)
 _SERIAL: Final = {
@@ -153,7 +154,8 @@ def read_column(reader: TokenReader, draft: TableDraft) -> None:
     name = reader.name("a column name")
     with reader.at(token):
         require_new_column(name, [column.name for column in draft.columns])
-    draft.columns.append(Column(name, _read_column_type(reader, draft, name)))
+    base, domain = base_and_domain(_read_column_type(reader, draft, name))
+    draft.columns.append(Column(name, base, domain=domain))
     seen: set[str] = set()
     if draft.sequences and draft.sequences[-1][0] == name:  # serial
         draft.columns[-1] = replace(draft.columns[-1], not_null=True)
@@ -166,7 +168,7 @@ def _read_column_type(reader: TokenReader, draft: TableDraft, name: str) -> SqlT
     token = reader.peek()
     serial = _SERIAL.get(token.value) if token is not None and token.kind is TokenKind.WORD else None
     if token is None or serial is None:
-        return read_type(reader)
+        return read_declared_type(reader)
     reader.take()
     draft.sequences.append((name, SequenceOptions(type=serial, serial=True)))
     return serial

@@ -18,7 +18,7 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class DateStyle:
-    """The values of the settings DateStyle and TimeZone.
+    """The values of the settings DateStyle, IntervalStyle and TimeZone.
 
     Attributes:
         output: ``ISO``, ``SQL``, ``Postgres`` or ``German``.
@@ -26,6 +26,7 @@ class DateStyle:
         spellings: if given, it receives each input that is not ISO 8601, with its ISO spelling.
         zone: the time zone; None for UTC.
         reads_infinity: whether ``infinity`` and ``-infinity`` are valid input.
+        iso_intervals: whether intervals are written as ISO 8601 durations.
     """
 
     output: str
@@ -33,6 +34,7 @@ class DateStyle:
     spellings: dict[str, str] | None = None
     zone: tzinfo | None = None
     reads_infinity: bool = True
+    iso_intervals: bool = False
 
     def __str__(self) -> str:
         return f"{self.output}, {self.order}"

@@ -12,6 +12,7 @@ from typing import Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.values import date_style
 from exdbsql.schema.values import interval_units as units
 from exdbsql.schema.values.conversion import shortened
 from exdbsql.schema.values.interval import (
@@ -273,8 +274,23 @@ def _read_iso_rest(
     return False
 
 
+def _format_iso(interval: Interval) -> str:
+    years, months = divmod(abs(interval.months), MONTHS_PER_YEAR)
+    minutes, microseconds = divmod(abs(interval.microseconds), 60_000_000)
+    seconds = f"{microseconds / 1_000_000:f}".rstrip("0").rstrip(".") if microseconds else 0
+
+    def fields(total: int, **amounts: int | str) -> str:
+        return "".join(f"{'-' if total < 0 else ''}{amount}{unit}" for unit, amount in amounts.items() if amount)
+
+    days = fields(interval.months, Y=years, M=months) + fields(interval.days, D=abs(interval.days))
+    clock = fields(interval.microseconds, H=minutes // 60, M=minutes % 60, S=seconds)
+    return f"P{days}" if days and not clock else f"P{days}T{clock or '0S'}"
+
+
 def format_interval(interval: Interval) -> str:
-    """PostgreSQL's output in the style ``postgres``: ``1 year 2 mons -3 days +04:05:06.789``."""
+    """PostgreSQL's output in the IntervalStyle in force, by default ``1 year 2 mons -3 days +04:05:06.789``."""
+    if date_style.current.get().iso_intervals:
+        return _format_iso(interval)
     years = abs(interval.months) // MONTHS_PER_YEAR * (-1 if interval.months < 0 else 1)
     parts: list[str] = []
     after_negative = False

@@ -88,11 +88,11 @@ def with_zone(local: datetime) -> datetime:
 
 
 def in_utc(work: Callable[..., T], *arguments: Any) -> T:
-    """Call `work`, which binds or evaluates a stored definition, with UTC as the zone.
+    """Call `work`, which binds or evaluates a stored definition, in UTC and with the default IntervalStyle.
 
     The trial that records the spellings of a new definition's literals keeps the author's zone.
     """
     style = current.get()
-    if style.zone is None or style.spellings is not None:
+    if (style.zone is None and not style.iso_intervals) or style.spellings is not None:
         return work(*arguments)
-    return replace(style, zone=None).run(work, *arguments)
+    return replace(style, zone=None, iso_intervals=False).run(work, *arguments)

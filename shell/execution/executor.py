@@ -19,6 +19,7 @@ from exdbsql.shell.connection.link import CannotConnectError, ConnectionLostErro
 from exdbsql.shell.connection.words import variables_of, words
 from exdbsql.shell.execution.context import CommandError, Context, Outcome
 from exdbsql.shell.execution.copying import run_stream_copy, stream_copy
+from exdbsql.shell.execution.local_times import in_local_time
 from exdbsql.shell.render.formats import render
 from exdbsql.shell.render.messages import error_text
 from exdbsql.shell.render.settings import HUMAN_FORMATS
@@ -111,7 +112,7 @@ def show(context: Context, result: Result) -> None:
     for notice in result.notices:
         context.output.complain(notice)
     if result.columns is not None:
-        show_rows(context, result.columns, result.rows)
+        show_rows(context, result.columns, in_local_time(context.link, result))
     elif result.tag and (context.settings.format in HUMAN_FORMATS or context.output.for_people):
         context.output.line(result.tag)
 

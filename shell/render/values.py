@@ -10,6 +10,9 @@ import json
 import math
 from typing import Any
 
+from exdbsql.schema.values.infinity import Infinite
+from exdbsql.schema.values.session_zone import offset_text
+
 _RIGHT_ALIGNED = ("smallint", "integer", "bigint", "numeric", "real", "double precision")
 
 
@@ -40,14 +43,14 @@ def _float_text(value: float) -> str:
 
 def _time_text(value: datetime.datetime | datetime.time) -> str:
     """Without the zeros that carry nothing: ``2024-05-01 12:00:00.5+00``."""
+    if isinstance(value, Infinite):
+        return value.isoformat()
     text = value.replace(tzinfo=None).isoformat() if value.tzinfo else value.isoformat()
     if value.microsecond:
         text = text.rstrip("0")
     offset = value.utcoffset()
     if offset is not None:
-        minutes = int(offset.total_seconds()) // 60
-        sign = "-" if minutes < 0 else "+"
-        text += f"{sign}{abs(minutes) // 60:02d}" + (f":{abs(minutes) % 60:02d}" if minutes % 60 else "")
+        text += offset_text(offset)
     return text.replace("T", " ")
 
 

@@ -20,6 +20,7 @@ from exdbsql.engine.query.semantics.scope import Scope, table_source
 from exdbsql.schema.base.coercion_rules import bind_stored, old_rules
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.domains import expanded_column
 from exdbsql.schema.model.table import IndexDef, Table, View
 from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.sqlstate import DUPLICATE_COLUMN, INVALID_TABLE_DEFINITION, UNDEFINED_COLUMN
@@ -73,7 +74,7 @@ def new_expression(
 
 def bound_default(dictionary: Dictionary, table: Table, position: int) -> Expr:
     """The default of a column, as INSERT assigns it."""
-    column = table.columns[position]
+    column = expanded_column(table.columns[position])
     if column.identity is not None:
         name = next(s.name for s in dictionary.sequences.values() if s.owned_by == (table.name, column.name))
         argument = Const(TEXT, False, '"' + name.replace('"', '""') + '"')

@@ -111,7 +111,7 @@ def bound_index(table: Table, index: IndexDef, dictionary: Dictionary) -> BoundI
 
 
 def _bound(table: Table, text: str, dictionary: Dictionary) -> tuple[StatementContext, Expr]:
-    if date_style.current.get().zone is not None:  # The keys are computed in UTC, unlike the same text in a query.
+    if date_style.current.get() != date_style.DEFAULT:  # The keys are computed in UTC, unlike the same text in a query.
         context, expr = in_utc(_bind_text, table, text, dictionary)
         return context, evaluated_in_utc(in_utc(rewrite, expr, partial(_constant, context, REL)))
     return _bind_text(table, text, dictionary)

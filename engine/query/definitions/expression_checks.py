@@ -25,8 +25,10 @@ from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.ir.volatility import VOLATILE
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.domains import as_table
 from exdbsql.schema.model.table import Check, IndexDef, Table
 from exdbsql.schema.sqlstate import INVALID_OBJECT_DEFINITION
+from exdbsql.schema.types.domain_types import Domain
 
 _ROW: Final = 1
 _VOLATILE: Final = frozenset(
@@ -47,6 +49,9 @@ def check_definitions(before: Dictionary, made: Dictionary) -> None:
         NotSupportedError: what exdbsql lacks.
     """
     _check_new_expressions(before, made)
+    for name, domain in made.types.items():
+        if isinstance(domain, Domain) and before.types.get(name) != domain:
+            _check_table(as_table(domain), made)
     for name, table in made.tables.items():
         if before.tables.get(name) is not table:
             _check_table(table, made)

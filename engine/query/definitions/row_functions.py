@@ -25,6 +25,7 @@ from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.statements import CheckedRow
 from exdbsql.engine.query.semantics import operators
+from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.session_zone import in_utc
@@ -40,6 +41,7 @@ def row_functions(table: Table, catalog: Catalog) -> RowFunctions:
 
 def accepted_function(table: Table, catalog: Catalog) -> Callable[..., Row]:
     """`RowFunctions.accepted` alone."""
+    table = expanded(table)
     module = Module(catalog)
     rows = RowsCompiler(module)
     frame = Frame(module, module.root.lines, {ROW_REL: "row"})

@@ -1,4 +1,4 @@
-"""Finds the calls whose result may depend on the session's time zone, and fixes their zone to UTC."""
+"""Finds the calls whose result may depend on TimeZone or IntervalStyle, and evaluates them with the defaults."""
 
 from dataclasses import replace
 
@@ -13,8 +13,9 @@ def _reads_zone(call: Call) -> bool:
         return False
     if call.template.startswith(("moment_difference(", "trunc_in_zone(")):
         return False
-    types = (part.type for part in (call, *call.args))
-    return any(t is not None and (t.element or t).name == TIMESTAMPTZ.name for t in types)
+    types = [part.type.element or part.type for part in (call, *call.args) if part.type is not None]
+    names = {t.name for t in types}
+    return TIMESTAMPTZ.name in names or ("interval" in names and (types[0].is_text or types[0].is_json))
 
 
 def depends_on_zone(value: Expr) -> bool:

@@ -1,0 +1,125 @@
+"""Parses CREATE DOMAIN and ALTER DOMAIN. Both statements hold the complete resulting domain."""
+
+from dataclasses import replace
+from itertools import count
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.identifiers import MAX_NAME_BYTES
+from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.changes.type_rules import enum_of, require_domain
+from exdbsql.schema.ddl.constraints import skip_expression, within
+from exdbsql.schema.ddl.names import read_if_exists, read_relation_name
+from exdbsql.schema.ddl.storage import accept_collation
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.ddl_statements import AlterDomain, AlterType, CreateDomain, RenameType
+from exdbsql.schema.model.domains import VALUE
+from exdbsql.schema.model.expressions import (
+    check_expression,
+    default_expression,
+    referenced_sequences,
+    referenced_types,
+)
+from exdbsql.schema.types.domain_types import Domain, DomainCheck
+from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.type_names import is_built_in, read_declared_type
+
+
+def read_create_domain(reader: TokenReader) -> CreateDomain:
+    """What follows CREATE DOMAIN."""
+    reader.uses("CREATE DOMAIN")
+    name = read_relation_name(reader)
+    reader.accept("as")
+    token, base = reader.peek(), read_declared_type(reader)
+    if isinstance(base, Domain) or enum_of(base) is not None:
+        raise reader.not_supported("a domain over a user-defined type", at=token)
+    domain = Domain(name, base=base)
+    while reader.peek() is not None:
+        if reader.accept("default"):
+            domain = _with_default(reader, domain)
+        elif not accept_collation(reader):
+            domain = _with_constraint(reader, domain)
+    return CreateDomain(domain)
+
+
+def read_alter_domain(reader: TokenReader) -> AlterDomain | AlterType:
+    """What follows ALTER DOMAIN."""
+    reader.uses("ALTER DOMAIN")
+    with reader.at(reader.peek()):
+        domain = require_domain(read_relation_name(reader), reader.types)
+    if reader.accept("rename", "to"):
+        return AlterType(domain.name, RenameType(reader.name("a domain name")))
+    return AlterDomain(domain, _altered(reader, domain))
+
+
+def _altered(reader: TokenReader, domain: Domain) -> Domain:
+    if reader.accept("add"):
+        return _with_constraint(reader, domain)
+    if reader.accept("set", "default"):
+        return _with_default(reader, domain)
+    if reader.accept("drop", "default"):
+        return replace(domain, default=None)
+    for word in ("set", "drop"):
+        if reader.accept(word, "not", "null"):
+            return replace(domain, not_null=word == "set")
+    verb = reader.accept_one_of("drop", "rename", "validate")
+    if verb is None:
+        raise reader.syntax_error(expected="ADD, DROP, RENAME, SET or VALIDATE")
+    reader.expect("constraint")
+    if_exists = verb.is_word("drop") and read_if_exists(reader)
+    name = reader.name("a constraint name")
+    checks = {check.name: check for check in domain.checks}
+    if name not in checks and not if_exists:
+        message = f'constraint "{name}" of domain "{domain.name}" does not exist'
+        raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT)
+    if verb.is_word("drop"):
+        reader.accept_one_of("cascade", "restrict")
+        checks.pop(name, None)
+    elif verb.is_word("rename"):
+        reader.expect("to")
+        checks[name] = checks[name]._replace(name=_read_new_name(reader, domain))
+    else:
+        checks[name] = checks[name]._replace(is_valid=True)
+    return replace(domain, checks=tuple(sorted(checks.values())))
+
+
+def _with_default(reader: TokenReader, domain: Domain) -> Domain:
+    start, end = skip_expression(reader)
+    with within(reader, start):
+        default = default_expression(reader.slice(start, end), domain.base)
+    return replace(domain, default=default and _independent(reader, default))
+
+
+def _with_constraint(reader: TokenReader, domain: Domain) -> Domain:
+    name = _read_new_name(reader, domain) if reader.accept("constraint") else _generated_name(domain)
+    if reader.accept("not", "null"):
+        return replace(domain, not_null=True)
+    if not domain.not_null and reader.accept("null"):
+        return domain
+    if not reader.accept("check"):
+        raise reader.syntax_error(expected="CHECK or NOT NULL")
+    start, end = reader.inside_parentheses()
+    with within(reader, start):
+        expression = check_expression(reader.slice(start, end), "", (VALUE,))
+    check = DomainCheck(name, _independent(reader, expression), not reader.accept("not", "valid"))
+    return replace(domain, checks=tuple(sorted((*domain.checks, check))))
+
+
+def _independent(reader: TokenReader, expression: str) -> str:
+    if referenced_sequences(expression) or not all(map(is_built_in, referenced_types(expression))):
+        raise reader.not_supported("a sequence or a user-defined type in the definition of a domain")
+    return expression
+
+
+def _read_new_name(reader: TokenReader, domain: Domain) -> str:
+    name = reader.name("a constraint name")
+    if any(check.name == name for check in domain.checks):
+        message = f'constraint "{name}" for domain "{domain.name}" already exists'
+        raise ProgrammingError(message, sqlstate=sqlstate.DUPLICATE_OBJECT)
+    return name
+
+
+def _generated_name(domain: Domain) -> str:
+    stem, taken = bare_name(domain.name).encode(), {check.name for check in domain.checks}
+    suffixes = (f"_check{number or ''}" for number in count())
+    names = (stem[: MAX_NAME_BYTES - len(suffix)].decode(errors="ignore") + suffix for suffix in suffixes)
+    return next(name for name in names if name not in taken)
