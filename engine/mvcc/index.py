@@ -344,13 +344,6 @@ class PrimaryIndex(Index):
         """Return the entries, which are the keys."""
         return entries
 
-    def replace(self, key: Key, before: Row | None, after: Row | None, version: int) -> None:
-        """One row changed, appeared or vanished; only the ordered part has to know."""
-        if after is None:
-            self.sorted_part.remove(key)
-        elif before is None:
-            self.sorted_part.add(key)
-
     def replace_many(self, former: Sequence[Row], rows: Mapping[Key, Row], version: int) -> None:
         """Do nothing, because the keys stay."""
 

@@ -67,6 +67,7 @@ class TableStore:
         scan_changes: what commits have changed since, all of it after the version `changes_from`.
         chains: what older snapshots need, by key (:mod:`exdbsql.engine.mvcc.versions`).
         changed_at: version of the newest commit that touches it.
+        has_gone: whether a commit may have added to `gone` of an index since `forget_versions`.
         key_of: reads the key from a row; None if the key is a hidden row id.
         primary: the primary key as an index; None if there is none.
         indexes: the other indexes by name, those of unique constraints among them.
@@ -98,6 +99,7 @@ class TableStore:
         "definition",
         "distributed",
         "dropped",
+        "has_gone",
         "indexes",
         "key_of",
         "kind",
@@ -130,6 +132,7 @@ class TableStore:
         self.changed_at = version
         self.apply: Apply = compile_and_apply
         self.credit = 0
+        self.has_gone = False
         self.swept_floor = -1
         self.dropped = False
         self.rebuilt_at = 0
@@ -223,7 +226,7 @@ class TableStore:
     def apply_many(self, version: int, writes: Mapping[Key, Any], changes_indexes: Callable[..., bool]) -> int:
         """Apply the deletions, updates and inserts among `writes` as one batch each."""
         rows = self.rows
-        self.credit += len(writes)
+        self.has_gone = True
         growth = 0
         if not all(writes.values()):  # a row is true, whatever its values
             deleted = {key: rows[key] for key, row in writes.items() if row is None and key in rows}
@@ -296,10 +299,10 @@ class TableStore:
         """Drop all old row versions and index values, which no snapshot needs."""
         self.chains = {}
         self.credit = 0
-        if self.indexes or self.retired:
-            for index in self.secondary_indexes() if self.retired else self.indexes.values():
-                if index.gone:
-                    index.gone = {}
+        for index in self.secondary_indexes() if self.retired else self.indexes.values():
+            if index.gone:
+                index.gone = {}
+        self.has_gone = False
 
     def _sweep(self, floor: int) -> None:
         kept: dict[Key, Chain] = {}  # index scans rely on `chains` never shrinking while a snapshot is open

@@ -11,7 +11,7 @@ from itertools import chain, filterfalse, islice
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.atomic import last_of
-from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.index import Index, keys_of_bucket
 from exdbsql.engine.mvcc.keys import TOP, same
 from exdbsql.engine.mvcc.sorted_set import Bound, SortedBlocks
 from exdbsql.engine.mvcc.versions import Key
@@ -51,6 +51,68 @@ class RemovedEntries:
             self._entries.add_sorted(index.order.sorted_entries(values))
         self._count, self._snapshot, self._source = count, snapshot, source
         return self._entries
+
+
+def read_short(
+    index: Index,
+    near: Bound,
+    far: Bound,
+    reverse: bool,
+    limit: int,
+    whole: bool,
+    snapshot: int,
+    by_table: Any,
+) -> list[Any] | None:
+    """Read up to `limit` rows from one batch, and validate them with one version comparison.
+
+    The snapshot need not be registered. Return None if `collect` is needed: the table has changed since the snapshot,
+    the batch is too short, or the caller wants the `whole` range and it is longer.
+    """
+    store = index.store
+    if store.changed_at > snapshot:
+        return None
+    writes = own = _NOTHING
+    size = limit
+    origin = hidden = None
+    if store in by_table:
+        overlay = by_table[store]
+        writes = overlay.writes
+        size += 1
+        own = overlay.batch(index, near, far, reverse, size)
+        if overlay.indexed:
+            origin = (index, near, reverse, store.changed_at)
+            near = overlay.skips.get(origin, near)
+    entries = index.sorted_part.batch(near, far, reverse, size)
+    if own:
+        entries = _merged(entries, own, reverse, size)
+    if whole and len(entries) >= limit:
+        return None
+    rows, buckets = store.rows, None if index.is_primary else index.buckets
+    found: list[Any] = []
+    try:
+        for entry in entries:
+            key = entry if buckets is None else buckets.get(entry)
+            if type(key) is dict:
+                if len(key) > _BULK_BATCH:
+                    return None
+                found += committed(index, entry, writes, snapshot, False)
+            elif key not in writes and key is not None:
+                found.append(rows[key])
+            if writes:
+                if own and entry in own:
+                    for key in keys_of_bucket(own[entry]):
+                        found.append(writes[key])  # noqa: PERF401  # faster for the usual single key
+                elif not found:
+                    hidden = entry
+    except KeyError:  # a concurrent deletion
+        return None
+    if store.changed_at > snapshot:
+        return None
+    if hidden is not None and origin is not None:
+        overlay.skips[origin] = (hidden, not reverse)
+    if len(found) > limit and not whole:
+        return found[:limit]
+    return found if len(found) == limit or len(entries) < size else None
 
 
 def collect(

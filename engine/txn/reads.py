@@ -22,10 +22,11 @@ from exdbsql.engine.txn.index_scan import (
     collect,
     committed,
     first_committed,
+    read_short,
     scan,
     scan_mixed,
 )
-from exdbsql.engine.txn.overlay import ABSENT, Overlay
+from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT
 
@@ -58,12 +59,8 @@ class Reads:
 
     def get(self, store: TableStore, key: Key) -> Row | None:
         """The row with this key, or None."""
-        if self.by_table:
-            overlay = self.by_table.get(store)
-            if overlay is not None:
-                own = overlay.writes.get(key, ABSENT)
-                if own is not ABSENT:
-                    return own  # type: ignore[return-value]  # a row or None, as it is not ABSENT
+        if store in self.by_table and key in (writes := self.by_table[store].writes):
+            return writes[key]
         row = store.rows.get(key)
         if store.changed_at > self.snapshot:
             return store.row_at(key, row, self.snapshot)
@@ -279,6 +276,12 @@ class Reads:
             start, stop = order.bounds(low, high, low_inclusive, high_inclusive)
         if backwards:
             start, stop = stop, start
+        if not with_keys and (limit is None or 0 < limit <= FIRST_BATCH):
+            short = read_short(
+                index, start, stop, backwards, limit or FIRST_BATCH, limit is None, self.snapshot, self.by_table
+            )
+            if short is not None:
+                return short
         found, rest = collect(self, index, start, stop, backwards, with_keys, limit or FIRST_BATCH, limit is not None)
         if limit is not None:
             return found if len(found) <= limit else found[:limit]

@@ -175,32 +175,35 @@ class EngineState:
                 if store.distributed is not None:
                     dots = new_dots(self.origin, changes)
                     break
-        is_written = is_written or self.redo is None
         try:
-            is_written = is_written or self.redo.rows(changes, position, dots, merges)  # type: ignore[union-attr]
+            if self.redo is not None and not is_written:
+                is_written = self.redo.rows(changes, position, dots, merges)
             for store, writes in changes:
-                store.changed_at = version
                 apply = store.apply
-                self.memory_used += apply(store, version, writes)
+                if growth := apply(store, version, writes):
+                    self.memory_used += growth
             if dots:
                 for store, made in dots:
                     if store.distributed is not None:
                         store.distributed.record(made)
             self.head = (version, position)
         except BaseException:
-            if is_written:
+            if is_written or self.redo is None:
                 finish_publication(self, version, position, changes, dots)
             raise
         holders = self.snapshots.holders
         if committer is not None:
             holders.pop(committer, None)
-        for store, _ in changes:
+        for store, writes in changes:
             if holders:
                 self.unpruned[store] = None
-            else:  # every later snapshot sees this version
+                store.credit += len(writes)
+                if store.deep:
+                    store.thin(self.snapshots.all_open)
+            elif store.has_gone:  # every later snapshot sees this version
                 store.forget_versions()
-            if store.deep:
-                store.thin(self.snapshots.all_open)
+            else:
+                store.chains = {}
             if self.is_debug:
                 store.check()
         if self.unpruned:

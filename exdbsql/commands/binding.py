@@ -33,11 +33,13 @@ def fast_binder(bound: Bound, converters: Sequence[Converter | None]) -> Binder:
         "True" if convert is None else slot.type and slot.type.guard(f"p{number}")
         for number, (slot, convert) in enumerate(zip(bound.statement.slots, converters, strict=True))
     )
-    return _factory(guards, placeholders.style == "named")(literals, converters, placeholders.names, general)
+    return _factory(guards, placeholders.style == "named", bool(literals))(
+        literals, converters, placeholders.names, general
+    )
 
 
 @lru_cache(512)
-def _factory(guards: tuple[str | None, ...], is_named: bool) -> Callable[..., Binder]:
+def _factory(guards: tuple[str | None, ...], is_named: bool, has_literals: bool) -> Callable[..., Binder]:
     numbers = range(len(guards))
     values = "".join(f"p{number}, " for number in numbers)
     if is_named:
@@ -57,7 +59,7 @@ def _factory(guards: tuple[str | None, ...], is_named: bool) -> Callable[..., Bi
         f"        if {usual}:",
         "            try:",
         *indented(body, 4),
-        f"                return literals + ({values})",
+        f"                return {'literals + ' * has_literals}({values})",
         "            except Error:",
         "                pass",
         "        return literals + call(general, given)",

@@ -1,4 +1,4 @@
-"""Generates the fast path for small reads: one row by key or one index value.
+"""Generates the fast path for small reads: one row by key, one index value or a short index range.
 
 Parameter binding and transaction setup dominate the cost of such a query. The fast path replaces them with one
 function. None selects the general path, which also reports all errors.
@@ -15,16 +15,21 @@ Only columns, parameters, comparisons and logical operators are accepted, becaus
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.mvcc.keys import TOP
 from exdbsql.engine.query.codegen.fast_path_eligibility import HARMLESS
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.expressions import Column, Expr
-from exdbsql.engine.query.ir.plan import Plan, PointAccess, Project, Scan, SeekAccess, walk
+from exdbsql.engine.query.ir.plan import Limit, Plan, PointAccess, Project, RangeAccess, Scan, SeekAccess, walk
 from exdbsql.engine.query.parser.parse import Placeholders
 from exdbsql.engine.query.semantics.context import COMPARE, Slot
+from exdbsql.engine.txn.index_scan import read_short
+
+_SHORT_RANGE: Final = 32
+"""The most index entries that a range may have."""
 
 ReadFastPath = Callable[[tuple[Any, ...], Any, int, Any], list[tuple[Any, ...]] | None]
 
@@ -41,19 +46,22 @@ def compile_read(
         literals: how many of the slots are literals.
         database: the one that it reads.
     """
+    limit = None
+    if isinstance(plan, Limit) and plan.offset is None and not plan.locks:
+        plan, limit = plan.child, plan.limit
     if not isinstance(plan, Project) or plan.visible != len(plan.exprs) or placeholders.style == "named":
         return None
     scan = plan.child
     if not isinstance(scan, Scan) or scan.keyed or scan.access is None:
         return None
-    parts: list[Any] = [*walk(plan.exprs), *walk(scan.filters), *walk(scan.access)]
+    parts: list[Any] = [*walk(plan.exprs), *walk(scan.filters), *walk(scan.access), *walk(limit)]
     if not all(isinstance(part, HARMLESS) for part in parts if isinstance(part, Expr)):
         return None
     tests = [guard_of(slot, f"p{literals + i}") for i, slot in enumerate(slots[literals:])]
     if None in tests:
         return None
     writer = _FastPathWriter(plan, scan, database)
-    body = writer.body()
+    body = writer.body(limit)
     if body is None or writer.module.numeric or writer.module.root.lines:
         return None
     lines = parameter_lines("read", "snapshot, own", placeholders.count, literals)
@@ -100,9 +108,13 @@ class _FastPathWriter:
         self.compiler = self.rows.streams.expressions(self.frame)
         self.row = self.frame.env[scan.rel]
 
-    def body(self) -> list[str] | None:
+    def body(self, limit: Expr | None) -> list[str] | None:
         """Lines after the parameters are there; None where the access path has no short way."""
         access = self.scan.access
+        if isinstance(access, RangeAccess):
+            return self._range(access, limit)
+        if limit is not None:
+            return None
         if isinstance(access, PointAccess):
             key = self._key(access.key)
             return [
@@ -115,6 +127,38 @@ class _FastPathWriter:
         if isinstance(access, SeekAccess) and len(access.key) == 1:
             return [f"if {self.table} in own:", "    return None", *self._seek(access)]
         return None
+
+    def _range(self, access: RangeAccess, limit: Expr | None) -> list[str] | None:
+        """Lines for a prefix of a multicolumn index, or for a range of a single-column index."""
+        store = self.module.database.table(self.scan.table)
+        index = store.primary if access.index is None else store.indexes[access.index]
+        assert index is not None
+        order, value = index.order, self.compiler.value
+        if access.lists or access.pattern or index.is_computed or order.may_be_nan or (limit and self.scan.filters):
+            return None
+        bounds = [bound for bound in (access.low, access.high) if bound is not None]
+        if order.width == 1 and not access.prefix and (bounds or index.is_primary):
+            near = "None" if access.low is None else f"({value(access.low)}, {not access.low_inclusive})"
+            far = "None" if access.high is None else f"({value(access.high)}, {access.high_inclusive})"
+        elif not bounds and access.nulls and max(order.uniform_from, 1) <= len(access.prefix) < order.width:
+            prefix = ", ".join(map(value, access.prefix))
+            near, far = f"(({prefix},), False)", f"(({prefix}, {self.module.bind('TOP', TOP)}), False)"
+        else:
+            return None
+        backwards = access.reverse is not order.flipped
+        if backwards:
+            near, far = far, near
+        unusual = [f"{value(part)} is None" for part in (*access.prefix, *bounds)]
+        count = _SHORT_RANGE if limit is None else value(limit)
+        if limit is not None:
+            unusual.append(f"type({count}) is not int or not 0 < {count} <= {_SHORT_RANGE}")
+        arguments = f"{self.module.bind('index', index)}, {near}, {far}, {backwards}, {count}, {limit is None}"
+        return [
+            f"if {' or '.join(unusual) or False}:",
+            "    return None",
+            f"rows = {self.module.bind('read_short', read_short)}({arguments}, snapshot, own)",
+            f"return rows and {self._many_rows()}",
+        ]
 
     def _key(self, key: Sequence[Expr]) -> str:
         codes = [self.compiler.value(k) for k in key]
