@@ -6,7 +6,7 @@ from itertools import count
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import MAX_NAME_BYTES
 from exdbsql.schema.base.stored_names import bare_name
-from exdbsql.schema.changes.type_rules import enum_of, require_domain
+from exdbsql.schema.changes.type_rules import enum_of, require_domain, type_missing
 from exdbsql.schema.ddl.constraints import skip_expression, within
 from exdbsql.schema.ddl.names import read_if_exists, read_relation_name
 from exdbsql.schema.ddl.storage import accept_collation
@@ -45,7 +45,10 @@ def read_alter_domain(reader: TokenReader) -> AlterDomain | AlterType:
     """What follows ALTER DOMAIN."""
     reader.uses("ALTER DOMAIN")
     with reader.at(reader.peek()):
-        domain = require_domain(read_relation_name(reader), reader.types)
+        found = reader.user_type(is_built_in)
+        if found is None:
+            raise type_missing(".".join(reader.dotted_name()), ())
+        domain = require_domain(found.name, {found.name: found})
     if reader.accept("rename", "to"):
         return AlterType(domain.name, RenameType(reader.name("a domain name")))
     return AlterDomain(domain, _altered(reader, domain))
