@@ -6,12 +6,14 @@ from dataclasses import replace
 from exdbsql.schema.errors import DdlNotSupportedError
 from exdbsql.schema.model.ddl_actions import RenameColumn, RenameConstraint, RenameTable
 from exdbsql.schema.model.ddl_statements import AlterDatabase, AlterSchema, AlterTable, DdlStatement, SetSchema
+from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.table import Column, IndexDef, Table
 from exdbsql.schema.types.sql_types import SqlType
 
 
 def needs_rebuild(before: Table, after: Table) -> bool:
     """Whether rows change, or a row that fits the one definition might not fit the other."""
+    before, after = expanded(before), expanded(after)
     types = [(old.type, new.type) for old, new in zip(before.columns, after.columns, strict=False)]
     same_values = all(old == new or _continues(old, new) for old, new in types)
     return not same_values or _layout(before) != _layout(after) or not _promises(after) <= _promises(before)
@@ -71,6 +73,7 @@ def refuse_by_rows(
     before: Table, after: Table, indexes_before: Iterable[IndexDef], indexes_after: Iterable[IndexDef]
 ) -> None:
     """Reject a change whose outcome depends on node-local rows."""
+    before, after = expanded(before), expanded(after)
     unique_before = {*before.unique_keys, *(index for index in indexes_before if index.unique)}
     unique_after = {*after.unique_keys, *(index for index in indexes_after if index.unique)}
     what = None

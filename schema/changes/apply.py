@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.schema.changes.alter_changes import alter_table
-from exdbsql.schema.changes.enum_changes import alter_type
+from exdbsql.schema.changes.enum_changes import alter_domain, alter_type
 from exdbsql.schema.changes.index_changes import create_index, drop_indexes
 from exdbsql.schema.changes.namespace_changes import NAMESPACE_CHANGES
 from exdbsql.schema.changes.object_changes import (
@@ -24,18 +24,21 @@ from exdbsql.schema.changes.privilege_changes import change_access
 from exdbsql.schema.changes.table_changes import create_table, drop_tables
 from exdbsql.schema.model.ddl_statements import (
     AccessChange,
+    AlterDomain,
     AlterIndex,
     AlterSequence,
     AlterTable,
     AlterType,
     AlterView,
     CommentOn,
+    CreateDomain,
     CreateIndex,
     CreateSequence,
     CreateTable,
     CreateType,
     CreateView,
     DdlStatement,
+    DropDomain,
     DropIndex,
     DropSequence,
     DropTable,
@@ -58,6 +61,9 @@ _CHANGES: Final[dict[type[DdlStatement], Callable[["Dictionary", Any], "Dictiona
     CreateType: create_type,
     AlterType: alter_type,
     DropType: drop_types,
+    CreateDomain: create_type,
+    AlterDomain: alter_domain,
+    DropDomain: drop_types,
     CreateSequence: create_sequence,
     AlterSequence: alter_sequence,
     DropSequence: drop_sequences,

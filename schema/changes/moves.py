@@ -10,6 +10,7 @@ from exdbsql.schema.model.references import with_moved_names
 from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.table import Column, CommentKey, IndexDef, Sequence, Table, View
 from exdbsql.schema.model.table_rules import require_new_relation, with_constraint_names
+from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import SqlType, array_of
 
 if TYPE_CHECKING:
@@ -59,11 +60,12 @@ class _Move:
         if one.element is not None:
             element = self.type(one.element)
             return one if element is one.element else array_of(element)
-        return replace(one, name=self.name(one.name, "type")) if one.is_enum else one
+        return replace(one, name=self.name(one.name, "type")) if one.is_enum or isinstance(one, Domain) else one
 
     def _column(self, table: str, one: Column) -> Column:
         default, generated = self._text(table, one.default), self._text(table, one.generated)
-        return replace(one, type=self.type(one.type), default=default, generated=generated)
+        domain = one.domain and replace(one.domain, name=self.name(one.domain.name, "type"))
+        return replace(one, type=self.type(one.type), domain=domain, default=default, generated=generated)
 
     def table(self, one: Table) -> Table:
         made = replace(

@@ -104,6 +104,8 @@ def _altered(dictionary: "Dictionary", statement: ddl.DdlStatement) -> list[Obje
     match statement:
         case ddl.CreateTable() | ddl.CreateSequence() | ddl.CreateType() | ddl.NoEffect():
             names = ()
+        case ddl.AlterDomain(old):
+            return [ObjectKey("type", old.name)]
         case ddl.DropTable() | ddl.DropView() | ddl.DropSequence() | ddl.DropIndex() | ddl.DropType():
             names = statement.names
         case ddl.AlterTable() | ddl.AlterView() | ddl.AlterSequence() | ddl.AlterIndex() | ddl.AlterType():

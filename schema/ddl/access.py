@@ -27,7 +27,7 @@ from exdbsql.schema.values.session_zone import in_utc
 LOOKAHEAD: Final = 10
 """The number of tokens that `is_access_statement` needs."""
 
-_OWNED_KINDS: Final = ("table", "view", "sequence", "index", "type", "schema", "database")
+_OWNED_KINDS: Final = ("table", "view", "sequence", "index", "type", "domain", "schema", "database")
 _OTHER_KINDS: Final = (
     *("domain", "foreign", "function", "language", "large", "parameter", "procedure", "routine", "tablespace", "type"),
 )
@@ -116,7 +116,7 @@ class AccessParser:
         if kind == "default":
             return "alter default privileges", self._defaults()
         if kind in _OWNED_KINDS:
-            return f"alter {kind}", self._owner(kind)
+            return f"alter {kind}", self._owner("type" if kind == "domain" else kind)
         if verb == "drop":
             if_exists = read_if_exists(reader)
             return "drop role", actions.DropRoles(self._list(reader.name), if_exists)

@@ -20,6 +20,7 @@ from exdbsql.schema.changes.namespace_changes import moved_types
 from exdbsql.schema.ddl.access import AccessParser, is_access_statement
 from exdbsql.schema.ddl.alter import read_alter_table
 from exdbsql.schema.ddl.comments import read_comment
+from exdbsql.schema.ddl.domains import read_alter_domain, read_create_domain
 from exdbsql.schema.ddl.indexes import read_create_index
 from exdbsql.schema.ddl.member_names import with_member_names
 from exdbsql.schema.ddl.names import read_if_exists, read_relation_name
@@ -32,6 +33,7 @@ from exdbsql.schema.ddl.unsupported import unsupported_object
 from exdbsql.schema.ddl.views import read_create_view, read_view_options
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import (
+    AlterDomain,
     AlterIndex,
     AlterSchema,
     AlterSequence,
@@ -45,6 +47,7 @@ from exdbsql.schema.model.ddl_statements import (
     CreateType,
     CreateView,
     DdlStatement,
+    DropDomain,
     DropIndex,
     DropSequence,
     DropTable,
@@ -119,6 +122,8 @@ def located_ddl(text: str, types: Mapping[str, SqlType] = _NO_TYPES) -> list[tup
                 made = altered_type(known[stmt.name], stmt.action)
                 del known[stmt.name]
                 known[made.name] = made
+        elif isinstance(stmt, AlterDomain):
+            known[stmt.new.name] = stmt.new
         elif isinstance(stmt, DropType):
             known = {name: made for name, made in known.items() if name not in stmt.names}
         elif isinstance(stmt, (SetSchema, AlterSchema)):
@@ -169,6 +174,8 @@ def _read_create(reader: TokenReader, start: Token) -> DdlStatement | None:
         return read_create_index(reader)
     if reader.accept("type"):
         return read_create_type(reader)
+    if reader.accept("domain"):
+        return read_create_domain(reader)
     for modifiers in (("or", "replace"), ()):
         for scope in ((), *_TEMPORARY):
             if reader.accept(*modifiers, *scope, "view"):
@@ -194,6 +201,8 @@ def _read_alter(reader: TokenReader, start: Token) -> DdlStatement | None:
         return _read_rename(reader)
     if reader.accept("type"):
         return read_alter_type(reader)
+    if reader.accept("domain"):
+        return read_alter_domain(reader)
     return None
 
 
@@ -241,6 +250,8 @@ def _read_drop(reader: TokenReader, start: Token) -> DdlStatement | None:
         return DropIndex(*_read_dropped(reader))
     if reader.accept("type"):
         return DropType(*_read_dropped(reader))
+    if reader.accept_new("domain"):
+        return DropDomain(*_read_dropped(reader))
     if reader.next_is("sequence"):
         reader.take()
         return DropSequence(*_read_dropped(reader))

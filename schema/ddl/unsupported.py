@@ -14,7 +14,6 @@ _HINTS: Final = {
     "function": "An embedded connection can register a Python function with create_function().",
     "aggregate": "An embedded connection can register a Python aggregate with create_aggregate().",
     "extension": "Extensions cannot be loaded. gen_random_uuid() is built in.",
-    "domain": "Use the base type with a CHECK constraint.",
 }
 _OTHERS: Final = (
     "access method", "constraint trigger", "default privileges", "event trigger", "foreign data wrapper",

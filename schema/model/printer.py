@@ -8,6 +8,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from exdbsql.schema.base.identifiers import combined_name, quote_name, quote_names, quote_text
+from exdbsql.schema.model.domains import create_domain_sql
 from exdbsql.schema.model.expressions import called_function
 from exdbsql.schema.model.sequences import SequenceOptions, made_sequence
 from exdbsql.schema.model.table import (
@@ -26,6 +27,7 @@ from exdbsql.schema.model.table import (
     View,
 )
 from exdbsql.schema.model.table_rules import default_check_name, has_unique_key
+from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import BIGINT, SqlType
 
 
@@ -77,6 +79,8 @@ def _named_check(table: Table, check: Check) -> str:
 
 def create_type_sql(enum: SqlType) -> str:
     """``CREATE TYPE name AS ENUM (labels)``, without a semicolon."""
+    if isinstance(enum, Domain):
+        return create_domain_sql(enum)
     return f"CREATE TYPE {quote_name(enum.name)} AS ENUM ({', '.join(map(quote_text, enum.labels or ()))})"
 
 
@@ -192,7 +196,7 @@ def _identity_sql(column: Column, table: Table, sequence: Sequence | None) -> st
 def _column_sql(column: Column, table: Table, sequence: Sequence | None) -> str:
     primary = table.declared_primary_key
     in_primary_key = primary is not None and column.name in primary.columns
-    parts = [quote_name(column.name), str(column.type)]
+    parts = [quote_name(column.name), str(column.domain or column.type)]
     if column.default is not None:
         parts.append(f"DEFAULT {column.default}")
     if column.generated is not None:

@@ -35,6 +35,7 @@ from exdbsql.engine.query.semantics.scope import Scope, Source, target_source
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.table import Identity, Table
 from exdbsql.schema.types.sql_types import BIGINT, INTEGER, TEXT
 
@@ -358,6 +359,7 @@ class ChangeBinder:
     # constraints and RETURNING
 
     def checked_row(self, table: Table) -> CheckedRow:
+        table = expanded(table)
         rel = self.context.new_rel()
         checks = [(c.name, bound_check(self.context.dictionary, table, c.expression, rel)) for c in table.checks]
         return CheckedRow(table, rel, tuple(checks), generated_columns(table, self.context.dictionary, rel))

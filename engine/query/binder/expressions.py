@@ -17,6 +17,7 @@ from exdbsql.engine.query.binder import (
     chains,
     conditional,
     datetimes,
+    domain_casts,
     role_functions,
     rows,
     structures,
@@ -60,6 +61,7 @@ from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.errors import DatabaseError
+from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.sql_types import (
     BIGINT,
     BOOLEAN,
@@ -72,7 +74,7 @@ from exdbsql.schema.types.sql_types import (
     SqlType,
     array_of,
 )
-from exdbsql.schema.types.type_names import parse_type
+from exdbsql.schema.types.type_names import parse_declared_type
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.grouping import Grouping
@@ -401,14 +403,15 @@ class ExpressionBinder:
         alias = catalog.alias_cast(self, node)
         if alias is not None:
             return alias
-        target = self.type_of(node.args["to"], node)
-        empty = structures.empty_array(node, target)
-        if empty is not None:
-            return empty
-        return operators.cast(self.context, node, self.bind(node.this), target)
+        target, domain = base_and_domain(self._declared_type(node.args["to"], node))
+        value = structures.empty_array(node, target) or operators.cast(self.context, node, self.bind(node.this), target)
+        return value if domain is None else domain_casts.checked(self.context.dictionary, domain, value)
 
     def type_of(self, node: exp.Expr, place: exp.Expr) -> SqlType:
-        """Resolve a type name."""
+        """Resolve a type name. A domain resolves to its base type."""
+        return base_and_domain(self._declared_type(node, place))[0]
+
+    def _declared_type(self, node: exp.Expr, place: exp.Expr) -> SqlType:
         for literal in node.find_all(exp.Literal):
             self.context.literal_value(literal)
         text = node.sql("postgres").replace(MARK, "")
@@ -418,7 +421,7 @@ class ExpressionBinder:
         if known is not None:
             return known
         try:
-            found = parse_type(text, self.context.names.types)
+            found = parse_declared_type(text, self.context.names.types)
         except DatabaseError as error:
             error.position = error.statement = None
             self.context.located(error, place)
