@@ -111,6 +111,10 @@ class Database:
             self._sessions.add(session)
         return session
 
+    def sessions(self) -> list[Session]:
+        """The open sessions."""
+        return list(self._sessions)
+
     def forget(self, session: Session) -> None:
         """Unregister a closed session."""
         with self._lock:

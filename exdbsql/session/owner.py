@@ -53,5 +53,8 @@ class SessionOwner(CommandDatabase, Protocol):
     def execute_ddl(self, ddl: DdlText) -> None:
         """Execute DDL in a separate transaction."""
 
+    def sessions(self) -> list[Session]:
+        """The open sessions."""
+
     def forget(self, session: Session) -> None:
         """Unregister a closed session."""
