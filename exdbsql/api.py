@@ -381,11 +381,12 @@ async def connect_async(target: str | Path | None = None) -> AsyncConnection:
 
 
 class _PrivateDatabase(Database):
-    """The database of `connect()`: it goes with its one session."""
+    """The database of `connect()`: it goes with its last session."""
 
     def forget(self, session: Any) -> None:
         super().forget(session)
-        self.close()
+        if not self.n_sessions:
+            self.close()
 
 
 def discover(

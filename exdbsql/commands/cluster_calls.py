@@ -6,6 +6,7 @@ write transactions.
 
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from typing import Any
 
 from exdbsql.cluster.information import ClusterInfo, ClusterState, ExchangeReport, NodeInfo, QuorumReport
@@ -14,7 +15,9 @@ from exdbsql.cluster.threads.waits import Wait
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.replication.replicator import Replication
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, split_name
 from exdbsql.schema.errors import BusyError, NotClusterError, OperationalError
+from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import TableKind
 
 
@@ -170,11 +173,17 @@ class NodeCalls:
             self.replication.wait_ready()
             tables = self._authorized(tables)
             report: ExchangeReport = call(tables, nodes, keep=_kept_side(on_conflict), wait=wait)
-        return report
+        return replace(report, travelled=_shown(report.travelled), taken=_shown(report.taken))
 
     def _authorized(self, names: Sequence[str] | None) -> Sequence[str] | None:
         """Check the privileges for an exchange, which reads rows on one node and changes them on another."""
         dictionary = self._database.engine.dictionary
+        visible = Names(dictionary, self._session.names.path)
+        if isinstance(names, (list, tuple)) and all(isinstance(name, str) for name in names):
+            names = [visible.loosely(name, name.split(".", 1)) for name in names]
+        elif names is None and len(dictionary.databases) > 1:
+            own = filter(visible.in_database, dictionary.tables)
+            names = [name for name in own if dictionary.tables[name].kind is TableKind.DISTRIBUTED]
         if dictionary.access.is_superuser(self._session.settings.current_user):
             self._session.require_superuser("exchange rows")  # fails if the session's role was dropped
             return names
@@ -222,6 +231,15 @@ class NodeCalls:
     def catch_up(self) -> None:
         """Wait until this node has applied all transactions committed so far."""
         self.replication.read_mark()
+
+
+def _shown(counts: dict[tuple[str, int, int], int]) -> dict[tuple[str, int, int], int]:
+    return {(_dotted(table), source, target): count for (table, source, target), count in counts.items()}
+
+
+def _dotted(table: str) -> str:
+    _, schema, name = split_name(table)
+    return name if schema == PUBLIC_SCHEMA else f"{schema}.{name}"
 
 
 def _kept_side(on_conflict: str) -> str | None:

@@ -8,6 +8,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from exdbsql.schema.base.stored_names import bare_name
+
 Row = tuple[Any, ...]
 Parameters = Sequence[Any] | dict[str, Any] | None
 """Values for the placeholders of a statement: a sequence for `?` and `$1`, a mapping for `:name`."""
@@ -26,7 +28,7 @@ class ColumnInfo:
     @property
     def description(self) -> tuple[str, str, None, int | None, int | None, int | None, None]:
         """PEP 249's seven items. Whether a result may hold NULL is not known, and says so with None."""
-        return (self.name, self.type_name, None, self.size, self.precision, self.scale, None)
+        return (self.name, bare_name(self.type_name), None, self.size, self.precision, self.scale, None)
 
 
 class Shape:

@@ -82,7 +82,8 @@ def load_startup_schema(source: str | Path) -> Dictionary:
 
 def _plain_definitions(text: str, source: str | Path) -> Dictionary | None:
     """The dictionary of a script that is plain DDL, or None if the script needs a session."""
-    if all(is_ddl(first_keywords(one.text, 1)) for one in iter(ScriptReader(text).next_statement, None)):
+    starts = (first_keywords(one.text) for one in iter(ScriptReader(text).next_statement, None))
+    if all(is_ddl(words) and words[-1] not in ("DATABASE", "SCHEMA") for words in starts):
         try:
             return None if _has_styled_dates(text) else definitions_in(text, source)
         except Error as error:  # a session also accepts forms such as OWNER TO and CREATE TABLE AS

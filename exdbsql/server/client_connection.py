@@ -33,6 +33,7 @@ class ClientConnection(ScheduledConnection[Request]):
         self._reader = FrameReader(service.frame_limit)
         replication = service.database.replication
         self._names = None if replication is None else commit_ids.new_session()
+        self._database_name = session.database_name
         self._handler = RequestHandler(session, service.frame_limit, self._names, replication)
 
     # --- the socket --------------------------------------------------------------------------------------------------
@@ -42,7 +43,11 @@ class ClientConnection(ScheduledConnection[Request]):
         assert isinstance(transport, asyncio.Transport)
         self._transport = transport
         self._service.links.add(self)
-        transport.write(messages.encode(messages.welcome({**self._service.greeting(), "names": self._names})))
+        transport.write(
+            messages.encode(
+                messages.welcome({**self._service.greeting(), "names": self._names, "database": self._database_name})
+            )
+        )
 
     def data_received(self, data: bytes) -> None:
         """Bytes from the client."""

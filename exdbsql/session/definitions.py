@@ -13,9 +13,9 @@ from exdbsql.commands.control import Control, Truncate
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.resolution import WITH_NAMES, resolved_statement
 from exdbsql.commands.roles import hide_passwords
-from exdbsql.commands.settings import Settings
 from exdbsql.commands.statement_cache import DdlText, PlannedStatement, StatementCache
 from exdbsql.commands.truncate import named_table
+from exdbsql.common.interface import SessionInterface
 from exdbsql.engine.ddl.new_columns import needs_transaction
 from exdbsql.engine.ddl.temporary import for_temporary
 from exdbsql.engine.mvcc.catalog import Catalog
@@ -25,21 +25,28 @@ from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.txn.catalogs import SessionCatalog
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.changes.ownership import authorize_ddl
 from exdbsql.schema.ddl.parser import parse_ddl
-from exdbsql.schema.errors import DataError, Error, NoQuorumError, NotSupportedError, OperationalError, ProgrammingError
+from exdbsql.schema.errors import DataError, Error, IntegrityError, NoQuorumError, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import ObjectKey, denied
-from exdbsql.schema.model.ddl_statements import AccessChange, AlterDatabase, DropDatabase, NamespaceStatement, SetSchema
+from exdbsql.schema.model.ddl_statements import (
+    AccessChange,
+    AlterDatabase,
+    CreateDatabase,
+    DropDatabase,
+    NamespaceStatement,
+    SetSchema,
+)
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import Names, SearchPath, split_identifiers
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.values.date_style import DEFAULT
 from exdbsql.session.authorization import Authorization, redact_values
 from exdbsql.session.commits import SessionCommits
+from exdbsql.session.databases import check_database_statement, chosen_database
 from exdbsql.session.owner import SessionOwner
 
-_MAINTENANCE: Final = ("postgres", "template1")
-"""Other names of the default database. Tools connect to them to create a database."""
 _NAMES_PUBLIC: Final = re.compile(r"\bpublic\"?\s*\.", re.IGNORECASE)
 
 
@@ -69,15 +76,14 @@ class SessionDefinitions(SessionCommits):
             OperationalError: the role cannot log in (28000) or lacks the CONNECT privilege (42501), or the database
                 does not exist (3D000).
         """
-        chosen = "" if database is None or database in (self._database.name, *_MAINTENANCE) else database
-        if chosen not in self.engine.dictionary.databases:
-            raise OperationalError(
-                f'database "{database}" does not exist',
-                sqlstate=states.INVALID_CATALOG_NAME,
-                hint=f"this node serves database {self._database.name}",
-            )
+        chosen = chosen_database(self._database, database)
         self._authorization.log_in(name, chosen)
+        self.coordination.database_name = chosen
         self._use_path(self.path._replace(database=chosen))
+
+    def open_sibling(self, database: str) -> SessionInterface:
+        """Open a superuser's session in another database of the same embedded engine."""
+        return self._database.open_session(database)
 
     @property
     def database_name(self) -> str:
@@ -95,7 +101,7 @@ class SessionDefinitions(SessionCommits):
             self._use_path(self.path._replace(schemas=schemas))
 
     def _use_path(self, path: SearchPath) -> None:
-        self.path = path
+        self.path = self.block.given_values.path = path
         self._choose_catalog()
 
     def require_superuser(self, what: str) -> None:
@@ -120,6 +126,8 @@ class SessionDefinitions(SessionCommits):
         if error.statement and "password" in error.statement.lower():
             hide_passwords(error)
         redact_values(error, self.dictionary, self.settings.current_user)
+        if isinstance(error, IntegrityError):
+            error.table, error.constraint = (name and bare_name(name) for name in (error.table, error.constraint))
 
     def _follow_identity(self) -> None:
         values = self.block.given_values
@@ -165,7 +173,8 @@ class SessionDefinitions(SessionCommits):
 
     def _execute_ddl(self, ddl: DdlText) -> None:
         block = self.block
-        self._check_namespace_statement(ddl)
+        if isinstance(ddl.statement, SetSchema) and self.names.is_temporary(ddl.statement.name):
+            raise NotSupportedError("cannot move objects into or out of temporary schemas")
         if self._is_about_temporary(ddl):
             if ddl.tag.startswith("CREATE"):
                 self.require_create(temporary=True)
@@ -176,6 +185,8 @@ class SessionDefinitions(SessionCommits):
         self._authorization.access()
         if isinstance(ddl.statement, NamespaceStatement):
             ddl = ddl.executed_by(self.settings.current_user)
+            if isinstance(ddl.statement, (CreateDatabase, AlterDatabase, DropDatabase)):
+                check_database_statement(self._database, self, ddl.statement)
         elif not isinstance(ddl.statement, AccessChange):  # which has its role already
             ddl = ddl.executed_by(self.settings.current_user)
             authorize_ddl(self.dictionary, ddl.statement)  # before any row is read or anything is logged
@@ -192,19 +203,6 @@ class SessionDefinitions(SessionCommits):
         if block.log is not None:
             block.log.give_up()
         self._choose_catalog()
-
-    def _check_namespace_statement(self, ddl: DdlText) -> None:
-        statement = ddl.statement
-        if isinstance(statement, SetSchema) and self.names.is_temporary(statement.name):
-            raise NotSupportedError("cannot move objects into or out of temporary schemas")
-        if isinstance(statement, AlterDatabase) and statement.new_name is None:
-            if statement.setting in ("role", "session_authorization"):
-                raise NotSupportedError(f"{statement.setting} as a setting of a database is not supported")
-            if statement.setting is not None:
-                Settings().set(statement.setting, statement.value)
-        elif isinstance(statement, (AlterDatabase, DropDatabase)) and statement.name == self.path.database:
-            verb = "drop" if isinstance(statement, DropDatabase) else "rename"
-            raise OperationalError(f"cannot {verb} the currently open database", sqlstate=states.OBJECT_IN_USE)
 
     def _is_about_temporary(self, ddl: DdlText) -> bool:
         """Whether a statement is about temporary tables alone: then it needs no quorum and no log.
@@ -333,11 +331,11 @@ class SessionDefinitions(SessionCommits):
         private = None if transaction is None else transaction.catalog
         temporary = self.block.temporary.catalog if transaction is None else transaction.temporary
         if private is None and temporary is None and self.date_style is DEFAULT:
-            self._catalog, self._statements = self.engine, self._database.statements
+            self._catalog, self._statements = self.engine, self._database.statements.for_path(self.path)
         else:
             below = private or self.engine
             self._catalog = below if temporary is None else SessionCatalog(below, temporary)
-            self._statements = StatementCache(self._catalog, self._database.statements.user_functions)
+            self._statements = StatementCache(self._catalog, self._database.statements.user_functions, self.path)
         # Fast paths run outside `run_guarded`, where only the default DateStyle is in force.
         # A private catalog does not follow a concurrent REVOKE, so each of its statements is authorized anew.
         identity = self._authorization.identity

@@ -4,6 +4,7 @@ import time
 
 from exdbsql.shell.commands.registry import Command
 from exdbsql.shell.connection.link import CannotConnectError
+from exdbsql.shell.connection.switching import open_link
 from exdbsql.shell.execution import executor, sql_help
 from exdbsql.shell.execution.context import CommandError, Context, Outcome, QuitRequest
 from exdbsql.shell.render.local_result import columns
@@ -39,12 +40,13 @@ def connection_info(context: Context, argument: str) -> None:
 
 
 def databases(context: Context, argument: str) -> None:
-    """``\\l``: a node serves one database."""
-    database, node = context.link.description
+    """``\\l``"""
+    names = context.link.execute("SELECT datname FROM pg_catalog.pg_database ORDER BY 1").rows or ()
+    node = context.link.description[1]
     executor.show_rows(
         context,
         columns(("database", "text"), ("node", "integer"), ("target", "text")),
-        [(database, node, context.link.target)],
+        [(name, node, context.link.target) for (name,) in names],
     )
 
 
@@ -54,11 +56,9 @@ def connect(context: Context, argument: str) -> None:
         raise CommandError("a transaction is open; COMMIT or ROLLBACK it first")
     if context.link.embedded and context.confirm is not None and not argument:
         raise CommandError("this database is in the shell's process; \\c TARGET closes it and connects to another")
-    new = context.link_to(argument) if argument else context.link.duplicate()
     try:
-        new.open()
+        new = open_link(context.link, argument, context.link_to, read_only=context.read_only)
     except CannotConnectError as error:
-        new.close()
         kept = f"; still connected to {context.link.target}" if context.link.is_open else ""
         raise CommandError(f"{error}{kept}") from error
     context.link.close()
@@ -131,7 +131,15 @@ COMMANDS = (
     Command(
         "q", "", "leave the shell; an open transaction is rolled back", _GROUP, leave, ("quit", "exit"), behind="drops"
     ),
-    Command("c", "[TARGET]", "connect to host:port or exdb://..., or reconnect", _GROUP, connect, ("connect",)),
+    Command(
+        "c",
+        "[TARGET]",
+        "connect to a database, node id, host:port or URL",
+        _GROUP,
+        connect,
+        ("connect",),
+        completes="node",
+    ),
     Command("conninfo", "", "show the connection and the transaction state", _GROUP, connection_info),
     Command("l", "", "show the database of this connection", _GROUP, databases, ("databases",)),
     Command("errverbose", "", "show the last error in full", _GROUP, verbose_error),

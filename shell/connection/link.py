@@ -79,6 +79,7 @@ class Link:
         connect: makes a connection; runs on the worker thread.
         embedded: whether the database lives inside this process.
         ask_password: obtains a password for `connect`, and returns whether it did; runs on the caller's thread.
+        url: gives the URL of a remote link, with its password.
     """
 
     def __init__(
@@ -88,7 +89,9 @@ class Link:
         *,
         embedded: bool,
         ask_password: Callable[[], bool] = lambda: False,
+        url: Callable[[], str] = str,
     ) -> None:
+        self.url = url
         self.target = target
         self.embedded = embedded
         self._connect = connect
@@ -100,7 +103,7 @@ class Link:
 
     def duplicate(self) -> "Link":
         """An unopened link with the same password and options, which `target` omits."""
-        other = Link(self.target, self._connect, embedded=self.embedded, ask_password=self._ask_password)
+        other = Link(self.target, self._connect, embedded=self.embedded, ask_password=self._ask_password, url=self.url)
         other.tell, other._was_open = self.tell, self._was_open
         return other
 
@@ -123,6 +126,11 @@ class Link:
             self._was_open = True
         except (Error, OSError) as error:
             raise CannotConnectError(self.target, error) from error
+
+    @property
+    def session(self) -> object:
+        """The session of the open connection, or None."""
+        return None if self._connection is None else self._connection.session
 
     @property
     def is_open(self) -> bool:

@@ -13,10 +13,12 @@ import getpass
 import os
 import sys
 import warnings
+from collections.abc import Iterator
 from urllib.parse import quote, urlsplit
 
 import exdbsql
 from exdbsql.common.address import DEFAULT_SQL_PORT, is_remote_target, parse_address, parse_target
+from exdbsql.schema.errors import InterfaceError
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.shell.connection.database import Connection
 from exdbsql.shell.connection.link import Link
@@ -41,6 +43,42 @@ def link_to(target: str | None, *, read_only: bool = False) -> Link:
     return _remote_link(str(address), f"exdb://{address}/", read_only)
 
 
+def link_to_database(current: Link, name: str, *, read_only: bool) -> Link:
+    """An unopened link to another database at the same place, with the same login."""
+    parts, session = urlsplit(current.url()), current.session
+    if parts.netloc:
+        url = parts._replace(path="/" + quote(name, safe="")).geturl()
+        return _remote_link(str(parse_target(url)), url, read_only)
+
+    def connect() -> Connection:
+        if not hasattr(session, "open_sibling"):
+            raise InterfaceError("this connection cannot change its database", sqlstate="08003")
+        return _prepared(exdbsql.Connection(session.open_sibling(name)), read_only)
+
+    return Link(current.target, connect, embedded=True)
+
+
+def links_to_node(current: Link, node: int, *, read_only: bool) -> Iterator[Link]:
+    """Unopened links that may reach a member of the cluster.
+
+    Members know only each other's cluster addresses. The candidates are the addresses in the URL, and the member's host
+    with the distance between SQL port and cluster port that the connected node has.
+    """
+    rows = current.execute("SHOW NODES").rows or ()
+    members = {row[0]: row[1] for row in rows}
+    if node not in members:
+        raise InterfaceError(f"the cluster has no node {node}", hint="SHOW NODES lists the members.")
+    parts, own = urlsplit(current.url()), members.get(current.description[1])
+    login, at, hosts = parts.netloc.rpartition("@")
+    candidates = hosts.split(",") if hosts else []
+    if len(candidates) == 1 and own not in (None, members[node]):
+        host, _, port = members[node].rpartition(":")
+        distance = parse_address(hosts, default_port=DEFAULT_SQL_PORT).port - int(str(own).rpartition(":")[2])
+        candidates = [f"{host}:{int(port) + distance}"]
+    for address in candidates:
+        yield _remote_link(address, parts._replace(netloc=login + at + address).geturl(), read_only)
+
+
 def _remote_link(shown: str, url: str, read_only: bool) -> Link:
     """A link that prompts for a missing password, and keeps it for reconnecting."""
 
@@ -54,7 +92,7 @@ def _remote_link(shown: str, url: str, read_only: bool) -> Link:
             url = parts._replace(netloc=f"{login}@{parts.netloc.rpartition('@')[2]}").geturl()
         return bool(password)
 
-    return Link(shown, lambda: _connect(url, read_only), embedded=False, ask_password=ask_password)
+    return Link(shown, lambda: _connect(url, read_only), embedded=False, ask_password=ask_password, url=lambda: url)
 
 
 def _prompt(text: str) -> str:
@@ -75,7 +113,10 @@ def _is_path(target: str) -> bool:
 
 
 def _connect(target: str | None, read_only: bool) -> Connection:
-    connection: Connection = exdbsql.connect() if target is None else exdbsql.connect(target)
+    return _prepared(exdbsql.connect() if target is None else exdbsql.connect(target), read_only)
+
+
+def _prepared(connection: Connection, read_only: bool) -> Connection:
     if read_only:
         connection.session.execute(_READ_ONLY)
     return connection

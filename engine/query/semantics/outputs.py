@@ -29,6 +29,7 @@ from exdbsql.engine.query.parser.tokens import MARK
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext, name_of
 from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.types.sql_types import TEXT, SqlType
 
 
@@ -85,7 +86,7 @@ _OPERATORS: Final = (exp.Pow, exp.Cbrt, exp.Sqrt)
 
 def output_name(node: exp.Expr) -> str:
     """The name that PostgreSQL gives an output column."""
-    return _named(node)[0]
+    return bare_name(_named(node)[0])
 
 
 @recursive

@@ -1,0 +1,65 @@
+"""Chooses the database of a session, and checks the statements on databases that depend on open sessions."""
+
+from time import monotonic, sleep
+from typing import TYPE_CHECKING, Final
+
+from exdbsql.commands.settings import Settings
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import NotSupportedError, OperationalError
+from exdbsql.schema.model.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase, command_tag
+from exdbsql.session.owner import SessionOwner
+
+if TYPE_CHECKING:
+    from exdbsql.session.definitions import SessionDefinitions
+
+CLOSE_WAIT_S = 5.0
+"""How long a statement waits for other sessions to end. A client's close does not wait for the server."""
+_MAINTENANCE: Final = ("postgres", "template1")
+"""Other names of the default database. Tools connect to them to create a database."""
+
+
+def chosen_database(owner: SessionOwner, name: str | None) -> str:
+    """The dictionary's name for the database that a client asks for. Raises OperationalError 3D000."""
+    if name is not None and name in owner.engine.dictionary.databases:
+        return name
+    if name in (None, owner.name, *_MAINTENANCE):
+        return ""
+    hint = f"this node serves database {owner.name}"
+    raise OperationalError(f'database "{name}" does not exist', sqlstate=states.INVALID_CATALOG_NAME, hint=hint)
+
+
+def check_database_statement(
+    owner: SessionOwner, session: "SessionDefinitions", statement: CreateDatabase | AlterDatabase | DropDatabase
+) -> None:
+    """Raise unless the session can run the statement now. FORCE ends this node's sessions in the database."""
+    if isinstance(statement, AlterDatabase):
+        if statement.setting in ("role", "session_authorization"):
+            raise NotSupportedError(f"{statement.setting} as a setting of a database is not supported")
+        if statement.setting is not None:
+            Settings().set(statement.setting, statement.value)
+        if statement.new_name is None:
+            return
+    elif not session.block.autocommitting:
+        raise OperationalError(
+            f"{command_tag(statement)} cannot run inside a transaction block",
+            sqlstate=states.ACTIVE_SQL_TRANSACTION,
+            hint="Use a connection in autocommit mode.",
+        )
+    if isinstance(statement, CreateDatabase) or statement.name not in session.dictionary.databases:
+        return
+    if statement.name == session.path.database:
+        verb = "drop" if isinstance(statement, DropDatabase) else "rename"
+        raise OperationalError(f"cannot {verb} the currently open database", sqlstate=states.OBJECT_IN_USE)
+    session.permanent_dictionary.with_ddl(statement)  # checks the privileges before any session is ended
+    owner.require_quorum()
+    _require_unused(owner, statement.name, force=isinstance(statement, DropDatabase) and statement.force)
+
+
+def _require_unused(owner: SessionOwner, name: str, *, force: bool) -> None:
+    for other in owner.sessions_in(name) if force else ():
+        other.end(CLOSE_WAIT_S)
+    deadline = monotonic() + CLOSE_WAIT_S
+    while owner.sessions_in(name):
+        if monotonic() >= deadline:
+            raise OperationalError(f'database "{name}" is being accessed by other users', sqlstate=states.OBJECT_IN_USE)
+        sleep(0.01)

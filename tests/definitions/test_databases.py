@@ -1,0 +1,131 @@
+"""Databases and schemas: separation, privileges, storage and the choice of a database."""
+
+import subprocess
+import sys
+
+import pytest
+
+import exdbsql
+from exdbsql.database.database import Database
+from exdbsql.engine.database import Database as Engine
+from exdbsql.schema.base.stored_names import stored_name
+from exdbsql.schema.ddl.features import new_feature
+from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.ddl.resolution import resolved_ddl
+from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
+from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.types import codec
+from exdbsql.session import databases
+
+OBJECTS = """CREATE SCHEMA s; CREATE TYPE s.e AS ENUM ('x'); CREATE TABLE t (id serial PRIMARY KEY, e s.e DEFAULT 'x');
+CREATE VIEW s.v AS SELECT public.t.id, 'x'::s.e, current_database() AS db FROM public.t; INSERT INTO t DEFAULT VALUES"""
+
+
+def run(con, script):
+    """The rows of the last statement, or the SQLSTATE of the first error."""
+    con.autocommit = True
+    try:
+        return [list(con.session.execute(sql).rows or ()) for sql in script.split(";")][-1]
+    except exdbsql.Error as error:
+        assert "\x01" not in str(error)
+        return error.sqlstate
+
+
+@pytest.fixture
+def db():
+    with Database("main", Engine(Dictionary(), debug=True)) as made:
+        assert run(made.connect(), "CREATE DATABASE shop; CREATE USER ann; CREATE TABLE only_main (a int)") == []
+        with made.connect("shop") as shop:
+            assert run(shop, OBJECTS) == []
+        yield made
+
+
+def test_databases_are_separate(db):
+    main, shop = db.connect("postgres"), db.connect("shop")
+    assert run(main, f"{OBJECTS}; UPDATE t SET id = 7") == []
+    for _ in range(3):
+        assert (run(main, "SELECT id FROM t"), run(shop, "SELECT id FROM t")) == ([(7,)], [(1,)])
+    assert run(shop, "SELECT e::text, db FROM shop.s.v") == [("x", "shop")]
+    for sql in ("SELECT * FROM", "TRUNCATE", "DROP TABLE", "CREATE VIEW w AS SELECT * FROM", "SHOW COLUMNS FROM"):
+        assert run(shop, f"{sql} only_main") == run(shop, f"{sql} public.only_main") == "42P01"
+        assert run(main, f'{sql} "{stored_name("shop", "public", "t")}"') == "0A000"
+    assert run(shop, "SHOW TABLES") == [("t", "replicated", 2, 1)]
+    with pytest.raises(exdbsql.IntegrityError) as caught:
+        shop.execute("INSERT INTO t VALUES (1)")
+    assert (caught.value.table, caught.value.constraint) == ("t", "t_pkey")
+
+
+def test_rename_configure_and_drop(db, monkeypatch):
+    monkeypatch.setattr(databases, "CLOSE_WAIT_S", 0)
+    main = db.connect()
+    assert run(main, "CREATE DATABASE main") == run(main, "CREATE DATABASE shop") == "42P04"
+    assert run(db.connect(), "BEGIN; CREATE DATABASE x") == "25001"
+    assert run(main, "ALTER DATABASE shop SET nothing = 1") == "42704"
+    assert run(main, "ALTER DATABASE shop SET search_path = s, public; ALTER DATABASE shop RENAME TO store") == []
+    store = db.connect("store")
+    assert run(store, "INSERT INTO t DEFAULT VALUES; SELECT max(id), max(db) FROM v") == [(2, "store")]
+    assert run(main, "DROP DATABASE store") == run(store, "DROP DATABASE store") == "55006"
+    assert run(main, "DROP DATABASE store WITH (FORCE); DROP DATABASE IF EXISTS store") == []
+    assert store.transaction_state == "disconnected"
+    assert db.dictionary.to_sql() == "CREATE TABLE only_main (\n    a integer\n);"
+    with pytest.raises(exdbsql.OperationalError, match='database "store" does not exist'):
+        db.connect("store")
+
+
+def test_privileges(db):
+    admin, ann = db.connect("shop"), db.connect("shop")
+    assert run(ann, "SET ROLE ann") == []
+    for sql, grant in [
+        ("SELECT id FROM t", "GRANT SELECT ON ALL TABLES IN SCHEMA public TO ann; GRANT SELECT ON s.v TO ann"),
+        ("SELECT id FROM s.v", "GRANT USAGE ON SCHEMA s TO ann"),
+        ("CREATE TABLE s.own AS SELECT 1", "GRANT CREATE ON SCHEMA s TO ann"),
+        ("CREATE SCHEMA AUTHORIZATION ann", "GRANT CREATE ON DATABASE shop TO ann"),
+        ("ALTER TABLE s.own SET SCHEMA public", "GRANT CREATE ON SCHEMA public TO ann"),
+        ("ALTER SCHEMA s RENAME TO r", "ALTER SCHEMA s OWNER TO ann"),
+        ("CREATE DATABASE hers", "ALTER ROLE ann CREATEDB"),
+    ]:
+        assert run(ann, sql) == "42501", sql
+        assert run(admin, grant) == []
+        assert isinstance(run(ann, sql), list), sql
+    assert run(ann, "SELECT current_schema") == [("ann",)]
+    assert run(admin, "ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO ann; CREATE TABLE later (a int)") == []
+    assert run(ann, "SELECT * FROM later") == []
+    main = db.connect()
+    assert run(main, "CREATE TABLE later (a int); DROP OWNED BY ann; SET ROLE ann") == []
+    assert run(main, "SELECT * FROM later") == run(main, "DROP DATABASE shop (FORCE)") == "42501"
+    assert run(ann, "SELECT * FROM own") == [(1,)]
+    assert run(admin, "REVOKE CONNECT ON DATABASE shop FROM PUBLIC") == []
+    with pytest.raises(exdbsql.OperationalError, match='permission denied for database "shop"'):
+        db.open_session().log_in("ann", "shop")
+
+
+def test_a_cached_plan_follows_a_new_table_earlier_in_the_path(db):
+    reader = db.connect("shop")
+    assert run(reader, "SET search_path = s, public;SELECT id FROM t;SELECT id FROM t") == [(1,)]
+    assert run(db.connect("shop"), "CREATE TABLE s.t AS SELECT 2 AS id") == []
+    assert run(reader, "SELECT id FROM t") == [(2,)]
+
+
+def test_stored_forms(db):
+    known = db.dictionary
+    assert dictionary_from_wire(codec.unpack(codec.pack(dictionary_to_wire(known)))) == known
+    assert Dictionary().with_all(parse_ddl(known.to_sql())).digest() == known.digest()
+    text = "CREATE VIEW public.w AS SELECT a::text, nextval('public.q') FROM public.only_main"
+    assert resolved_ddl(text, Names(known)) == text
+    for text in ("CREATE SCHEMA s", "CREATE DATABASE d", "DROP SCHEMA public", "DROP TABLE IF EXISTS s.t"):
+        assert new_feature(resolved_ddl(text, Names(known)), known)
+
+
+def test_a_start_up_schema_with_schemas():
+    assert exdbsql.load_dictionary(OBJECTS + ";").schemas == {"public", "s"}
+
+
+def test_the_shell_changes_the_database_of_a_folder(tmp_path):
+    def shell(script):
+        command = [sys.executable, "-m", "exdbsql", "shell", str(tmp_path / "data"), "-f", "-"]
+        return subprocess.run(command, input=script, text=True, capture_output=True, check=True).stdout
+
+    shell(
+        f'CREATE DATABASE shop;\n\\c "shop";\n{OBJECTS};\nCOPY t (id) FROM STDIN;\n5\n\\.\nALTER TABLE t SET SCHEMA s;\n'
+    )
+    assert "6\tshop" in shell('\\c "shop"\nSELECT sum(id), max(db) FROM s.v;\n')
