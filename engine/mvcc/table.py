@@ -46,6 +46,7 @@ from exdbsql.engine.mvcc.versions import (
 )
 from exdbsql.schema.errors import InternalError
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.table import IndexDef, Table, TableKind
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -406,6 +407,7 @@ class TableStore:
 
 def shape_of(definition: Table) -> str:
     """A short text that two definitions share only if their rows mean the same: part of a write set."""
+    definition = expanded(definition)
     facts = (
         definition.kind.value,
         [(column.name, _values_of(column.type), column.not_null, column.generated) for column in definition.columns],
