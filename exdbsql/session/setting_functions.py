@@ -10,6 +10,7 @@ from exdbsql.common.workers import blocking
 from exdbsql.engine.query.catalog.relations import SETTINGS as PRESET
 
 if TYPE_CHECKING:
+    from exdbsql.session.activity import Activity
     from exdbsql.session.transaction_modes import TransactionModes
 
 _NAMES: Final = {name.lower(): name for name in ("DateStyle", "IntervalStyle", "TimeZone")}
@@ -20,9 +21,10 @@ _OF_TRANSACTION: Final = ("transaction_isolation", "transaction_read_only")
 class SettingFunctions:
     """The :class:`~exdbsql.engine.txn.session_sequences.SessionSettings` of a session."""
 
-    __slots__ = ("_modes", "_settings")
+    __slots__ = ("_modes", "_settings", "activity")
 
-    def __init__(self, settings: Settings, modes: "TransactionModes") -> None:
+    def __init__(self, settings: Settings, modes: "TransactionModes", activity: "Activity | None" = None) -> None:
+        self.activity = activity
         self._settings = settings
         self._modes = modes
 
@@ -79,4 +81,4 @@ class SettingFunctions:
 
     def copy(self) -> "SettingFunctions":
         """The current values, independent of the session."""
-        return SettingFunctions(self._settings.copy(), self._modes)
+        return SettingFunctions(self._settings.copy(), self._modes, self.activity)
