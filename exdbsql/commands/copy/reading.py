@@ -20,6 +20,7 @@ from exdbsql.commands.copy.records import END_OF_DATA, Records, check_ends
 from exdbsql.commands.copy.text_format import invalid_bytes, split_text, unescaped
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import DataError, Error, ProgrammingError
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -270,7 +271,7 @@ class RowReader:
 
 def place(table: str, line: int, column: str = "", value: str | None = None) -> str:
     """PostgreSQL's words for where an error is: ``COPY t, line 3, column b: "x"``."""
-    where = f"COPY {table}, line {line}"
+    where = f"COPY {bare_name(table)}, line {line}"
     if column:
         where += f", column {column}"
     if value is not None:
