@@ -15,6 +15,8 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.array import MAX_DIMENSIONS, Array
+from exdbsql.schema.values.inet import Inet
+from exdbsql.schema.values.infinity import Infinite
 from exdbsql.schema.values.interval import MICROSECONDS_PER_DAY, Interval
 
 INT16: Final = Struct("!h")
@@ -38,7 +40,6 @@ _FIXED_WIDTH: Final = {
     "smallint": INT16,
     "integer": INT32,
     "bigint": _INT64,
-    "oid": Struct("!I"),
     "real": Struct("!f"),
     "double precision": Struct("!d"),
 }
@@ -93,16 +94,18 @@ def _codec(kind: SqlType, encoding: str) -> Codec:
             return Codec(bytes, bytes)
         case "uuid":
             return Codec(lambda value: value.bytes, lambda data: UUID(bytes=data))
+        case "inet" | "cidr":
+            return Codec(Inet.to_bytes, Inet.from_bytes)
         case "numeric":
             return Codec(_encode_numeric, _decode_numeric)
         case "jsonb":
             return Codec(lambda value: b"\1" + str(value).encode(encoding), partial(_decode_jsonb, encoding))
         case "date":
-            return _since_epoch(kind, _EPOCH.date(), timedelta(days=1), INT32)
+            return _since_epoch(_EPOCH.date(), timedelta(days=1), INT32)
         case "timestamp without time zone":
-            return _since_epoch(kind, _EPOCH, _MICROSECOND, _INT64)
+            return _since_epoch(_EPOCH, _MICROSECOND, _INT64)
         case "timestamp with time zone":
-            return _since_epoch(kind, _EPOCH.replace(tzinfo=UTC), _MICROSECOND, _INT64)
+            return _since_epoch(_EPOCH.replace(tzinfo=UTC), _MICROSECOND, _INT64)
         case "time without time zone":
             return Codec(_encode_time, _decode_time)
         case "interval":
@@ -113,15 +116,14 @@ def _codec(kind: SqlType, encoding: str) -> Codec:
     raise ProgrammingError(f"type {kind.name} has no binary format", sqlstate=states.UNDEFINED_FUNCTION)
 
 
-def _since_epoch(kind: SqlType, epoch: date, unit: timedelta, layout: Struct) -> Codec:
+def _since_epoch(epoch: date, unit: timedelta, layout: Struct) -> Codec:
     """A count of units since the year 2000. The extreme counts are the infinities."""
     limit = 1 << (8 * layout.size - 1)
-    counts = {"infinity": limit - 1, "-infinity": -limit}
-    words = {count: word for word, count in counts.items()}
+    words = {limit - 1: "infinity", -limit: "-infinity"}
 
     def encode(value: date) -> bytes:
-        if value.year in (1, 9999) and (word := kind.format(value)) in counts:
-            return layout.pack(counts[word])
+        if isinstance(value, Infinite):
+            return layout.pack(limit - 1 if value.sign > 0 else -limit)
         return layout.pack((value - epoch) // unit)
 
     def decode(data: bytes) -> Any:

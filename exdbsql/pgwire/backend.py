@@ -6,6 +6,8 @@ from typing import Final
 
 from exdbsql.common.binary_values import INT32
 from exdbsql.common.interface import DISCONNECTED, FAILED, IDLE, OPEN
+from exdbsql.common.notifications import Notification
+from exdbsql.schema.base.stored_names import bare_name, split_name
 from exdbsql.schema.errors import Error, NotSupportedError
 
 AUTHENTICATED, SASL, SASL_CONTINUE, SASL_FINAL = 0, 10, 11, 12
@@ -64,6 +66,11 @@ def command_complete(tag: str) -> bytes:
     return b"C%b%b\0" % (INT32.pack(len(tag) + 5), tag.encode("ascii", "replace"))
 
 
+def notification(sent: Notification, encoding: str) -> bytes:
+    """NotificationResponse."""
+    return message(b"A", INT32.pack(sent.pid) + string(sent.channel, encoding) + string(sent.payload, encoding))
+
+
 def copy_response(columns: int, *, is_from: bool, is_binary: bool) -> bytes:
     """CopyInResponse or CopyOutResponse."""
     return message(b"G" if is_from else b"H", struct.pack(f"!BH{columns}H", is_binary, columns, *[is_binary] * columns))
@@ -71,7 +78,7 @@ def copy_response(columns: int, *, is_from: bool, is_binary: bool) -> bytes:
 
 def error_response(error: Error, severity: str = "ERROR", encoding: str = "utf-8") -> bytes:
     """ErrorResponse."""
-    table = getattr(error, "table", None)
+    _, schema, table = split_name(getattr(error, "table", None) or "")
     fields = {
         "C": error.sqlstate,
         "M": error.message,
@@ -79,10 +86,10 @@ def error_response(error: Error, severity: str = "ERROR", encoding: str = "utf-8
         "H": error.hint,
         "P": None if error.position is None else str(error.position + 1),
         "W": error.context,
-        "s": table and "public",
+        "s": table and schema,
         "t": table,
         "c": getattr(error, "column", None),
-        "n": getattr(error, "constraint", None),
+        "n": bare_name(getattr(error, "constraint", None) or ""),
         "R": getattr(error, "routine", None),
     }
     return _report(b"E", severity, fields, encoding)

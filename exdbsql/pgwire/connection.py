@@ -1,10 +1,10 @@
 """Serves one connection after its login: groups its messages into requests for :mod:`exdbsql.server.scheduler`."""
 
 import asyncio
-import itertools
 import logging
 import secrets
 from collections import deque
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.pgwire import backend
@@ -20,7 +20,6 @@ if TYPE_CHECKING:
 log = logging.getLogger("exdbsql.service")
 
 _ENDS_REQUEST: Final = frozenset({QUERY, SYNC, FLUSH, FUNCTION_CALL, TERMINATE})
-_process_ids: Final = itertools.count(1)
 
 
 class PostgresConnection(ScheduledConnection[Request]):
@@ -33,7 +32,7 @@ class PostgresConnection(ScheduledConnection[Request]):
         super().__init__(service)
         self._reader = MessageReader(service.frame_limit)
         self._handler = MessageHandler(session)
-        self._cancel_key = (next(_process_ids) % 2**31).to_bytes(4) + secrets.token_bytes(4)
+        self._cancel_key = session.notifications.pid.to_bytes(4) + secrets.token_bytes(4)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Complete the startup."""
@@ -41,6 +40,28 @@ class PostgresConnection(ScheduledConnection[Request]):
         self._transport = transport
         self._service.links.add(self)
         transport.write(self._handler.greeting(self._cancel_key))
+        self._handler.session.notifications.on_arrival = partial(self._service.in_loop, self._send_notifications)
+
+    def connection_lost(self, error: Exception | None) -> None:
+        """Stop the notifications, and end the session."""
+        self._handler.session.notifications.on_arrival = None
+        super().connection_lost(error)
+
+    def resume_writing(self) -> None:
+        """Continue with requests and notifications."""
+        super().resume_writing()
+        self._send_notifications()
+
+    def _send_notifications(self) -> None:
+        """Send one batch if the connection is idle, and schedule the next."""
+        if self._is_running or self._queue or self._is_closing or not self._may_write:
+            return
+        if data := self._handler.notifications():
+            self._write(data)
+            self._service.in_loop(self._send_notifications)
+        if self._handler.has_ended:
+            self._is_closing = True
+            self._transport.close()
 
     def data_received(self, data: bytes) -> None:
         """Submit the complete messages. A malformed one ends the connection."""
@@ -88,6 +109,8 @@ class PostgresConnection(ScheduledConnection[Request]):
         super()._finished(reply, error)
         if self._handler.has_ended and not self._is_running:
             self._transport.close()
+        elif self._handler.session.notifications.has_news:
+            self._send_notifications()
 
     def _refuse(self, error: Error) -> None:
         if not self._is_closing:

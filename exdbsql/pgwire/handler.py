@@ -16,6 +16,7 @@ from exdbsql.commands.control import parse_control
 from exdbsql.commands.copy.copy_in import CopyIn
 from exdbsql.commands.copy.copy_out import CopyOut
 from exdbsql.commands.copy.statement import Copy
+from exdbsql.commands.resolution import resolved_statement
 from exdbsql.commands.statement_cache import PlannedStatement
 from exdbsql.common.binary_values import decode_text
 from exdbsql.common.interface import DISCONNECTED, IDLE
@@ -92,6 +93,14 @@ class MessageHandler:
         self._report_settings()
         self._out += backend.message(b"K", cancel_key) + backend.READY[IDLE]
         return self._take_output()
+
+    def notifications(self) -> bytes:
+        """The next batch of NotificationResponse messages. Lost notifications end the connection."""
+        try:
+            return b"".join(backend.notification(one, self.encoding) for one in self.session.notifications.take())
+        except Error as error:
+            self.has_ended = True
+            return backend.error_response(error, "FATAL", self.encoding)
 
     # --- scheduling --------------------------------------------------------------------------------------------------
 
@@ -314,6 +323,8 @@ class MessageHandler:
         state = session.transaction_state
         if state == IDLE:
             self._portals.clear()
+            if session.notifications.has_news:
+                self._out += self.notifications()
         self._out += backend.READY[state]
         self._is_skipping, self._must_flush = False, True
 
@@ -449,6 +460,8 @@ class MessageHandler:
         if not isinstance(copy, Copy) or copy.file is not None:
             return False
         session.block.check_not_failed()
+        copy = resolved_statement(copy, text, session.names)
+        assert isinstance(copy, Copy)
         copy = copy.with_default_encoding(self.encoding)
         if copy.is_from:
             self._copy_in = session.date_style.run(CopyIn, session, copy)

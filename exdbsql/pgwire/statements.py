@@ -5,7 +5,7 @@ planner infers the other types. Values never become part of a planned statement'
 """
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache
@@ -23,7 +23,7 @@ from exdbsql.engine.query.catalog.oids import TYPES, type_oid
 from exdbsql.pgwire.frontend import binary_flags
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.statements import first_keywords, split_statements
-from exdbsql.schema.base.tokens import scan
+from exdbsql.schema.base.tokens import Token, scan
 from exdbsql.schema.ddl.parser import is_ddl
 from exdbsql.schema.errors import Error, ProgrammingError, ProtocolError
 from exdbsql.schema.types.sql_types import BIGINT, REAL, TEXT, SqlType, array_of
@@ -34,6 +34,7 @@ Decoder = Callable[[bytes], Any]
 _UNSPECIFIED: Final = (0, 705)
 _FIRST_WORD: Final = re.compile(r"\s*([A-Za-z]+)")
 _PLACEHOLDER: Final = re.compile(r"\$([0-9]{1,5})")
+_AFTER_SELECT_LIST: Final = ("from", "where", "group", "order", "limit", "union", "intersect", "except", "on")
 _NO_ROWS: Final = Shape("")
 
 
@@ -113,7 +114,9 @@ class ParsedStatement(Statement):
         declared = {n: _declared_type(oid, session) for n, oid in enumerate(oids) if oid not in _UNSPECIFIED}
         try:
             if declared:
-                self._replace_placeholders({n: f"(${n + 1}::{kind})" for n, kind in declared.items()})
+                casts = {n: f"(${n + 1}::{session.names.shown_sql(str(kind))})" for n, kind in declared.items()}
+                self.text, shifts = _replace(self.text, casts)
+                self._shifts += shifts
             inferred = self._plan(session) if self.text else []
         except Error as error:
             session.redact(error)
@@ -125,10 +128,6 @@ class ParsedStatement(Statement):
         self.oids = [oids[n] if n in declared else type_oid(kind) for n, kind in enumerate(inferred)]
         self._formats: tuple[bytes, str] | None = None
         self._decoders: list[Decoder] = []
-
-    def _replace_placeholders(self, replacements: Mapping[int, str]) -> None:
-        self.text, shifts = _replace(self.text, replacements)
-        self._shifts += shifts
 
     def _plan(self, session: Session) -> list[SqlType]:
         """Plan the statement, and return the types of its placeholders."""
@@ -196,13 +195,33 @@ def _replace(text: str, replacements: Mapping[int, str]) -> tuple[str, list[tupl
     """Replace placeholders, numbered from 0. Also return where positions in the new text shift, and by how much."""
     parts, shifts = [], []
     done = growth = 0
-    for token in scan(text):
+    tokens = list(scan(text))
+    unnamed = set(_single_token_columns(tokens))
+    for token in tokens:
         match = _PLACEHOLDER.fullmatch(text, token.start, token.end)
         if match and (new := replacements.get(int(match[1]) - 1)):
+            new += ' AS "?column?"' if token.start in unnamed else ""  # a cast would name the column
             parts += [text[done : token.start], new]
             done, growth = token.end, growth + len(new) - len(match[0])
             shifts.append((done + growth, len(match[0]) - len(new)))
     return "".join(parts) + text[done:], shifts
+
+
+def _single_token_columns(tokens: Sequence[Token]) -> Iterator[int]:
+    """The offsets of the tokens that are a whole item of the outermost SELECT or RETURNING list."""
+    depth, start = 0, None
+    for at, token in enumerate(tokens):
+        depth += token.is_symbol("(", "[") - token.is_symbol(")", "]")
+        if depth:
+            continue
+        if token.is_word("select", "returning"):
+            start = at + 1
+        elif start is not None and (token.is_symbol(",") or token.is_word(*_AFTER_SELECT_LIST)):
+            if at == start + 1:
+                yield tokens[start].start
+            start = at + 1 if token.is_symbol(",") else None
+    if start == len(tokens) - 1:
+        yield tokens[-1].start
 
 
 @cache
@@ -218,7 +237,7 @@ def _built_in_types() -> dict[int, SqlType]:
 def _declared_type(oid: int, session: Session) -> SqlType:
     if (kind := _built_in_types().get(oid)) is not None:
         return kind
-    for element in session.dictionary.types.values():
+    for element in session.names.types.values():
         for kind in (element, array_of(element)):
             if type_oid(kind) == oid:
                 return kind
