@@ -7,6 +7,7 @@ node could repeat an id only if its previous incarnation averaged more than 4,09
 
 import time
 from collections.abc import Iterable
+from itertools import chain
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.schema.base.locks import new_lock
@@ -35,12 +36,15 @@ class RowIds:
 
     def follow(self, stores: "Iterable[TableStore]") -> None:
         """Continue after the highest id in these tables, following recovery of a standalone database."""
-        known = [max(store.rows, default=0) for store in stores if store.key_of is None]
-        known += [
-            max(store.distributed.by_key, default=0) for store in stores if store.key_of is None and store.distributed
-        ]
+        keys = (
+            chain(store.rows, store.distributed.by_key if store.distributed else ())
+            for store in stores
+            if store.key_of is None
+        )
+        # A row from before its table's primary key was dropped has a tuple as its id.
+        highest = max((key for key in chain.from_iterable(keys) if type(key) is int), default=0)
         with self._lock:
-            self._next = max([self._next, *(key + 1 for key in known)])
+            self._next = max(self._next, highest + 1)
 
     def enter_cluster(self, node_id: int) -> None:
         """Switch to ids that are unique across nodes and incarnations."""
