@@ -18,7 +18,9 @@ from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.errors import NotSupportedError
 
 ADDED: Final = frozenset({"like_escape", "set_config", "similar_to_escape"}) | {
-    function.name for function in (*network_functions.FUNCTIONS, *session_functions.FUNCTIONS)
+    function.name
+    for function in (*network_functions.FUNCTIONS, *session_functions.FUNCTIONS, *coordination_functions.FUNCTIONS)
+    if function.name != "pg_backend_pid"
 }
 """Functions that version 1 lacks."""
 
@@ -35,7 +37,7 @@ _BY_NAME_AND_ARITY: Final[dict[tuple[str, int], Callable[..., Any]]] = {
 
 def old_version(function: Function) -> Function:
     """`function` as it was under version 1."""
-    if function in coordination_functions.FUNCTIONS or function.name in ADDED:
+    if function.name in ADDED:
         refuse_under_old_rules(f"the function {function.name}()")
     if function.name == "current_setting":
         return replace(function, template=without_session(function.template))
