@@ -209,6 +209,13 @@ class Sequences:
             self._transaction.given_values.set(sequence.id, value)
         return value
 
+    def position(self, sequence: Sequence) -> tuple[int, bool]:
+        """The arguments of a setval that continues the sequence. In a cluster, allocated blocks count as used."""
+        upcoming = (self._own(sequence) or self._database.sequences).upcoming.get(sequence.id, sequence.start)
+        last = upcoming - sequence.increment
+        is_called = upcoming != sequence.start and sequence.minimum <= last <= sequence.maximum
+        return last if is_called else upcoming, is_called
+
     def _require(self, sequence: Sequence, *privileges: str) -> None:
         if sequence.id > 0:
             user = self._transaction.given_values.current_user

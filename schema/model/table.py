@@ -180,6 +180,8 @@ class Table:
     Attributes:
         primary_key: the key that identifies rows. A deferrable one is among `uniques` instead.
         on_commit: of a temporary table, which belongs to one session and has the kind LOCAL; None for all others.
+        query: the canonical query of a materialized view; None for an ordinary table.
+        is_populated: False for a materialized view that was created or refreshed WITH NO DATA.
     """
 
     id: int
@@ -191,6 +193,8 @@ class Table:
     checks: tuple[Check, ...] = ()
     foreign_keys: tuple[ForeignKey, ...] = ()
     on_commit: OnCommit | None = None
+    query: str | None = None
+    is_populated: bool = True
 
     @property
     def is_temporary(self) -> bool:

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from sqlglot import exp
 
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.set_returning import FunctionsInFrom
-from exdbsql.engine.query.catalog.system_views import CATALOG, find_system_view
+from exdbsql.engine.query.binder.system_relations import system_relation
 from exdbsql.engine.query.functions.conversions import common_type, convert
 from exdbsql.engine.query.functions.session_functions import FUNCTION_VIEWS
-from exdbsql.engine.query.ir.expressions import Call, Coalesce, Const, Expr, conjuncts
+from exdbsql.engine.query.ir.expressions import Coalesce, Expr, conjuncts
 from exdbsql.engine.query.ir.plan import (
     Derived,
     Join,
@@ -21,7 +21,6 @@ from exdbsql.engine.query.ir.plan import (
     OutputColumn,
     Plan,
     Scan,
-    Values,
     output_columns,
     used_rels,
 )
@@ -33,7 +32,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.model.table import View
-from exdbsql.schema.types.sql_types import TEXT, SqlType
+from exdbsql.schema.types.sql_types import TEXT
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.query import QueryBinder
@@ -107,7 +106,7 @@ class FromBinder:
         if cte is not None:
             self.scope.add(self.source(alias, rel, cte.columns, names, node), node)
             return cte.scan(rel, alias)
-        system = self._system_view(node, alias, names, rel)
+        system = self._function_view(node, alias, names, rel) or system_relation(self, node, alias, names, rel)
         if system is not None:
             return system
         view = self.context.view(node)
@@ -119,10 +118,10 @@ class FromBinder:
         self.scope.add(source, node)
         return Scan(rel, table.name, alias, len(table.columns))
 
-    def _system_view(self, node: exp.Table, alias: str, names: Sequence[str], rel: int) -> Plan | None:
-        """A relation of information_schema or pg_catalog, its rows written out."""
+    def _function_view(self, node: exp.Table, alias: str, names: Sequence[str], rel: int) -> Plan | None:
+        """A system view whose rows a function computes."""
         schema = None if node.args.get("db") is None else name_of(node.args["db"])
-        name, dictionary = name_of(node.this), self.context.dictionary
+        name = name_of(node.this)
         if schema is None and self.context.names.is_relation(self.context.relation_name(node)):
             return None
         if name in FUNCTION_VIEWS and schema in (None, "pg_catalog"):
@@ -132,25 +131,7 @@ class FromBinder:
             source.schemas = ("pg_catalog",)
             self.scope.add(source, node)
             return Derived(rel, plan, alias, len(source.names))
-        found = find_system_view(schema, name)
-        if found is None:
-            return None
-        rows = found.rows(dictionary, self._columns_of_views())
-        columns = tuple(OutputColumn(column, t, True) for column, t in found.columns)
-        values = tuple(tuple(_system_value(v, c.type) for v, c in zip(row, columns, strict=True)) for row in rows)
-        source = self.source(alias, rel, columns, names, node)
-        source.schemas = (schema or "pg_catalog",)
-        self.scope.add(source, node)
-        return Derived(rel, Values(values, columns), alias, len(columns))
-
-    def _columns_of_views(self) -> dict[str, list[tuple[str, SqlType | None]]]:
-        found: dict[str, list[tuple[str, SqlType | None]]] = {}
-        for name, view in self.context.dictionary.views.items():
-            _, plan = self.queries.bind_text(view.query, 0)
-            columns = [(c.name, c.type) for c in output_columns(plan)]
-            given = [(given, t) for given, (_, t) in zip(view.columns, columns, strict=False)]
-            found[name] = given + columns[len(given) :]
-        return found
+        return None
 
     def _view(self, view: View, alias: str, names: Sequence[str], rel: int, node: exp.Table) -> Plan:
         """A view is its query, bound for itself: it sees neither the statement's literals nor its common tables."""
@@ -302,13 +283,6 @@ class FromBinder:
         ):
             return Visible(name, None, 0, convert(replace(chosen.expr(), nullable=True), target))
         return Visible(name, chosen.source, chosen.index, chosen.merged)
-
-
-def _system_value(value: Any, t: SqlType | None) -> Expr:
-    """A value of a system view; the name of the database is known to the statement when it runs."""
-    if value is CATALOG:
-        return Call(TEXT, False, "current_database", "(txn.given_values.path.database or txn.database_name)", ())
-    return Const(t, value is None, value)
 
 
 def _is_comma(join: exp.Join) -> bool:

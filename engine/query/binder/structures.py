@@ -8,7 +8,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from sqlglot import exp
 
-from exdbsql.engine.query.binder import rows
+from exdbsql.engine.query.binder import rows, whole_rows
+from exdbsql.engine.query.catalog.catalog_types import CHAR, NAME, NUMBERED_ELEMENT, is_vector
 from exdbsql.engine.query.functions.conversions import compared_as, convert
 from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.functions.scalar import OPERATOR_FUNCTIONS
@@ -21,7 +22,7 @@ from exdbsql.engine.query.parser.tokens import LEFT_OUT, MARK, SLICE
 from exdbsql.engine.query.runtime.regular_expressions import regexp_ilike, regexp_like
 from exdbsql.engine.query.runtime.text import ilike, like
 from exdbsql.engine.query.semantics import operators
-from exdbsql.engine.query.semantics.context import COMPARE
+from exdbsql.engine.query.semantics.context import COMPARE, name_of
 from exdbsql.engine.query.semantics.outputs import comparable_with_query
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import uses_old_rules
@@ -172,6 +173,8 @@ def subscript(binder: ExpressionBinder, node: exp.Bracket) -> Expr:
     arg = binder.bind(base)
     if arg.type is not None and arg.type.name == "jsonb":
         return _member(binder, node, arg, chain)
+    if arg.type is NAME and len(chain) == 1 and str(chain[0].this) != SLICE:
+        return Call(CHAR, True, "subscript", "{0}[{1}:][:1]", (arg, _index(binder, chain[0].expressions[0], arg)))
     if arg.type is None or arg.type.element is None:
         raise binder.context.error(
             node,
@@ -179,7 +182,7 @@ def subscript(binder: ExpressionBinder, node: exp.Bracket) -> Expr:
             sqlstate.DATATYPE_MISMATCH,
         )
     if not any(str(call.this) == SLICE for call in chain):
-        indexes = [_index(binder, call.expressions[0]) for call in chain]
+        indexes = [_index(binder, call.expressions[0], arg) for call in chain]
         slots = ", ".join(f"{{{i}}}" for i in range(len(indexes) + 1))
         names = (("element_at", arrays.element_at),)
         return Call(
@@ -200,7 +203,7 @@ def _slice(binder: ExpressionBinder, arg: Expr, chain: list[exp.Anonymous]) -> E
                 ends.append("None")
             else:
                 ends.append(f"{{{len(args)}}}")
-                args.append(_index(binder, end))
+                args.append(_index(binder, end, arg))
         pair = f"({', '.join(ends)})"
         parts.append(pair if any(left_out) else f"bounds{pair}")
     names = (("sliced", arrays.sliced), ("bounds", arrays.bounds))
@@ -220,9 +223,18 @@ def slice_bounds(binder: ExpressionBinder, call: exp.Anonymous) -> tuple[Expr, E
     return low, high
 
 
-def _index(binder: ExpressionBinder, node: exp.Expr) -> Expr:
-    bound = binder.bind(node)
-    return operators.assigned(binder.context, node, bound, INTEGER, "array subscript")
+def _index(binder: ExpressionBinder, node: exp.Expr, of: Expr | None = None) -> Expr:
+    index = operators.assigned(binder.context, node, binder.bind(node), INTEGER, "array subscript")
+    return Call(INTEGER, index.nullable, "subscript", "({0} + 1)", (index,)) if of is not None and is_vector(of.type) else index
+
+
+def field(binder: ExpressionBinder, node: exp.Dot) -> Expr:
+    """``(row).name``, for a table's row or a result of ``_pg_expandarray``."""
+    if isinstance(node.this, exp.Paren) and node.name and whole_rows.source_of(binder, node.this) is None:
+        name = name_of(node.expression) if isinstance(node.expression, exp.Identifier) else ""
+        if name in ("x", "n") and (record := binder.bind(node.this)).type is NUMBERED_ELEMENT:
+            return Call(INTEGER, True, name, "{0}[0]" if name == "x" else "{0}[1]", (record,))
+    return whole_rows.field(binder, node)
 
 
 def _member(binder: ExpressionBinder, node: exp.Expr, arg: Expr, chain: list[exp.Anonymous]) -> Expr:
@@ -385,6 +397,7 @@ def square_root(binder: ExpressionBinder, node: exp.Sqrt) -> Expr:
 
 METHODS: Final[dict[type[exp.Expr], Callable[[Any, Any], Expr]]] = {
     exp.Array: array,
+    exp.Dot: field,
     exp.Bracket: subscript,
     exp.Overlaps: overlaps,
     exp.AtTimeZone: at_time_zone,

@@ -9,10 +9,11 @@ from __future__ import annotations
 from typing import Final
 from zlib import crc32
 
+from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.interval_fields import FIELDS
 
-_FIRST: Final = 16384
+FIRST_USER_OID: Final = 16384
 TYPES: Final = {
     "boolean": (16, "bool", 1000),
     "bytea": (17, "bytea", 1001),
@@ -31,39 +32,79 @@ TYPES: Final = {
     "timestamp with time zone": (1184, "timestamptz", 1185),
     "interval": (1186, "interval", 1187),
     "numeric": (1700, "numeric", 1231),
+    "inet": (869, "inet", 1041),
+    "cidr": (650, "cidr", 651),
     "uuid": (2950, "uuid", 2951),
     "jsonb": (3802, "jsonb", 3807),
 }
 """By the type's name: its number, its short name, the number of its array type."""
+ALL_TYPES: Final = TYPES | {
+    '"char"': (18, "char", 1002),
+    "name": (19, "name", 1003),
+    "int2vector": (22, "int2vector", 1006),
+    "regproc": (24, "regproc", 1008),
+    "oid": (26, "oid", 1028),
+    "oidvector": (30, "oidvector", 1013),
+    "regclass": (2205, "regclass", 2210),
+    "regtype": (2206, "regtype", 2211),
+}
+"""Includes the types that a table's column cannot have."""
 
 NAMESPACES: Final = {"pg_catalog": 11, "public": 2200, "information_schema": 13000, "pg_temp": 13001}
 CATALOGS: Final = {
-    "pg_type": 1247,
-    "pg_attribute": 1249,
-    "pg_proc": 1255,
-    "pg_class": 1259,
-    "pg_database": 1262,
-    "pg_sequence": 2224,
-    "pg_am": 2601,
-    "pg_attrdef": 2604,
-    "pg_constraint": 2606,
-    "pg_description": 2609,
-    "pg_index": 2610,
-    "pg_namespace": 2615,
-    "pg_enum": 3501,
-    "pg_roles": 12073,
-}
+    "pg_aggregate": 2600, "pg_am": 2601, "pg_amop": 2602, "pg_amproc": 2603, "pg_attrdef": 2604, "pg_attribute": 1249,
+    "pg_auth_members": 1261, "pg_available_extensions": 12081, "pg_cast": 2605, "pg_class": 1259, "pg_collation": 3456,
+    "pg_constraint": 2606, "pg_conversion": 2607, "pg_database": 1262, "pg_db_role_setting": 2964,
+    "pg_default_acl": 826, "pg_depend": 2608, "pg_description": 2609, "pg_enum": 3501, "pg_event_trigger": 3466,
+    "pg_extension": 3079, "pg_foreign_data_wrapper": 2328, "pg_foreign_server": 1417, "pg_foreign_table": 3118,
+    "pg_index": 2610, "pg_indexes": 12043, "pg_inherits": 2611, "pg_init_privs": 3394, "pg_language": 2612,
+    "pg_largeobject_metadata": 2995, "pg_matviews": 12038, "pg_namespace": 2615, "pg_opclass": 2616,
+    "pg_operator": 2617, "pg_opfamily": 2753, "pg_parameter_acl": 6243, "pg_partitioned_table": 3350,
+    "pg_policies": 12018, "pg_policy": 3256, "pg_prepared_xacts": 12090, "pg_proc": 1255, "pg_publication": 6104,
+    "pg_publication_namespace": 6237, "pg_publication_rel": 6106, "pg_range": 3541, "pg_rewrite": 2618,
+    "pg_roles": 12000, "pg_rules": 12023, "pg_seclabel": 3596, "pg_seclabels": 12099, "pg_sequence": 2224,
+    "pg_sequences": 12048, "pg_settings": 12104, "pg_shdescription": 2396, "pg_shseclabel": 3592,
+    "pg_statistic_ext": 3381, "pg_subscription": 6100, "pg_tables": 12033, "pg_tablespace": 1213, "pg_transform": 3576,
+    "pg_trigger": 2620, "pg_ts_config": 3602, "pg_ts_dict": 3600, "pg_ts_parser": 3601, "pg_ts_template": 3764,
+    "pg_type": 1247, "pg_user": 12014, "pg_user_mappings": 12327, "pg_views": 12028,
+}  # fmt: skip
 OWNER: Final = 10
 _BITS: Final = {"year": 2, "month": 1, "day": 3, "hour": 10, "minute": 11, "second": 12}
 _ALL_FIELDS: Final = 0x7FFF
 _FULL_PRECISION: Final = 0xFFFF
 BTREE: Final = 403
 DATABASE: Final = 5
+TABLESPACE: Final = 1663
 
 
 def oid_of(kind: str, name: str) -> int:
     """The number of an object: ``class`` for relations (indexes too), ``constraint`` (table.name), ``type`` for enum types."""
-    return _FIRST + crc32(f"{kind}.{name}".encode()) % 2**30
+    return FIRST_USER_OID + crc32(f"{kind}.{name}".encode()) % 2**30
+
+
+def class_oid(name: str) -> int:
+    """The OID of a relation, given its stored name."""
+    return oid_of("class", name)
+
+
+def constraint_oid(owner: str, name: str) -> int:
+    """The OID of a constraint of a table or domain."""
+    return oid_of("constraint", f"{owner}.{bare_name(name)}")
+
+
+def namespace_oid(name: str) -> int:
+    """The OID of a schema, given its own name."""
+    return NAMESPACES.get(name) or oid_of("namespace", name)
+
+
+def database_oid(name: str) -> int:
+    """The OID of a database. The default database has the empty name."""
+    return oid_of("database", name) if name else DATABASE
+
+
+def user_type_oids(name: str) -> tuple[int, int]:
+    """The OIDs of a user-defined type and of its array type."""
+    return oid_of("type", name), oid_of("type", f"_{name}")
 
 
 def type_oid(t: SqlType) -> int:
@@ -80,7 +121,7 @@ def type_modifier(t: SqlType) -> int:
     if t.length is not None:
         return t.length + 4
     if t.name == "numeric" and t.precision is not None:
-        return (t.precision << 16 | (t.scale or 0)) + 4
+        return (t.precision << 16 | (t.scale or 0) & 0x7FF) + 4
     if t.name == "interval" and (t.fields is not None or t.precision is not None):
         bits = _ALL_FIELDS if t.fields is None else _bits(t.fields)
         return bits << 16 | (_FULL_PRECISION if t.precision is None else t.precision)

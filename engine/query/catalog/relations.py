@@ -1,416 +1,223 @@
-"""Builds the relations of ``pg_catalog`` from the dictionary.
+"""Builds the tables of ``pg_catalog`` that describe relations, columns, indexes and constraints."""
 
-Relations for unsupported features (triggers, policies, partitions) exist and are empty, because tools join them.
-"""
-
-from __future__ import annotations
-
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from functools import partial
+from collections.abc import Iterable, Iterator
 from typing import Any, Final
 
 from exdbsql.engine.query.catalog import oids, roles
-from exdbsql.schema.model.access import Access, ObjectKey
-from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import (
-    Column,
-    ForeignKey,
-    Identity,
-    IndexColumn,
-    IndexDef,
-    ReferentialAction,
-    Table,
-    UniqueKey,
-)
-from exdbsql.schema.types.sql_types import (
-    BIGINT,
-    BOOLEAN,
-    INTEGER,
-    REAL,
-    SMALLINT,
-    TEXT,
-    TIMESTAMPTZ,
-    SqlType,
-    array_of,
-)
+from exdbsql.engine.query.catalog.definitions import column_expression, constraints, domain_constraints
+from exdbsql.engine.query.catalog.oids import class_oid
+from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView, array, row
+from exdbsql.engine.query.catalog.types import operator_class, type_rows
+from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name
+from exdbsql.schema.model.access import ObjectKey
+from exdbsql.schema.model.expressions import called_function, referenced_columns
+from exdbsql.schema.model.table import Check, Column, Identity, IndexDef, Table, UniqueKey
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN
 from exdbsql.schema.values.array import Array
 
-ViewColumns = Mapping[str, list[tuple[str, SqlType | None]]]
-Row = tuple[Any, ...]
-Rows = Callable[[Dictionary, ViewColumns], Iterable[Row]]
-_KINDS: Final = {
-    "": TEXT,
-    "o": BIGINT,
-    "i": INTEGER,
-    "s": SMALLINT,
-    "b": BOOLEAN,
-    "f": REAL,
-    "t": TIMESTAMPTZ,
-    "S": array_of(SMALLINT),
-    "O": array_of(BIGINT),
-    "T": array_of(TEXT),
-}
-
-
-def columns_of(text: str) -> tuple[tuple[str, SqlType], ...]:
-    """``"oid:o name"`` as names and types."""
-    return tuple((name, _KINDS[kind]) for name, _, kind in (word.partition(":") for word in text.split()))
-
-
-def all_indexes(dictionary: Dictionary, table: Table) -> list[IndexDef]:
-    """The indexes of a table, those of its keys first."""
-    keys = [
-        IndexDef(key.name, table.name, tuple(map(IndexColumn, key.columns)), unique=True) for key in table.unique_keys
-    ]
-    return keys + dictionary.indexes_of(table.name)
-
-
-def _tables(dictionary: Dictionary) -> list[Table]:
-    return [table for _, table in sorted(dictionary.tables.items())]
-
-
-def namespace_of(table: Table) -> int:
-    """The number of the schema of a table."""
-    return _namespace(table.is_temporary)
-
-
-def _namespace(is_temporary: bool) -> int:
-    return oids.NAMESPACES["pg_temp" if is_temporary else "public"]
-
-
-_CLASS: Final = (
-    "oid:o relname relnamespace:o reltype:o reloftype:o relowner:o relam:o relfilenode:o reltablespace:o relpages:i "
-    "reltuples:f relallvisible:i reltoastrelid:o relhasindex:b relisshared:b relpersistence relkind relnatts:s relchecks:s "
-    "relhasrules:b relhastriggers:b relhassubclass:b relrowsecurity:b relforcerowsecurity:b relispopulated:b relreplident "
-    "relispartition:b relrewrite:o relfrozenxid:o relminmxid:o relacl:T reloptions:T relpartbound"
+SEQUENCE_COLUMNS: Final = (
+    Column("last_value", BIGINT, True),
+    Column("log_cnt", BIGINT, True),
+    Column("is_called", BOOLEAN, True),
 )
+_IDENTITIES: Final = {Identity.ALWAYS: "a", Identity.BY_DEFAULT: "d", None: ""}
+_ACTIONS: Final = {"NO ACTION": "a", "RESTRICT": "r", "CASCADE": "c", "SET NULL": "n", "SET DEFAULT": "d"}
 
 
-def _class_row(
-    access: Access,
-    key: ObjectKey,
-    name: str,
-    kind: str,
-    columns: int,
-    *,
-    namespace: int = 2200,
-    temporary: bool = False,
-    indexed: bool = False,
-    checks: int = 0,
-    triggers: bool = False,
-) -> Row:
-    method = {"r": 2, "i": oids.BTREE}.get(kind, 0)
-    oid = oids.oid_of("class", name)
-    return (
-        *(oid, name, namespace, 0, 0, roles.owner_id(access, key), method, oid, 0, 0, -1.0, 0, 0, indexed, False),
-        *("t" if temporary else "p", kind, columns, checks, kind == "v", triggers, False, False, False, True),
-        *(
-            "d" if kind == "r" else "n",
-            False,
-            0,
-            0,
-            0,
-            None if kind == "i" or temporary else roles.acl_items(access, key),
-            None,
-            None,
-        ),
-    )
+def _class_row(source: CatalogSource, key: ObjectKey, name: str, kind: str, columns: int) -> dict[str, Any]:
+    is_temporary = source.schema(name) == TEMPORARY_SCHEMA
+    return row(
+        oid=class_oid(name), relname=bare_name(name), relnamespace=source.namespace(name),
+        relowner=roles.owner_id(source.access, key), relam={"r": 2, "m": 2, "i": oids.BTREE}.get(kind, 0),
+        relfilenode=class_oid(name), reltuples=-1.0, relpersistence="t" if is_temporary else "p", relkind=kind,
+        relnatts=columns, relhasrules=kind in "vm", relispopulated=True, relreplident="d" if kind in "rm" else "n",
+        relacl=None if kind == "i" or is_temporary else roles.acl_items(source.access, key),
+    )  # fmt: skip
 
 
-def _class(dictionary: Dictionary, views: ViewColumns) -> Iterator[Row]:
-    for table in _tables(dictionary):
-        indexes = all_indexes(dictionary, table)
-        row = partial(
-            _class_row,
-            dictionary.access,
-            ObjectKey("table", table.name),
-            namespace=namespace_of(table),
-            temporary=table.is_temporary,
-        )
-        yield row(table.name, "r", len(table.columns), indexed=bool(indexes), checks=len(table.checks))
+def _classes(source: CatalogSource) -> Rows:
+    for name, table in source.tables.items():
+        key, indexes = ObjectKey("table", name), source.table_indexes[name]
+        yield _class_row(source, key, name, "r" if table.query is None else "m", len(table.columns)) | row(
+            relhasindex=bool(indexes), relchecks=len(table.checks), relhastriggers=name in source.linked_tables,
+            relispopulated=table.is_populated,
+        )  # fmt: skip
         for index in indexes:
-            yield row(index.name, "i", len(index.columns) + len(index.include))
-    for name in sorted(dictionary.views):
-        is_temporary = dictionary.views[name].is_temporary
-        yield _class_row(
-            dictionary.access,
-            ObjectKey("view", name),
-            name,
-            "v",
-            len(views[name]),
-            namespace=_namespace(is_temporary),
-            temporary=is_temporary,
+            yield _class_row(source, key, index.name, "i", len(index.columns) + len(index.include))
+    for name in source.views:
+        options = array(f"{option}=true" for view, option in sorted(source.access.view_options) if view == name)
+        yield _class_row(source, ObjectKey("view", name), name, "v", len(source.columns(name))) | row(
+            reloptions=options or None
         )
-    for name, sequence in sorted(dictionary.sequences.items()):
-        is_temporary = sequence.id < 0
-        yield _class_row(
-            dictionary.access,
-            ObjectKey("sequence", name),
-            name,
-            "S",
-            3,
-            namespace=_namespace(is_temporary),
-            temporary=is_temporary,
-        )
+    for name in source.sequences:
+        yield _class_row(source, ObjectKey("sequence", name), name, "S", len(SEQUENCE_COLUMNS))
 
 
-_ATTRIBUTE: Final = (
-    "attrelid:o attname atttypid:o attstattarget:i attlen:s attnum:s attndims:i attcacheoff:i atttypmod:i attbyval:b attalign "
-    "attstorage attcompression attnotnull:b atthasdef:b atthasmissing:b attidentity attgenerated attisdropped:b attislocal:b "
-    "attinhcount:i attcollation:o attacl:T attoptions:T attfdwoptions:T attmissingval:T"
-)
+def is_required(table: Table | None, column: Column) -> bool:
+    """Whether a column holds no NULL."""
+    key = None if table is None else table.declared_primary_key
+    return column.not_null or column.identity is not None or (key is not None and column.name in key.columns)
 
 
-def _attribute_row(relation: int, column: Column, number: int, *, not_null: bool) -> Row:
-    t = column.type
-    identity = {Identity.ALWAYS: "a", Identity.BY_DEFAULT: "d", None: ""}[column.identity]
-    has_default = column.default is not None or column.generated is not None
-    collation = 100 if (t.element or t).is_text else 0
-    return (
-        *(relation, column.name, oids.type_oid(t), -1, -1, number, int(t.is_array), -1, oids.type_modifier(t)),
-        *(False, "i", "p", "", not_null, has_default, False, identity, "s" if column.generated is not None else ""),
-        *(False, True, 0, collation, None, None, None, None),
-    )
+def _index_columns(source: CatalogSource, index: IndexDef) -> list[Column]:
+    table = source.tables[index.table]
+    keys = [
+        Column(part.name, table.column(part.name).type)
+        if part.expression is None
+        else Column(called_function(part.expression) or "expr", source.expression_type(part.expression, table))
+        for part in index.columns
+    ]
+    return keys + [Column(name, table.column(name).type) for name in index.include]
 
 
-def not_null_columns(table: Table) -> set[str]:
-    """The columns of a table that hold no NULL."""
-    key = () if table.declared_primary_key is None else table.declared_primary_key.columns
-    return {c.name for c in table.columns if c.not_null or c.identity is not None} | set(key)
+def _columns(source: CatalogSource, name: str) -> Iterable[Column]:
+    if name in source.indexes:
+        return _index_columns(source, source.indexes[name])
+    return SEQUENCE_COLUMNS if name in source.sequences else source.columns(name)
 
 
-def _attribute(dictionary: Dictionary, views: ViewColumns) -> Iterator[Row]:
-    for table in _tables(dictionary):
-        required = not_null_columns(table)
-        by_name = {column.name: column for column in table.columns}
-        relation = oids.oid_of("class", table.name)
-        for number, column in enumerate(table.columns, 1):
-            yield _attribute_row(relation, column, number, not_null=column.name in required)
-        for index in all_indexes(dictionary, table):
-            relation = oids.oid_of("class", index.name)
-            for number, part in enumerate(index.columns, 1):
-                column = Column(part.name, by_name[part.name].type) if part.name else Column("expr", TEXT)
-                yield _attribute_row(relation, column, number, not_null=False)
-    for name, columns in sorted(views.items()):
-        for number, (column_name, t) in enumerate(columns, 1):
-            yield _attribute_row(oids.oid_of("class", name), Column(column_name, t or TEXT), number, not_null=False)
-
-
-def _attrdef(dictionary: Dictionary, views: ViewColumns) -> Iterator[Row]:
-    for table in _tables(dictionary):
-        for number, column in enumerate(table.columns, 1):
-            text = column.default if column.generated is None else f"({column.generated})"
-            if text is not None:
-                relation = oids.oid_of("class", table.name)
-                yield oids.oid_of("default", f"{table.name}.{column.name}"), relation, number, text
-
-
-_TYPE: Final = (
-    "oid:o typname typnamespace:o typowner:o typlen:s typbyval:b typtype typcategory typispreferred:b typisdefined:b typdelim "
-    "typrelid:o typsubscript:o typelem:o typarray:o typnotnull:b typbasetype:o typtypmod:i typndims:i typcollation:o typdefault"
-)
-_CATEGORIES: Final = {
-    **dict.fromkeys(("int2", "int4", "int8", "numeric", "float4", "float8"), "N"),
-    **dict.fromkeys(("text", "bpchar", "varchar"), "S"),
-    **dict.fromkeys(("date", "time", "timestamp", "timestamptz"), "D"),
-    "interval": "T",
-    "bool": "B",
-}
-
-
-def _type_row(oid: int, name: str, namespace: int, kind: str, category: str, element: int, array: int) -> Row:
-    collation = 100 if category == "S" or name in ("_text", "_varchar", "_bpchar") else 0
-    return (
-        *(oid, name, namespace, oids.OWNER, -1, False, kind, category, False, True, ",", 0, 0, element, array),
-        *(False, 0, -1, 0, collation, None),
-    )
-
-
-def _type(dictionary: Dictionary, views: ViewColumns) -> Iterator[Row]:
-    for oid, name, array in oids.TYPES.values():
-        yield _type_row(oid, name, 11, "b", _CATEGORIES.get(name, "U"), 0, array)
-        yield _type_row(array, f"_{name}", 11, "b", "A", oid, 0)
-    for name in sorted(dictionary.types):
-        oid, array = oids.oid_of("type", name), oids.oid_of("type", f"_{name}")
-        yield _type_row(oid, name, 2200, "e", "E", 0, array)
-        yield _type_row(array, f"_{name}", 2200, "b", "A", oid, 0)
-
-
-def _enum(dictionary: Dictionary, views: ViewColumns) -> Iterator[Row]:
-    for name, t in sorted(dictionary.types.items()):
-        for place, label in enumerate(t.labels or (), 1):
-            yield oids.oid_of("label", f"{name}.{label}"), oids.oid_of("type", name), float(place), label
-
-
-_INDEX: Final = (
-    "indexrelid:o indrelid:o indnatts:s indnkeyatts:s indisunique:b indnullsnotdistinct:b indisprimary:b indisexclusion:b "
-    "indimmediate:b indisclustered:b indisvalid:b indcheckxmin:b indisready:b indislive:b indisreplident:b indkey:S "
-    "indcollation:O indclass:O indoption:S indexprs indpred"
-)
-
-
-def _index(dictionary: Dictionary, views: ViewColumns) -> Iterator[Row]:
-    for table in _tables(dictionary):
-        keys = {key.name: key for key in table.unique_keys}
-        primary = table.declared_primary_key
-        for index in all_indexes(dictionary, table):
-            key = keys.get(index.name)
-            names = [*(part.name for part in index.columns), *index.include]
-            numbers = [table.column_index(name) + 1 if name else 0 for name in names]
-            options = [part.descending * 1 + (part.descending is not part.nulls_swapped) * 2 for part in index.columns]
-            expressions = [part.expression for part in index.columns if part.expression is not None]
-            yield (
-                *(oids.oid_of("class", index.name), oids.oid_of("class", table.name), len(names), len(index.columns)),
-                *(index.unique, index.nulls_not_distinct or (key is not None and key.nulls_not_distinct)),
-                *(primary is not None and index.name == primary.name, False),
-                *(key is None or not key.deferrable, False, True, False, True, True, False),
-                *(_array(numbers), _array([0] * len(names)), _array([0] * len(names)), _array(options)),
-                *(", ".join(expressions) or None, index.where),
-            )
-
-
-def _array(values: list[int]) -> Array:
-    return Array.of_elements(tuple(values))
-
-
-_CONSTRAINT: Final = (
-    "oid:o conname connamespace:o contype condeferrable:b condeferred:b convalidated:b conrelid:o contypid:o conindid:o "
-    "conparentid:o confrelid:o confupdtype confdeltype confmatchtype conislocal:b coninhcount:i connoinherit:b conkey:S confkey:S "
-    "conbin"
-)
-_ACTIONS: Final = {
-    ReferentialAction.NO_ACTION: "a",
-    ReferentialAction.RESTRICT: "r",
-    ReferentialAction.CASCADE: "c",
-    ReferentialAction.SET_NULL: "n",
-    ReferentialAction.SET_DEFAULT: "d",
-}
-
-
-def _constraint(dictionary: Dictionary, views: ViewColumns) -> Iterator[Row]:
-    for table in _tables(dictionary):
-        row = partial(_constraint_row, table)
-        primary = table.declared_primary_key
-        for key in table.unique_keys:
-            kind = "p" if key == primary else "u"
-            yield row(key.name, kind, key, index=key.name, columns=_numbers(table, key.columns))
-        for check in table.checks:
-            yield row(check.name, "c", None, expression=check.expression, is_valid=check.is_valid)
-        for foreign in table.foreign_keys:
-            parent = dictionary.tables[foreign.parent]
-            unique = (index for index in all_indexes(dictionary, parent) if index.unique and index.is_plain)
-            target = next((index for index in unique if set(index.column_names) == set(foreign.parent_columns)), None)
+def _attributes(source: CatalogSource) -> Rows:
+    types = {one["oid"]: one for one in type_rows(source)}
+    for oid, name in source.relations.items():
+        for number, column in enumerate(_columns(source, name), 1):
+            t = types[oids.type_oid(column.domain or column.type)]
             yield row(
-                foreign.name,
-                "f",
-                foreign,
-                index=None if target is None else target.name,
-                columns=_numbers(table, foreign.columns),
-                parent=parent,
-                is_valid=foreign.is_valid,
-            )
+                attrelid=oid, attname=column.name, atttypid=t["oid"], attstattarget=-1, attlen=t["typlen"],
+                attnum=number, attndims=int(column.type.is_array), attcacheoff=-1,
+                atttypmod=-1 if t["typtype"] == "d" else oids.type_modifier(column.type), attbyval=t["typbyval"],
+                attalign=t["typalign"], attstorage=t["typstorage"], attcompression="",
+                attnotnull=is_required(source.tables.get(name), column),
+                atthasdef=bool(column.default or column.generated), attidentity=_IDENTITIES[column.identity],
+                attgenerated="s" if column.generated else "", attislocal=True, attcollation=t["typcollation"],
+            )  # fmt: skip
 
 
-def _numbers(table: Table, names: Iterable[str]) -> Array:
-    return _array([table.column_index(name) + 1 for name in names])
+def defaults(source: CatalogSource) -> Iterator[tuple[int, int, int, str]]:
+    """The rows of pg_attrdef."""
+    for name, table in source.tables.items():
+        for number, column in enumerate(table.columns, 1):
+            if (text := column_expression(column)) is not None:
+                yield oids.oid_of("default", f"{name}.{column.name}"), class_oid(name), number, text
 
 
-def _constraint_row(
-    table: Table,
-    name: str,
-    kind: str,
-    key: UniqueKey | ForeignKey | None,
-    *,
-    index: str | None = None,
-    columns: Array | None = None,
-    parent: Table | None = None,
-    expression: str | None = None,
-    is_valid: bool = True,
-) -> Row:
-    actions, parent_columns = (" ", " ", " "), None
-    if isinstance(key, ForeignKey) and parent is not None:
-        actions = (_ACTIONS[key.on_update], _ACTIONS[key.on_delete], "f" if key.match_full else "s")
-        parent_columns = _numbers(parent, key.parent_columns)
-    return (
-        *(oids.oid_of("constraint", f"{table.name}.{name}"), name, namespace_of(table), kind),
-        *(key is not None and key.deferrable, key is not None and key.initially_deferred, is_valid),
-        *(oids.oid_of("class", table.name), 0, 0 if index is None else oids.oid_of("class", index), 0),
-        *(0 if parent is None else oids.oid_of("class", parent.name), *actions, True, 0, True, columns),
-        *(parent_columns, expression),
-    )
+def _indexes(source: CatalogSource) -> Rows:
+    for name, index in source.indexes.items():
+        table = source.tables[index.table]
+        key = next((key for key in table.unique_keys if key.name == name), None)
+        types = [column.type for column in _index_columns(source, index)[: len(index.columns)]]
+        yield row(
+            indexrelid=class_oid(name), indrelid=class_oid(table.name), indnatts=len(types) + len(index.include),
+            indnkeyatts=len(types), indisunique=index.unique, indnullsnotdistinct=index.nulls_not_distinct,
+            indisprimary=key is not None and key == table.declared_primary_key,
+            indimmediate=key is None or not key.deferrable, indisvalid=True, indisready=True, indislive=True,
+            indkey=_numbers(table, index.column_names + index.include),
+            indcollation=array(100 * (t.element or t).is_text for t in types),
+            indclass=array(map(operator_class, types)),
+            indoption=array(part.descending + 2 * (part.descending != part.nulls_swapped) for part in index.columns),
+            indexprs=", ".join(part.expression for part in index.columns if part.expression) or None,
+            indpred=index.where,
+        )  # fmt: skip
 
 
-def _description(dictionary: Dictionary, views: ViewColumns) -> Iterator[Row]:
-    for key, text in sorted(dictionary.comments.items(), key=lambda item: (item[0].kind, item[0].name, item[0].part)):
-        catalog, number = oids.CATALOGS["pg_class"], 0
-        oid = oids.oid_of("class", key.name)
-        if key.kind == "COLUMN":
-            table = dictionary.tables.get(key.name)
-            names = [n for n, _ in views.get(key.name, ())] if table is None else list(table.column_names)
-            number = names.index(key.part) + 1
+def _numbers(table: Table, names: Iterable[str]) -> Array | None:
+    return array(table.column_index(name) + 1 if table.has_column(name) else 0 for name in names) or None
+
+
+def _constraint_row(source: CatalogSource, oid: int, owner: str, name: str) -> dict[str, Any]:
+    return row(
+        oid=oid, conname=bare_name(name), connamespace=source.namespace(owner), contype="c", convalidated=True,
+        confupdtype=" ", confdeltype=" ", confmatchtype=" ", conislocal=True,
+    )  # fmt: skip
+
+
+def _constraints(source: CatalogSource) -> Rows:
+    for oid, domain, check in domain_constraints(source):
+        own = row(contypid=oids.oid_of("type", domain.name), convalidated=check.is_valid, conbin=check.expression)
+        yield _constraint_row(source, oid, domain.name, check.name) | own
+    for oid, table, one in constraints(source):
+        common = _constraint_row(source, oid, table.name, one.name) | row(conrelid=class_oid(table.name))
+        if isinstance(one, Check):
+            columns = _numbers(table, referenced_columns(one.expression))
+            yield common | row(convalidated=one.is_valid, conkey=columns, conbin=one.expression)
+            continue
+        common |= row(condeferrable=one.deferrable, condeferred=one.initially_deferred, connoinherit=True)
+        common |= row(conkey=_numbers(table, one.columns))
+        if isinstance(one, UniqueKey):
+            yield common | row(contype="p" if one == table.declared_primary_key else "u", conindid=class_oid(one.name))
+            continue
+        index = source.referenced_index(one)
+        yield common | row(
+            contype="f", convalidated=one.is_valid, conindid=0 if index is None else class_oid(index.name),
+            confrelid=class_oid(one.parent), confupdtype=_ACTIONS[one.on_update.value],
+            confdeltype=_ACTIONS[one.on_delete.value], confmatchtype="f" if one.match_full else "s",
+            confkey=_numbers(source.tables[one.parent], one.parent_columns),
+            confdelsetcols=_numbers(table, one.on_delete_columns),
+        )  # fmt: skip
+
+
+def descriptions(source: CatalogSource) -> dict[tuple[int, str, int], str]:
+    """All comments, by the object's OID, its catalog and a column number."""
+    found = {(oids.namespace_oid("public"), "pg_namespace", 0): "standard public schema"}
+    for key, text in source.dictionary.comments.items():
+        if key.kind == "DATABASE":
+            found[oids.database_oid(key.name), "pg_database", 0] = text
+        elif not source.names.in_database(key.name):
+            continue
+        elif key.kind == "SCHEMA":
+            found[oids.namespace_oid(bare_name(key.name)), "pg_namespace", 0] = text
         elif key.kind == "CONSTRAINT":
-            catalog, oid = oids.CATALOGS["pg_constraint"], oids.oid_of("constraint", f"{key.name}.{key.part}")
-        elif key.kind == "TYPE":
-            catalog, oid = oids.CATALOGS["pg_type"], oids.oid_of("type", key.name)
-        yield oid, catalog, number, text
+            found[oids.constraint_oid(key.name, key.part), "pg_constraint", 0] = text
+        elif key.kind in ("TYPE", "DOMAIN"):
+            found[oids.oid_of("type", key.name), "pg_type", 0] = text
+        elif key.kind != "COLUMN":
+            found[class_oid(key.name), "pg_class", 0] = text
+        elif key.part in (names := [column.name for column in source.columns(key.name)]):
+            found[class_oid(key.name), "pg_class", names.index(key.part) + 1] = text
+    return found
 
 
-def _sequence(dictionary: Dictionary, views: ViewColumns) -> Iterator[Row]:
-    for name, s in sorted(dictionary.sequences.items()):
+def _descriptions(source: CatalogSource) -> Rows:
+    found = descriptions(source).items()
+    return [(oid, oids.CATALOGS[of], number, text) for (oid, of, number), text in found if of != "pg_database"]
+
+
+def _shared_descriptions(source: CatalogSource) -> Rows:
+    return [
+        (oid, oids.CATALOGS[of], text) for (oid, of, _), text in descriptions(source).items() if of == "pg_database"
+    ]
+
+
+def _sequences(source: CatalogSource) -> Rows:
+    for name, s in source.sequences.items():
+        yield class_oid(name), oids.type_oid(s.type), s.start, s.increment, s.maximum, s.minimum, s.cache, s.cycle
+
+
+def _namespaces(source: CatalogSource) -> Rows:
+    for name, oid in source.namespaces.items():
+        key = ObjectKey("schema", source.names.schemas.get(name, name))
         yield (
-            *(oids.oid_of("class", name), oids.type_oid(s.type), s.start, s.increment, s.maximum, s.minimum),
-            *(s.cache, s.cycle),
-        )
-
-
-def _sequences(dictionary: Dictionary, views: ViewColumns) -> Iterator[Row]:
-    for name, s in sorted(dictionary.sequences.items()):
-        bounds = (s.start, s.minimum, s.maximum, s.increment)
-        yield (
-            "public",
+            oid,
             name,
-            dictionary.access.acl(ObjectKey("sequence", name)).owner,
-            s.type.name,
-            *bounds,
-            s.cycle,
-            s.cache,
-            None,
+            roles.owner_id(source.access, key),
+            roles.acl_items(source.access, key) if name in source.names.schemas else None,
         )
 
 
-def _namespaces(dictionary: Dictionary, views: ViewColumns) -> Iterator[Row]:
-    for name, oid in oids.NAMESPACES.items():
-        if name != "pg_temp":
-            key = ObjectKey("schema", name)
-            yield oid, name, roles.owner_id(dictionary.access, key), roles.acl_items(dictionary.access, key)
+def _databases(source: CatalogSource) -> Rows:
+    for name in sorted({"", *source.dictionary.databases}):
+        key = ObjectKey("database", name)
+        yield row(
+            oid=oids.database_oid(name), datname=source.database_name(name), datdba=roles.owner_id(source.access, key),
+            encoding=6, datlocprovider="c", datallowconn=True, datconnlimit=-1, dattablespace=oids.TABLESPACE,
+            datcollate="C", datctype="C", datacl=roles.acl_items(source.access, key),
+        )  # fmt: skip
 
 
-def _fixed(*rows: Row) -> Rows:
-    return lambda dictionary, views: rows
+def _rules(source: CatalogSource) -> Rows:
+    for name in source.queries:
+        yield oids.oid_of("rule", name), "_RETURN", class_oid(name), "1", "O", True, "<>", None
 
 
-_EMPTY: Final = {
-    "pg_inherits": "inhrelid:o inhparent:o inhseqno:i inhdetachpending:b",
-    "pg_trigger": "oid:o tgrelid:o tgparentid:o tgname tgfoid:o tgtype:s tgenabled tgisinternal:b tgconstrrelid:o tgconstraint:o",
-    "pg_policy": "oid:o polname polrelid:o polcmd polpermissive:b polroles:O polqual polwithcheck",
-    "pg_publication": "oid:o pubname pubowner:o puballtables:b pubinsert:b pubupdate:b pubdelete:b pubtruncate:b pubviaroot:b",
-    "pg_publication_rel": "oid:o prpubid:o prrelid:o prqual prattrs:S",
-    "pg_publication_namespace": "oid:o pnpubid:o pnnspid:o",
-    "pg_statistic_ext": "oid:o stxrelid:o stxname stxnamespace:o stxowner:o stxstattarget:i stxkeys:S stxkind:T stxexprs",
-    "pg_proc": "oid:o proname pronamespace:o proowner:o prolang:o prokind proretset:b prorettype:o proargtypes:O prosrc",
-    "pg_extension": "oid:o extname extowner:o extnamespace:o extrelocatable:b extversion",
-    "pg_matviews": "schemaname matviewname matviewowner tablespace hasindexes:b ispopulated:b definition",
-    "pg_foreign_table": "ftrelid:o ftserver:o ftoptions:T",
-    "pg_rewrite": "oid:o rulename ev_class:o ev_type ev_enabled is_instead:b ev_qual ev_action",
-    "pg_range": "rngtypid:o rngsubtype:o rngmultitypid:o rngcollation:o rngsubopc:o",
-    "pg_tablespace": "oid:o spcname spcowner:o spcacl:T spcoptions:T",
-    "pg_depend": "classid:o objid:o objsubid:i refclassid:o refobjid:o refobjsubid:i deptype",
-}
-
-_SEQUENCES: Final = (
-    "schemaname sequencename sequenceowner data_type start_value:o min_value:o max_value:o increment_by:o cycle:b "
-    "cache_size:o last_value:o"
-)
 _SETTINGS: Final = (
     ("server_version", "15.0"),
     ("server_version_num", "150000"),
@@ -426,46 +233,54 @@ _SETTINGS: Final = (
 )
 SETTINGS: Final = {name.lower(): value for name, value in _SETTINGS}
 
-RELATIONS: Final[dict[str, tuple[tuple[tuple[str, SqlType], ...], Rows]]] = {
-    name: (columns_of(columns), rows)
-    for name, columns, rows in (
-        ("pg_class", _CLASS, _class),
-        ("pg_attribute", _ATTRIBUTE, _attribute),
-        ("pg_attrdef", "oid:o adrelid:o adnum:s adbin", _attrdef),
-        ("pg_type", _TYPE, _type),
-        ("pg_enum", "oid:o enumtypid:o enumsortorder:f enumlabel", _enum),
-        ("pg_index", _INDEX, _index),
-        ("pg_constraint", _CONSTRAINT, _constraint),
-        ("pg_description", "objoid:o classoid:o objsubid:i description", _description),
-        (
-            "pg_sequence",
-            "seqrelid:o seqtypid:o seqstart:o seqincrement:o seqmax:o seqmin:o seqcache:o seqcycle:b",
-            _sequence,
-        ),
-        (
-            "pg_sequences",
-            _SEQUENCES,
-            _sequences,
-        ),
-        (
-            "pg_namespace",
-            "oid:o nspname nspowner:o nspacl:T",
-            _namespaces,
-        ),
-        ("pg_am", "oid:o amname amhandler:o amtype", _fixed((2, "heap", 0, "t"), (oids.BTREE, "btree", 0, "i"))),
-        ("pg_opclass", "oid:o opcmethod:o opcname opcnamespace:o opcdefault:b", _fixed()),
-        (
-            "pg_collation",
-            "oid:o collname collnamespace:o collprovider collisdeterministic:b",
-            _fixed((100, "default", 11, "d", True), (950, "C", 11, "c", True)),
-        ),
-        *roles.RELATIONS,
-        (
-            "pg_settings",
-            "name setting unit category short_desc",
-            _fixed(*((name, value, None, "Preset Options", "") for name, value in _SETTINGS)),
-        ),
-        *((name, columns, _fixed()) for name, columns in _EMPTY.items()),
-    )
+RELATIONS: Final = {
+    "pg_class": SystemView(
+        "oid:o relname:n relnamespace:o reltype:o reloftype:o relowner:o relam:o relfilenode:o reltablespace:o "
+        "relpages:i reltuples:f relallvisible:i reltoastrelid:o relhasindex:b relisshared:b relpersistence:c "
+        "relkind:c relnatts:s relchecks:s relhasrules:b relhastriggers:b relhassubclass:b relrowsecurity:b "
+        "relforcerowsecurity:b relispopulated:b relreplident:c relispartition:b relrewrite:o relfrozenxid:o "
+        "relminmxid:o relacl:T reloptions:T relpartbound",
+        _classes,
+    ),
+    "pg_attribute": SystemView(
+        "attrelid:o attname:n atttypid:o attstattarget:i attlen:s attnum:s attndims:i attcacheoff:i atttypmod:i "
+        "attbyval:b attalign:c attstorage:c attcompression:c attnotnull:b atthasdef:b atthasmissing:b attidentity:c "
+        "attgenerated:c attisdropped:b attislocal:b attinhcount:i attcollation:o attacl:T attoptions:T "
+        "attfdwoptions:T attmissingval:T",
+        _attributes,
+    ),
+    "pg_attrdef": SystemView("oid:o adrelid:o adnum:s adbin", defaults),
+    "pg_index": SystemView(
+        "indexrelid:o indrelid:o indnatts:s indnkeyatts:s indisunique:b indnullsnotdistinct:b indisprimary:b "
+        "indisexclusion:b indimmediate:b indisclustered:b indisvalid:b indcheckxmin:b indisready:b indislive:b "
+        "indisreplident:b indkey:v indcollation:V indclass:V indoption:v indexprs indpred",
+        _indexes,
+    ),
+    "pg_constraint": SystemView(
+        "oid:o conname:n connamespace:o contype:c condeferrable:b condeferred:b convalidated:b conrelid:o contypid:o "
+        "conindid:o conparentid:o confrelid:o confupdtype:c confdeltype:c confmatchtype:c conislocal:b coninhcount:i "
+        "connoinherit:b conkey:S confkey:S conpfeqop:O conppeqop:O conffeqop:O confdelsetcols:S conexclop:O conbin",
+        _constraints,
+    ),
+    "pg_description": SystemView("objoid:o classoid:o objsubid:i description", _descriptions),
+    "pg_shdescription": SystemView("objoid:o classoid:o description", _shared_descriptions),
+    "pg_sequence": SystemView(
+        "seqrelid:o seqtypid:o seqstart:o seqincrement:o seqmax:o seqmin:o seqcache:o seqcycle:b", _sequences
+    ),
+    "pg_namespace": SystemView("oid:o nspname:n nspowner:o nspacl:T", _namespaces),
+    "pg_database": SystemView(
+        "oid:o datname:n datdba:o encoding:i datlocprovider:c datistemplate:b datallowconn:b datconnlimit:i "
+        "datfrozenxid:o datminmxid:o dattablespace:o datcollate datctype daticulocale datcollversion datacl:T",
+        _databases,
+    ),
+    "pg_rewrite": SystemView(
+        "oid:o rulename:n ev_class:o ev_type:c ev_enabled:c is_instead:b ev_qual ev_action", _rules
+    ),
+    "pg_am": SystemView(
+        "oid:o amname:n amhandler amtype:c", lambda _: [(2, "heap", "-", "t"), (oids.BTREE, "btree", "-", "i")]
+    ),
+    "pg_tablespace": SystemView(
+        "oid:o spcname:n spcowner:o spcacl:T spcoptions:T",
+        lambda _: [(oids.TABLESPACE, "pg_default", oids.OWNER, None, None)],
+    ),
 }
-"""Names and types of the columns of each relation, and what makes its rows."""

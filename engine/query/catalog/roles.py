@@ -1,19 +1,22 @@
 """Builds the catalog relations and columns that show roles and privileges. None of them shows a verifier."""
 
 import re
-from collections.abc import Iterable, Iterator
-from typing import Any, Final
+from collections.abc import Iterable
+from typing import Final
 
 from exdbsql.engine.query.catalog import oids
+from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView, array
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.errors import DataError
 from exdbsql.schema.model.access import ATTRIBUTES, PUBLIC, Access, Grant, ObjectKey, Role, initial_acl
-from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.values.array import Array
 
-_Rows = Iterator[tuple[Any, ...]]
 _LETTERS: Final = {
     "INSERT": "a", "SELECT": "r", "UPDATE": "w", "DELETE": "d", "TRUNCATE": "D", "REFERENCES": "x", "TRIGGER": "t",
     "USAGE": "U", "CREATE": "C", "TEMPORARY": "T", "CONNECT": "c",
 }  # fmt: skip
+_KINDS: Final = {"r": "table", "s": "sequence", "T": "type", "n": "schema", "d": "database"}
 _HIDDEN: Final = "********"
 
 
@@ -25,7 +28,21 @@ def owner_id(access: Access, key: ObjectKey) -> int:
 def acl_items(access: Access, key: ObjectKey) -> Array | None:
     """An object's list in the text form of ``aclitem``, or None for the initial list."""
     acl = access.acl(key)
-    return None if acl == initial_acl(key.kind, acl.owner) else _items(acl.grants)
+    return None if acl.grants == _built_in_grants(key.kind, acl.owner) else _items(acl.grants)
+
+
+def _built_in_grants(kind: str, owner: str) -> set[Grant]:
+    return {grant for grant in initial_acl(kind, owner).grants if kind != "schema" or grant.grantee != PUBLIC}
+
+
+def default_acl(access: Access, letter: str, owner: int) -> Array:
+    """``acldefault``: the list that a NULL in the catalog stands for."""
+    if letter == "c":
+        return array(())
+    if letter not in _KINDS:
+        raise DataError(f"unrecognized object type abbreviation: {letter}", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+    name = next((role.name for role in access.roles.values() if role.id == owner), str(owner))
+    return _items(_built_in_grants(_KINDS[letter], name))
 
 
 def _items(grants: Iterable[Grant]) -> Array:
@@ -47,30 +64,36 @@ def _config(role: Role) -> Array | None:
     return Array.of_elements(tuple(map("=".join, sorted(role.settings.items())))) if role.settings else None
 
 
-def _roles(dictionary: Dictionary, views: object) -> _Rows:
-    for name, role in sorted(dictionary.access.roles.items()):
+def _roles(source: CatalogSource) -> Rows:
+    for name, role in sorted(source.access.roles.items()):
         *flags, bypass = (attribute in role.attributes for attribute in ATTRIBUTES)
         yield role.id, name, *flags, -1, role.valid_until, bypass, _HIDDEN, _config(role)
 
 
-def _users(dictionary: Dictionary, views: object) -> _Rows:
-    for name, role in sorted(dictionary.access.roles.items()):
+def _users(source: CatalogSource) -> Rows:
+    for name, role in sorted(source.access.roles.items()):
         if role.login:
             flags = (one in role.attributes for one in ("createdb", "superuser", "replication", "bypassrls"))
             yield name, role.id, *flags, _HIDDEN, role.valid_until, _config(role)
 
 
-def _members(dictionary: Dictionary, views: object) -> _Rows:
-    roles = dictionary.access.roles
+def _members(source: CatalogSource) -> Rows:
+    roles = source.access.roles
     for _, role in sorted(roles.items()):
         for name, admin in sorted(role.member_of.items()):
             yield roles[name].id, role.id, oids.OWNER, admin
 
 
-def _defaults(dictionary: Dictionary, views: object) -> _Rows:
-    for key, grants in sorted(dictionary.access.defaults.items()):
-        scope = dictionary.access.roles[key.role].id, oids.NAMESPACES.get(key.schema, 0)
+def _defaults(source: CatalogSource) -> Rows:
+    for key, grants in sorted(source.access.defaults.items()):
+        if key.schema and not source.names.in_database(key.schema):
+            continue
+        scope = source.access.roles[key.role].id, oids.namespace_oid(bare_name(key.schema)) if key.schema else 0
         yield oids.oid_of("default_acl", ".".join(key)), *scope, "r" if key.kind == "table" else "S", _items(grants)
+
+
+def _settings(source: CatalogSource) -> Rows:
+    return [(0, role.id, _config(role)) for role in source.access.roles.values() if role.settings]
 
 
 _ROLES: Final = (
@@ -78,9 +101,10 @@ _ROLES: Final = (
     "rolvaliduntil:t rolbypassrls:b rolpassword rolconfig:T"
 )
 _USERS: Final = "usename usesysid:o usecreatedb:b usesuper:b userepl:b usebypassrls:b passwd valuntil:t useconfig:T"
-RELATIONS: Final = (
-    ("pg_roles", _ROLES, _roles),
-    ("pg_user", _USERS, _users),
-    ("pg_auth_members", "roleid:o member:o grantor:o admin_option:b", _members),
-    ("pg_default_acl", "oid:o defaclrole:o defaclnamespace:o defaclobjtype defaclacl:T", _defaults),
-)
+RELATIONS: Final = {
+    "pg_roles": SystemView(_ROLES, _roles),
+    "pg_user": SystemView(_USERS, _users),
+    "pg_auth_members": SystemView("roleid:o member:o grantor:o admin_option:b", _members),
+    "pg_default_acl": SystemView("oid:o defaclrole:o defaclnamespace:o defaclobjtype:c defaclacl:T", _defaults),
+    "pg_db_role_setting": SystemView("setdatabase:o setrole:o setconfig:T", _settings),
+}

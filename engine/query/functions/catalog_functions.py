@@ -5,15 +5,18 @@ from __future__ import annotations
 import os
 from contextlib import suppress
 from dataclasses import replace
+from decimal import Decimal
 from typing import Any, Final
 
+from exdbsql.engine.query.catalog.catalog_types import CHAR, INT2VECTOR, NAME, NUMBERED_ELEMENT, OIDVECTOR
 from exdbsql.engine.query.catalog.relations import SETTINGS
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.ir.plan import rewrite
 from exdbsql.engine.txn.session_sequences import SessionSettings
+from exdbsql.schema.base.identifiers import NOT_A_NAME
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
-from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, TEXT, SqlType, array_of
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, NUMERIC, TEXT, SqlType, array_of
 from exdbsql.schema.values.array import Array
 
 
@@ -61,16 +64,49 @@ def _function(name: str, args: tuple[SqlType, ...], result: SqlType, template: s
     return Function(name, args, result, template, **more)
 
 
+def _set_function(name: str, args: tuple[SqlType, ...], function: object, **columns: SqlType) -> Function:
+    rows, called = tuple(columns.items()), name.lstrip("_")
+    return Function(name, args, rows[0][1], f"{called}({'{0}' * len(args)})", names=((called, function),), rows=rows)
+
+
+def _options(options: Array) -> list[tuple[str, str | None]]:
+    parts = (option.partition("=") for option in options.flat() if option is not None)
+    return [(name, value if equals else None) for name, equals, value in parts]
+
+
+def _numbered(values: Array) -> list[tuple[Array]]:
+    return [(Array.of_scalars((value, n)),) for n, value in enumerate(values.flat(), 1)]
+
+
+def _keywords() -> list[tuple[str, str]]:
+    return [(word, "R") for word in sorted(NOT_A_NAME)]
+
+
+def _pretty_size(size: Decimal) -> str:
+    if not size.is_finite() or abs(size) < 10240:
+        return f"{size} bytes"
+    rounded = [(((abs(int(size)) >> 10 * n - 1) + 1) // 2, unit) for n, unit in enumerate("kMGTP", 1)]
+    count, unit = next((pair for pair in rounded if pair[0] < 10240), rounded[-1])
+    return f"{-count if size < 0 else count} {unit}B"
+
+
 def _functions() -> list[Function]:
     made = [
         _function(name, (BIGINT,), BOOLEAN, "({0} is not None)")
         for name in (
-            *("pg_table_is_visible", "pg_type_is_visible", "pg_function_is_visible", "pg_collation_is_visible"),
+            *(
+                "pg_operator_is_visible",
+                "pg_conversion_is_visible",
+                "pg_statistics_obj_is_visible",
+                "pg_ts_config_is_visible",
+                "pg_function_is_visible",
+                "pg_collation_is_visible",
+            ),
             "pg_opclass_is_visible",
         )
     ]
     for more in ((), (BOOLEAN,)):
-        made.append(_function("pg_get_expr", (TEXT, BIGINT, *more), TEXT, "{0}"))
+        made.append(_function("pg_get_ruledef", (BIGINT, *more), TEXT, "None", nullable=True))
         made.append(
             _function(
                 "current_setting",
@@ -82,7 +118,14 @@ def _functions() -> list[Function]:
             )
         )
         made.append(_function("pg_get_triggerdef", (BIGINT, *more), TEXT, "None", nullable=True))
-    for name in ("pg_get_function_result", "pg_get_function_arguments", "pg_get_function_identity_arguments"):
+    for name in (
+        "pg_get_partkeydef",
+        "pg_get_functiondef",
+        "pg_get_function_sqlbody",
+        "pg_get_function_result",
+        "pg_get_function_arguments",
+        "pg_get_function_identity_arguments",
+    ):
         made.append(_function(name, (BIGINT,), TEXT, "None", nullable=True))
     made += [
         _function(
@@ -98,7 +141,12 @@ def _functions() -> list[Function]:
         _function("pg_backend_pid", (), INTEGER, "getpid()", names=(("getpid", os.getpid),)),
         _function("pg_relation_is_publishable", (BIGINT,), BOOLEAN, "({0} is None)"),
         _function("pg_get_statisticsobjdef_columns", (BIGINT,), TEXT, "None", nullable=True),
-        _function("shobj_description", (BIGINT, TEXT), TEXT, "None", nullable=True),
+        _function("pg_is_other_temp_schema", (BIGINT,), BOOLEAN, "({0} is None)"),
+        _function("pg_tablespace_location", (BIGINT,), TEXT, "str()"),
+        _function("pg_size_pretty", (NUMERIC,), TEXT, "pretty_size({0})", names=(("pretty_size", _pretty_size),)),
+        _set_function("pg_options_to_table", (array_of(TEXT),), _options, option_name=TEXT, option_value=TEXT),
+        _set_function("_pg_expandarray", (array_of(BIGINT),), _numbered, _pg_expandarray=NUMBERED_ELEMENT),
+        _set_function("pg_get_keywords", (), _keywords, word=TEXT, catcode=CHAR),
         _function(
             "current_schemas",
             (BOOLEAN,),
@@ -114,9 +162,14 @@ def _functions() -> list[Function]:
 FUNCTIONS: Final = _functions()
 TYPE_ALIASES: Final = {
     "OID": BIGINT,
-    "NAME": TEXT,
-    "REGPROC": BIGINT,
-    "REGROLE": BIGINT,
-    "INT2VECTOR": array_of(INTEGER),
+    "OID[]": array_of(BIGINT),
+    "NAME": NAME,
+    "NAME[]": array_of(TEXT),
+    '"CHAR"': CHAR,
+    '"CHAR"[]': array_of(TEXT),
+    "REGPROC": TEXT,
+    "REGPROCEDURE": TEXT,
+    "INT2VECTOR": INT2VECTOR,
+    "OIDVECTOR": OIDVECTOR,
 }
 """Types of the catalog, and what they are here."""

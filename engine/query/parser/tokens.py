@@ -17,6 +17,7 @@ from typing import Final
 from sqlglot.tokenizer_core import Token, TokenType
 
 from exdbsql.schema.base.identifiers import RESERVED_WORDS
+from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS
 
 MARK: Final = "\ue000"
 """A private-use character; a name that begins with it is no user's."""
@@ -118,6 +119,8 @@ def rewritten(tokens: list[Token], text: str, functions: Collection[str], types:
         elif (width := _typed_literal_width(tokens, i, out, types)) > 1:
             out += _typed_literal(tokens[i : i + width])
             skip = width - 1
+        elif kind == TokenType.OBJECT_IDENTIFIER and following is not None and following.text == "[":
+            out.append(_like(token, TokenType.VAR, MARK + token.text.lower()))  # sqlglot has no arrays of these types.
         elif kind == TokenType.DASH and _is_scale(out, following):
             assert following is not None
             out.append(_like(following, TokenType.NUMBER, "-" + following.text))
@@ -143,7 +146,7 @@ _OPERATOR_CALL: Final = ("operator", "(", "pg_catalog", ".")
 
 def without_catalog_names(tokens: list[Token]) -> list[Token]:
     """The tokens without ``pg_catalog.`` before functions, types and collations, and ``OPERATOR(pg_catalog.~)`` as ``~``."""
-    if not any(t.text.lower() == "pg_catalog" for t in tokens):
+    if not any(t.text.lower() in SYSTEM_SCHEMAS for t in tokens):
         return tokens
     out: list[Token] = []
     words = [t.text.lower() for t in tokens]
@@ -152,7 +155,7 @@ def without_catalog_names(tokens: list[Token]) -> list[Token]:
         if tuple(words[i : i + 4]) == _OPERATOR_CALL and words[i + 5 : i + 6] == [")"]:
             out.append(tokens[i + 4])
             i += 6
-        elif words[i] == "pg_catalog" and words[i + 1 : i + 2] == ["."] and _is_prefix(words, i):
+        elif words[i] in SYSTEM_SCHEMAS and words[i + 1 : i + 2] == ["."] and _is_prefix(words, i):
             i += 2
         else:
             out.append(tokens[i])

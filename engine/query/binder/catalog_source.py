@@ -1,0 +1,71 @@
+"""Supplies the parts of the system catalogs that require binding: view columns and printed definitions."""
+
+from dataclasses import replace
+from functools import cache
+
+from sqlglot import exp
+
+from exdbsql.engine.query.binder.deparse import deparse
+from exdbsql.engine.query.binder.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.query import QueryBinder
+from exdbsql.engine.query.catalog.source import CatalogSource
+from exdbsql.engine.query.catalog.view_text import with_column_names
+from exdbsql.engine.query.ir.plan import output_columns
+from exdbsql.engine.query.parser.parse import parse_statement
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.scope import Scope, table_source
+from exdbsql.schema.base.coercion_rules import bind_stored
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.references import shown_text
+from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.table import Column, Table
+from exdbsql.schema.types.sql_types import TEXT, SqlType
+
+
+def _query_columns(query: str, dictionary: Dictionary) -> tuple[Column, ...]:
+    context = StatementContext.of(parse_statement(query, types=dictionary.types), dictionary, ())
+    _, plan = QueryBinder(context).bind_text(query, 0)
+    return tuple(Column(column.name, column.type or TEXT) for column in output_columns(plan))
+
+
+class BoundSource(CatalogSource):
+    """Binds each definition when it is first needed."""
+
+    def __init__(self, names: Names) -> None:
+        super().__init__(names)
+        self._query_columns = cache(lambda name: _query_columns(self.queries[name], self.dictionary))
+
+    def view_columns(self, name: str) -> tuple[Column, ...]:
+        declared, columns = self.views[name].columns, self._query_columns(name)
+        return *(Column(new, old.type) for new, old in zip(declared, columns, strict=False)), *columns[len(declared) :]
+
+    def needs_primary_key(self, query: str, table: Table) -> bool:
+        if "GROUP BY" in query.upper():
+            tables = {**self.dictionary.tables, table.name: replace(table, primary_key=None)}
+            try:
+                _query_columns(query, replace(self.dictionary, tables=tables))
+            except ProgrammingError:
+                return True
+        return False
+
+    def _parsed(self, text: str, table: Table | None) -> tuple[ExpressionBinder, list[exp.Expr]]:
+        parsed = parse_statement(f"SELECT {text}", types=self.dictionary.types)
+        context = StatementContext.of(parsed, self.dictionary, ())
+        scope = Scope(context)
+        if table is not None:
+            scope.add(table_source(table, table.name, context.new_rel()), None)
+        return ExpressionBinder(context, scope, QueryBinder(context), "a definition"), parsed.tree.expressions
+
+    def expression_sql(self, text: str, table: Table | None, pretty: bool = False) -> str:
+        binder, nodes = bind_stored(self._parsed, text, table)
+        return shown_text(deparse(binder, nodes[0], text, pretty=pretty) if len(nodes) == 1 else text, self.names)
+
+    def expression_type(self, text: str, table: Table) -> SqlType:
+        binder, nodes = bind_stored(self._parsed, text, table)
+        return bind_stored(binder.bind, nodes[0]).type or TEXT
+
+    def query_sql(self, name: str) -> str:
+        query = shown_text(self.queries[name], self.names, query=True)
+        own, declared = ([c.name for c in columns] for columns in (self._query_columns(name), self.columns(name)))
+        return f" {with_column_names(query, own, declared)};"

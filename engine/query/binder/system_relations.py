@@ -1,0 +1,107 @@
+"""Binds system relations and sequences in FROM, and the system column ``tableoid``.
+
+Catalog rows are computed when a statement is bound. A statement is valid for one dictionary, so they are never stale.
+"""
+
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, Any
+
+from sqlglot import exp
+
+from exdbsql.engine.query.catalog import oids
+from exdbsql.engine.query.catalog.relations import SEQUENCE_COLUMNS, is_required
+from exdbsql.engine.query.catalog.source import CatalogSource
+from exdbsql.engine.query.catalog.system_views import find_system_view
+from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr
+from exdbsql.engine.query.ir.plan import Derived, FunctionScan, OutputColumn, Plan, Project
+from exdbsql.engine.query.semantics.context import StatementContext, name_of
+from exdbsql.engine.query.semantics.scope import Scope, Source
+from exdbsql.schema import sqlstate
+from exdbsql.schema.model.access import ObjectKey, Requirement
+from exdbsql.schema.types.sql_types import BIGINT, SqlType
+
+if TYPE_CHECKING:
+    from exdbsql.engine.query.binder.from_clause import FromBinder
+
+_Reader = Callable[[Any], list[tuple[Any, ...]]]
+
+
+def catalog_source(context: StatementContext) -> CatalogSource:
+    """The source that all parts of a statement share."""
+    from exdbsql.engine.query.binder.catalog_source import BoundSource  # It imports the whole binder.
+
+    source: CatalogSource = context.made.get("catalog") or BoundSource(context.names)
+    context.made["catalog"] = source
+    return source
+
+
+def system_relation(binder: "FromBinder", node: exp.Table, alias: str, names: Sequence[str], rel: int) -> Plan | None:
+    """Add a system relation or a sequence to the scope. Return None if the name means neither."""
+    context, dictionary = binder.context, binder.context.dictionary
+    parts = [name_of(part) for part in node.parts]
+    stored = context.relation_name(node)
+    schema = parts[-2] if len(parts) > 1 else None
+    if stored in dictionary.tables or stored in dictionary.views:
+        return None
+    columns: Sequence[tuple[str, SqlType]]
+    if stored in dictionary.sequences:
+        oid, read = oids.class_oid(stored), _sequence_reader(context, stored)
+        columns = [(column.name, column.type) for column in SEQUENCE_COLUMNS]
+    elif (view := find_system_view(schema, parts[-1])) is not None:
+        oid, read = oids.CATALOGS.get(parts[-1], 0), _reader(view.rows(catalog_source(context)))
+        columns = view.columns
+    else:
+        return None
+    outputs = tuple(OutputColumn(name, t, True) for name, t in (*columns, ("tableoid", BIGINT)))
+    source = binder.source(alias, rel, outputs[:-1], names, node)
+    source.schemas = (schema or "pg_catalog",)
+    binder.scope.add(source, node)
+    context.made[f"tableoid {rel}"] = Column(BIGINT, True, rel, len(columns), "tableoid")
+    inner = context.new_rel()
+    call = Call(BIGINT, False, "system_rows", "system_rows(txn)", (), names=(("system_rows", read),))
+    values = *(Column(t, True, inner, i, name) for i, (name, t) in enumerate(columns)), Const(BIGINT, False, oid)
+    scan = FunctionScan(inner, (call,), (len(columns),), parts[-1], False)
+    return Derived(rel, Project(scan, values, outputs, len(outputs)), alias, len(outputs))
+
+
+def _reader(rows: list[tuple[Any, ...]]) -> _Reader:
+    if not any(any(map(callable, row)) for row in rows):
+        return lambda transaction: rows
+    return lambda transaction: [tuple(v(transaction) if callable(v) else v for v in row) for row in rows]
+
+
+def _sequence_reader(context: StatementContext, name: str) -> _Reader:
+    sequence = context.dictionary.sequences[name]
+    if sequence.id > 0:
+        context.requirements.append(Requirement(ObjectKey("sequence", name), "SELECT"))
+
+    def read(transaction: Any) -> list[tuple[Any, ...]]:
+        value, is_called = transaction.sequences.position(sequence)
+        return [(value, 0, is_called)]
+
+    return read
+
+
+def table_oid(scope: Scope, node: exp.Column) -> Expr:
+    """Resolve a reference to ``tableoid``. An ordinary column of that name takes precedence."""
+    context, qualifier = scope.context, node.args.get("table")
+    sources = scope.sources if qualifier is None else list(filter(None, [scope.source(name_of(qualifier))]))
+    is_ordinary = scope.sees("tableoid") if qualifier is None else any("tableoid" in one.names for one in sources)
+    found = [] if is_ordinary else [oid for one in sources if (oid := _table_oid(context, one, node)) is not None]
+    if len(found) > 1:
+        raise context.error(node, 'column reference "tableoid" is ambiguous', sqlstate.AMBIGUOUS_COLUMN)
+    return found[0] if found else scope.resolve(node)
+
+
+def _table_oid(context: StatementContext, source: Source, node: exp.Column) -> Expr | None:
+    table = source.table
+    if table is None:
+        return context.made.get(f"tableoid {source.rel}")
+    # The value depends on a column, so that it is NULL where an outer join found no row.
+    required = [i for i, column in enumerate(table.columns) if is_required(table, column)]
+    if required:
+        arguments = Const(BIGINT, False, oids.class_oid(table.name)), source.implicit_column(required[0])
+        return Call(BIGINT, source.optional, "tableoid", "({0}, {1})[0]", arguments)
+    if source.optional:
+        raise context.unsupported(node, "tableoid of an outer-joined table without a NOT NULL column")
+    return Const(BIGINT, False, oids.class_oid(table.name))

@@ -1,0 +1,38 @@
+"""The types that only the system catalogs use. Each behaves as an ordinary type unless code asks for its alias."""
+
+from typing import Final
+
+from exdbsql.schema.types.sql_types import BIGINT, INTEGER, SMALLINT, TEXT, SqlType, array_of
+
+
+class CatalogType(SqlType):
+    """A type that equals `base`. Clients know it by `alias` and `oid`."""
+
+    alias: str
+    oid: int
+    base: SqlType
+
+    def __init__(self, alias: str, oid: int, base: SqlType) -> None:
+        super().__init__(base.name, element=base.element)
+        vars(self).update(alias=alias, oid=oid, base=base)
+        if is_vector(self):
+            object.__setattr__(self, "format", lambda values: " ".join(map(str, values)))
+
+    def __eq__(self, other: object) -> bool:
+        return self.base == other
+
+    def __hash__(self) -> int:
+        return hash(self.base)
+
+
+def is_vector(t: SqlType | None) -> bool:
+    """Whether this is int2vector or oidvector, whose subscripts start at 0."""
+    return isinstance(t, CatalogType) and t.alias.endswith("vector")
+
+
+CHAR: Final = CatalogType('"char"', 18, TEXT)
+NAME: Final = CatalogType("name", 19, TEXT)
+INT2VECTOR: Final = CatalogType("int2vector", 22, array_of(SMALLINT))
+OIDVECTOR: Final = CatalogType("oidvector", 30, array_of(BIGINT))
+NUMBERED_ELEMENT: Final = CatalogType("record", 1007, array_of(INTEGER))
+"""A result of ``_pg_expandarray``. The field x is the element and n is its position."""

@@ -1,0 +1,97 @@
+"""Prints indexes, constraints and defaults as ``pg_get_indexdef`` and related functions do."""
+
+import re
+from collections.abc import Iterator
+
+from exdbsql.engine.query.catalog import oids
+from exdbsql.engine.query.catalog.source import CatalogSource
+from exdbsql.schema.base.identifiers import quote_name, quote_names
+from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.model.expressions import called_function
+from exdbsql.schema.model.printer import timing_sql, unique_key_sql
+from exdbsql.schema.model.table import (
+    Check,
+    Column,
+    ForeignKey,
+    IndexColumn,
+    IndexDef,
+    ReferentialAction,
+    Table,
+    TableKind,
+    UniqueKey,
+)
+
+Constraint = UniqueKey | Check | ForeignKey
+
+
+def constraints(source: CatalogSource) -> Iterator[tuple[int, Table, Constraint]]:
+    """Each table constraint with its OID and its table."""
+    for table in source.tables.values():
+        found: list[Constraint] = [*table.unique_keys, *table.checks, *table.foreign_keys]
+        for constraint in found:
+            yield oids.constraint_oid(table.name, constraint.name), table, constraint
+
+
+def domain_constraints(source: CatalogSource) -> Iterator[tuple[int, Table, Check]]:
+    """Like `constraints`. A domain appears as a table with the ID 0 and the column ``value``."""
+    for name, domain in source.domains.items():
+        table = Table(0, name, TableKind.LOCAL, (Column("value", domain.base),))
+        for check in domain.checks:
+            yield oids.constraint_oid(name, check.name), table, Check(*check)
+
+
+def column_expression(column: Column) -> str | None:
+    """The stored default or generation expression. A string literal is cast to the column's type."""
+    text = column.generated or column.default
+    is_string = text is not None and re.fullmatch(r"'(?:[^']|'')*'", text)
+    return f"{text}::{column.type if column.type.fields else column.type.unconstrained}" if is_string else text
+
+
+def index_part_sql(source: CatalogSource, index: IndexDef, part: IndexColumn, pretty: bool) -> str:
+    """A key column or expression, without its direction."""
+    if part.expression is None:
+        return quote_name(part.name)
+    text = source.expression_sql(part.expression, source.tables[index.table], pretty)
+    return text if called_function(part.expression) and re.fullmatch(r"\w+\(.*\)", text) else f"({text})"
+
+
+def index_sql(source: CatalogSource, index: IndexDef, pretty: bool = False) -> str:
+    """The CREATE INDEX statement."""
+    parts = [
+        index_part_sql(source, index, part, pretty)
+        + " DESC" * part.descending
+        + (" NULLS LAST" if part.descending else " NULLS FIRST") * part.nulls_swapped
+        for part in index.columns
+    ]
+    table = source.names.shown(index.table) if pretty else source.names.qualified(index.table)
+    name = quote_name(bare_name(index.name))
+    text = f"CREATE {'UNIQUE ' * index.unique}INDEX {name} ON {table} USING btree ({', '.join(parts)})"
+    if index.include:
+        text += f" INCLUDE ({quote_names(index.include)})"
+    if index.nulls_not_distinct:
+        text += " NULLS NOT DISTINCT"
+    if index.where is not None:
+        text += f" WHERE {source.expression_sql(index.where, source.tables[index.table], pretty)}"
+    return text
+
+
+def constraint_sql(source: CatalogSource, table: Table, constraint: Constraint, pretty: bool = False) -> str:
+    """A constraint without its name."""
+    if isinstance(constraint, UniqueKey):
+        return unique_key_sql(constraint, primary=constraint == table.declared_primary_key)
+    if isinstance(constraint, Check):
+        text = f"CHECK ({source.expression_sql(constraint.expression, table, pretty)})"
+    else:
+        text = _foreign_key_sql(source, constraint)
+    return text if constraint.is_valid else f"{text} NOT VALID"
+
+
+def _foreign_key_sql(source: CatalogSource, key: ForeignKey) -> str:
+    parent = f"{source.names.shown(key.parent)}({quote_names(key.parent_columns)})"
+    text = f"FOREIGN KEY ({quote_names(key.columns)}) REFERENCES {parent}{' MATCH FULL' * key.match_full}"
+    for event, action in (("UPDATE", key.on_update), ("DELETE", key.on_delete)):
+        if action is not ReferentialAction.NO_ACTION:
+            text += f" ON {event} {action.value}"
+    if key.on_delete_columns:
+        text += f" ({quote_names(key.on_delete_columns)})"
+    return text + timing_sql(key)

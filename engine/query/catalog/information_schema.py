@@ -1,0 +1,198 @@
+"""Builds the views of ``information_schema``."""
+
+from typing import Any, Final
+
+from exdbsql.engine.query.catalog import oids
+from exdbsql.engine.query.catalog.definitions import column_expression, constraints
+from exdbsql.engine.query.catalog.relations import is_required
+from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView
+from exdbsql.schema.model.access import PUBLIC, ObjectKey
+from exdbsql.schema.model.expressions import referenced_columns
+from exdbsql.schema.model.table import Check, ForeignKey, UniqueKey
+from exdbsql.schema.types.sql_types import SqlType
+
+_BITS: Final = {"smallint": 16, "integer": 32, "bigint": 64, "real": 24, "double precision": 53}
+
+
+def _yes(value: object) -> str:
+    return "YES" if value else "NO"
+
+
+def _relations(source: CatalogSource) -> list[str]:
+    """Tables and views. The SQL standard has no materialized views."""
+    return [*(name for name, table in source.tables.items() if table.query is None), *source.views]
+
+
+def _tables(source: CatalogSource) -> Rows:
+    for name in _relations(source):
+        kind = (
+            "VIEW" if name in source.views else "LOCAL TEMPORARY" if source.names.is_temporary(name) else "BASE TABLE"
+        )
+        yield *source.full_name(name), kind, _yes(kind != "VIEW"), "NO", None
+
+
+def _data_type(t: SqlType) -> tuple[Any, ...]:
+    name = "ARRAY" if t.is_array else "USER-DEFINED" if t.is_enum else t.name
+    return name, t.length, t.precision if name == "numeric" else _BITS.get(name), 0 if t.is_integer else t.scale
+
+
+def _type_details(source: CatalogSource, t: SqlType) -> tuple[Any, ...]:
+    base = t.element or t
+    database, schema, name = source.full_name(base.name)
+    if not base.is_enum:
+        schema, name = "pg_catalog", oids.TYPES[base.name][1]
+    octets = (4 * t.length if t.length else 2**30) if t.is_text else None
+    radix = 10 if t.name == "numeric" else 2 if t.is_numeric else None
+    digits = None
+    if not (t.is_array or t.is_enum) and (t.is_temporal or t.name == "interval"):
+        digits = 0 if t.name == "date" else 6 if t.precision is None else t.precision
+    return octets, radix, digits, t.fields and t.fields.upper(), None, database, schema, "_" * t.is_array + name
+
+
+def _columns(source: CatalogSource) -> Rows:
+    owned = {sequence.owned_by: sequence for sequence in source.sequences.values()}
+    for name in _relations(source):
+        table = source.tables.get(name)
+        for position, column in enumerate(source.columns(name), 1):
+            text = column_expression(column)
+            text = text and source.expression_sql(text, table)
+            s = owned.get((name, column.name)) if column.identity else None
+            yield (
+                *(*source.full_name(name), column.name, position, column.default and text),
+                *(_yes(not is_required(table, column)), *_data_type(column.type)),
+                *(_yes(column.identity), column.identity and column.identity.value),
+                *("ALWAYS" if column.generated else "NEVER", column.generated and text),
+                *_type_details(source, column.type),
+                *(source.full_name(column.domain.name) if column.domain else [None] * 3),
+                *(map(str, (s.start, s.increment, s.maximum, s.minimum)) if s else [None] * 4),
+                *(_yes(s and s.cycle), str(position), _yes(table)),
+            )
+
+
+def _table_constraints(source: CatalogSource) -> Rows:
+    for _, table, one in constraints(source):
+        names = *source.full_name(table.name, one.name), *source.full_name(table.name)
+        if isinstance(one, Check):
+            yield *names, "CHECK", "NO", "NO"
+        else:
+            unique = "PRIMARY KEY" if one == table.declared_primary_key else "UNIQUE"
+            kind = unique if isinstance(one, UniqueKey) else "FOREIGN KEY"
+            yield *names, kind, _yes(one.deferrable), _yes(one.initially_deferred)
+
+
+def _key_column_usage(source: CatalogSource) -> Rows:
+    for _, table, key in constraints(source):
+        for position, column in enumerate(() if isinstance(key, Check) else key.columns):
+            within = None
+            if isinstance(key, ForeignKey) and (index := source.referenced_index(key)) is not None:
+                within = index.column_names.index(key.parent_columns[position]) + 1
+            yield *source.full_name(table.name, key.name), *source.full_name(table.name), column, position + 1, within
+
+
+def _constraint_column_usage(source: CatalogSource) -> Rows:
+    for _, table, one in constraints(source):
+        if isinstance(one, ForeignKey):
+            used, columns = one.parent, one.parent_columns
+        else:
+            used, columns = table.name, referenced_columns(one.expression) if isinstance(one, Check) else one.columns
+        for column in columns:
+            yield *source.full_name(used), column, *source.full_name(table.name, one.name)
+
+
+def _referential_constraints(source: CatalogSource) -> Rows:
+    for _, table, key in constraints(source):
+        if isinstance(key, ForeignKey):
+            index = source.referenced_index(key)
+            yield (
+                *source.full_name(table.name, key.name),
+                *(
+                    [None] * 3
+                    if index is None or index.name in source.dictionary.indexes
+                    else source.full_name(index.name)
+                ),
+                *("FULL" if key.match_full else "NONE", key.on_update.value, key.on_delete.value),
+            )
+
+
+def _check_constraints(source: CatalogSource) -> Rows:
+    for name, table in source.tables.items():
+        for check in table.checks:
+            yield *source.full_name(name, check.name), f"({source.expression_sql(check.expression, table)})"
+
+
+def _views(source: CatalogSource) -> Rows:
+    for name in source.views:
+        yield *source.full_name(name), source.query_sql(name), "NONE", "NO"
+
+
+def _sequences(source: CatalogSource) -> Rows:
+    for name, s in source.sequences.items():
+        yield (
+            *source.full_name(name),
+            s.type.name,
+            *map(str, (s.start, s.minimum, s.maximum, s.increment)),
+            _yes(s.cycle),
+        )
+
+
+def _schemata(source: CatalogSource) -> Rows:
+    for name in sorted(source.namespaces):
+        owner = source.access.acl(ObjectKey("schema", source.names.schemas.get(name, name))).owner
+        yield source.database_name(source.names.path.database), name, owner
+
+
+def _table_privileges(source: CatalogSource) -> Rows:
+    for name in _relations(source):
+        owner, grants = source.access.acl(ObjectKey("view" if name in source.views else "table", name))
+        for grantee, privilege, grantor, grantable in () if source.names.is_temporary(name) else sorted(grants):
+            flags = _yes(grantable or grantee == owner), _yes(privilege == "SELECT")
+            yield grantor, "PUBLIC" if grantee == PUBLIC else grantee, *source.full_name(name), privilege, *flags
+
+
+_CONSTRAINT: Final = "constraint_catalog constraint_schema constraint_name"
+_TABLE: Final = "table_catalog table_schema table_name"
+_PRIVILEGES: Final = SystemView(
+    f"grantor grantee {_TABLE} privilege_type is_grantable with_hierarchy", _table_privileges
+)
+RELATIONS: Final = {
+    "tables": SystemView(f"{_TABLE} table_type is_insertable_into is_typed commit_action", _tables),
+    "columns": SystemView(
+        f"{_TABLE} column_name ordinal_position:i column_default is_nullable data_type character_maximum_length:i "
+        "numeric_precision:i numeric_scale:i is_identity identity_generation is_generated generation_expression "
+        "character_octet_length:i numeric_precision_radix:i datetime_precision:i interval_type collation_name "
+        "udt_catalog udt_schema udt_name domain_catalog domain_schema domain_name identity_start identity_increment "
+        "identity_maximum identity_minimum identity_cycle dtd_identifier is_updatable",
+        _columns,
+    ),
+    "table_constraints": SystemView(
+        f"{_CONSTRAINT} {_TABLE} constraint_type is_deferrable initially_deferred", _table_constraints
+    ),
+    "key_column_usage": SystemView(
+        f"{_CONSTRAINT} {_TABLE} column_name ordinal_position:i position_in_unique_constraint:i", _key_column_usage
+    ),
+    "constraint_column_usage": SystemView(f"{_TABLE} column_name {_CONSTRAINT}", _constraint_column_usage),
+    "referential_constraints": SystemView(
+        f"{_CONSTRAINT} unique_constraint_catalog unique_constraint_schema unique_constraint_name match_option "
+        "update_rule delete_rule",
+        _referential_constraints,
+    ),
+    "check_constraints": SystemView(f"{_CONSTRAINT} check_clause", _check_constraints),
+    "views": SystemView(f"{_TABLE} view_definition check_option is_updatable", _views),
+    "sequences": SystemView(
+        "sequence_catalog sequence_schema sequence_name data_type start_value minimum_value maximum_value increment "
+        "cycle_option",
+        _sequences,
+    ),
+    "table_privileges": _PRIVILEGES,
+    "role_table_grants": _PRIVILEGES,
+    "schemata": SystemView("catalog_name schema_name schema_owner", _schemata),
+    "triggers": SystemView(
+        "trigger_catalog trigger_schema trigger_name event_manipulation event_object_catalog event_object_schema "
+        "event_object_table action_order action_condition action_statement action_orientation action_timing "
+        "action_reference_old_table action_reference_new_table action_reference_old_row action_reference_new_row "
+        "created"
+    ),
+    "routines": SystemView(
+        "specific_schema specific_name routine_catalog routine_schema routine_name routine_type data_type"
+    ),
+}

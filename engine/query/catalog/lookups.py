@@ -1,0 +1,183 @@
+"""Implements the system information functions that look up objects by name or OID."""
+
+from collections.abc import Callable, Mapping
+from functools import cached_property
+from typing import Any
+
+from exdbsql.engine.mvcc.memory import row_size_function
+from exdbsql.engine.query.catalog import definitions, oids, roles, types
+from exdbsql.engine.query.catalog.relations import descriptions
+from exdbsql.engine.query.catalog.source import CatalogSource, array
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.stored_names import split_name
+from exdbsql.schema.errors import DatabaseError, ProgrammingError
+from exdbsql.schema.model.search_path import missing_schema, split_identifiers
+from exdbsql.schema.model.table import Table
+from exdbsql.schema.types.type_names import parse_declared_type
+from exdbsql.schema.values.array import Array
+
+
+class Lookups:
+    """The functions for one dictionary and search path. Most methods have the names of their SQL functions."""
+
+    def __init__(self, source: CatalogSource) -> None:
+        self._source = source
+        self._names = source.names
+        self._shown: dict[str, Mapping[int, str]] = {}
+
+    def oid(self, kind: str, text: str) -> int:
+        """Read a value of an object identifier type such as regclass."""
+        if text == "-" or (text.isascii() and text.isdigit() and len(text) <= 10):
+            return int(text.replace("-", "0"))
+        parts = split_identifiers(text)
+        if kind == "regtype":
+            name = text.strip().removeprefix("pg_catalog.")
+            if (known := oids.ALL_TYPES.get(name.removesuffix("[]"))) is not None:
+                return known[2] if name.endswith("[]") else known[0]
+            return oids.type_oid(parse_declared_type(name, self._names.types))
+        if kind == "regrole":
+            return self._source.access.role(parts[-1]).id
+        if kind == "regnamespace":
+            if parts[-1] not in self._source.namespaces:
+                raise missing_schema(parts[-1])
+            return self._source.namespaces[parts[-1]]
+        if parts[-1] in oids.CATALOGS and parts[:-1] in ((), ("pg_catalog",)):
+            return oids.CATALOGS[parts[-1]]
+        if (oid := oids.class_oid(self._names.relation(parts))) not in self._source.relations:
+            raise ProgrammingError(f'relation "{".".join(parts)}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)
+        return oid
+
+    def optional_oid(self, kind: str, text: str) -> int | None:
+        """Like `oid`, but None for an unknown name."""
+        try:
+            return self.oid(kind, text)
+        except DatabaseError:
+            return None
+
+    def name(self, kind: str, oid: int) -> str:
+        """Print a value of an object identifier type."""
+        if kind not in self._shown:
+            self._shown[kind] = self._all_names(kind)
+        return self._shown[kind].get(oid) or str(oid or "-")
+
+    def _all_names(self, kind: str) -> Mapping[int, str]:
+        if kind == "regtype":
+            return self._type_names
+        if kind == "regrole":
+            return {role.id: quote_name(name) for name, role in self._source.access.roles.items()}
+        if kind == "regnamespace":
+            return {oid: quote_name(name) for name, oid in self._source.namespaces.items()}
+        own = {oid: self._names.shown(name) for oid, name in self._source.relations.items()}
+        return own | {oid: name for name, oid in oids.CATALOGS.items()}
+
+    @cached_property
+    def _type_names(self) -> dict[int, str]:
+        return types.type_names(self._source)
+
+    @cached_property
+    def _constraints(self) -> dict[int, tuple[Table, definitions.Constraint]]:
+        found = *definitions.constraints(self._source), *definitions.domain_constraints(self._source)
+        return {oid: (table, one) for oid, table, one in found}
+
+    @cached_property
+    def _descriptions(self) -> dict[tuple[int, str, int], str]:
+        return descriptions(self._source)
+
+    def _relation(self, relation: int | str) -> str:
+        return self._source.relations.get(self.oid("regclass", relation) if isinstance(relation, str) else relation, "")
+
+    def format_type(self, oid: int | None, modifier: int | None) -> str | None:
+        """A type as DDL writes it."""
+        return types.format_type(self._type_names, oid, modifier)
+
+    def pg_get_expr(self, text: str, relation: int, pretty: bool = False) -> str:
+        """An expression from a catalog column."""
+        return self._source.expression_sql(text, self._source.tables.get(self._relation(relation)), pretty)
+
+    def pg_get_indexdef(self, oid: int, column: int = 0, pretty: bool = False) -> str | None:
+        """The definition of an index or of one of its columns."""
+        index = self._source.indexes.get(self._relation(oid))
+        if index is None:
+            return None
+        if not column:
+            return definitions.index_sql(self._source, index, pretty)
+        parts = [definitions.index_part_sql(self._source, index, part, pretty) for part in index.columns]
+        parts += map(quote_name, index.include)
+        return parts[column - 1] if 0 < column <= len(parts) else ""
+
+    def pg_get_constraintdef(self, oid: int, pretty: bool = False) -> str | None:
+        """The definition of a constraint."""
+        found = self._constraints.get(oid)
+        return None if found is None else definitions.constraint_sql(self._source, *found, pretty)
+
+    def pg_get_viewdef(self, view: int | str, pretty: int = False) -> str | None:
+        """The query of a view, on one line."""
+        name = self._relation(view)
+        return self._source.query_sql(name) if name in self._source.queries else None
+
+    def obj_description(self, oid: int, catalog: str | None = None) -> str | None:
+        """The comment on an object."""
+        catalogs = [catalog] if catalog else ["pg_class", "pg_type", "pg_constraint", "pg_namespace"]
+        return next(filter(None, (self._descriptions.get((oid, one, 0)) for one in catalogs)), None)
+
+    shobj_description = obj_description
+
+    def col_description(self, relation: int, number: int) -> str | None:
+        """The comment on a column."""
+        return self._descriptions.get((relation, "pg_class", number))
+
+    def pg_get_serial_sequence(self, table: str, column: str) -> str | None:
+        """The sequence that a column owns."""
+        owner = self._relation(table), column
+        return next(
+            (self._names.qualified(s.name) for s in self._source.sequences.values() if s.owned_by == owner), None
+        )
+
+    def pg_table_is_visible(self, oid: int) -> bool | None:
+        """Whether the search path finds a relation."""
+        if name := self._relation(oid):
+            return self._source.schema(name) == "pg_temp" or self._names.is_visible(name)
+        return oid in oids.CATALOGS.values() or None
+
+    def pg_type_is_visible(self, oid: int) -> bool | None:
+        """Whether the search path finds a type."""
+        own = (self._names.is_visible(name) for name in self._source.types if oid in oids.user_type_oids(name))
+        return next(own, oid in self._type_names or None)
+
+    def pg_my_temp_schema(self) -> int:
+        """The OID of the temporary schema, or 0."""
+        return self._source.namespaces.get("pg_temp", 0)
+
+    def pg_table_size(self, transaction: Any, relation: int | str) -> int | None:
+        """The estimated memory of a relation's rows on this node, in bytes."""
+        name = self._relation(relation)
+        return self._size(transaction, name) if name in self._source.tables else 0 if name else None
+
+    pg_relation_size = pg_total_relation_size = pg_table_size
+
+    def pg_database_size(self, transaction: Any, database: int | str) -> int:
+        """The sum of `pg_table_size` over a database."""
+        known = self._source.dictionary
+        for name in {"", *known.databases}:
+            if database in (
+                oids.database_oid(name),
+                name or self._names.path.default_database or transaction.database_name,
+            ):
+                return sum(self._size(transaction, table) for table in known.tables if split_name(table)[0] == name)
+        raise ProgrammingError(f'database "{database}" does not exist', sqlstate="3D000")
+
+    def _size(self, transaction: Any, name: str) -> int:
+        store = transaction.table(name)
+        return sum(map(row_size_function(store.definition), transaction.rows(store)))
+
+    def acldefault(self, kind: str, owner: int) -> Array:
+        """The built-in privileges on a kind of object."""
+        return roles.default_acl(self._source.access, kind, owner)
+
+
+def elementwise(function: Callable[[Any], Any], value: Any) -> Any:
+    """Apply a function to a scalar or to each element of an array. NULL stays NULL."""
+    if isinstance(value, Array):
+        return array(elementwise(function, element) for element in value)
+    return None if value is None else function(value)

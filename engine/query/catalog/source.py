@@ -1,0 +1,172 @@
+"""`CatalogSource`, from which the system relations are computed, and the notation of their columns."""
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterable, Mapping
+from functools import cache, cached_property
+from typing import Any, Final, NamedTuple, TypeVar
+
+from exdbsql.engine.query.catalog import oids
+from exdbsql.engine.query.catalog.catalog_types import CHAR, INT2VECTOR, NAME, OIDVECTOR
+from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name, split_name
+from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.table import Column, ForeignKey, IndexColumn, IndexDef, Table
+from exdbsql.schema.types.domain_types import Domain
+from exdbsql.schema.types.sql_types import (
+    BIGINT,
+    BOOLEAN,
+    INTEGER,
+    REAL,
+    SMALLINT,
+    TEXT,
+    TIMESTAMPTZ,
+    SqlType,
+    array_of,
+)
+from exdbsql.schema.values.array import Array
+
+_T = TypeVar("_T")
+Row = tuple[Any, ...] | dict[str, Any]
+"""All values in order, or some by name. A callable value is applied to the transaction at run time."""
+Rows = Iterable[Row]
+_KINDS: Final = {
+    "": TEXT, "n": NAME, "c": CHAR, "o": BIGINT, "i": INTEGER, "s": SMALLINT, "b": BOOLEAN, "f": REAL, "t": TIMESTAMPTZ,
+    "S": array_of(SMALLINT), "O": array_of(BIGINT), "T": array_of(TEXT), "v": INT2VECTOR, "V": OIDVECTOR,
+}  # fmt: skip
+
+
+class CatalogSource(ABC):
+    """The objects of one database, by stored name. The binder implements the abstract methods."""
+
+    def __init__(self, names: Names) -> None:
+        self.names = names
+        self.dictionary = dictionary = names.dictionary
+        self.access = dictionary.access
+        self.tables = self._own(dictionary.tables)
+        self.views = self._own(dictionary.views)
+        self.sequences = self._own(dictionary.sequences)
+        self.types = self._own(dictionary.types)
+        self.domains = {name: t for name, t in self.types.items() if isinstance(t, Domain)}
+
+    def _own(self, objects: Mapping[str, _T]) -> dict[str, _T]:
+        return {name: objects[name] for name in sorted(objects) if self.names.in_database(name)}
+
+    @abstractmethod
+    def view_columns(self, name: str) -> tuple[Column, ...]:
+        """The columns of a view."""
+
+    @abstractmethod
+    def needs_primary_key(self, query: str, table: Table) -> bool:
+        """Whether a stored query relies on the table's primary key to select ungrouped columns."""
+
+    @abstractmethod
+    def expression_sql(self, text: str, table: Table | None, pretty: bool = False) -> str:
+        """A stored expression as PostgreSQL prints it."""
+
+    @abstractmethod
+    def expression_type(self, text: str, table: Table) -> SqlType:
+        """The type of a stored expression."""
+
+    @abstractmethod
+    def query_sql(self, name: str) -> str:
+        """The query of a view or materialized view, with a semicolon."""
+
+    def columns(self, name: str) -> tuple[Column, ...]:
+        """The columns of a table or view."""
+        return self.tables[name].columns if name in self.tables else self.view_columns(name)
+
+    @cached_property
+    def queries(self) -> dict[str, str]:
+        """The stored queries of views and materialized views."""
+        found = {name: table.query for name, table in self.tables.items() if table.query is not None}
+        return found | {name: view.query for name, view in self.views.items()}
+
+    @cached_property
+    def table_indexes(self) -> dict[str, list[IndexDef]]:
+        """The indexes of each table, those of its keys first."""
+        created = self.dictionary.indexes_by_table()
+        return {
+            name: [
+                IndexDef(
+                    k.name, name, tuple(map(IndexColumn, k.columns)), True, nulls_not_distinct=k.nulls_not_distinct
+                )
+                for k in table.unique_keys
+            ]
+            + created[name]
+            for name, table in self.tables.items()
+        }
+
+    @cached_property
+    def indexes(self) -> dict[str, IndexDef]:
+        """All indexes, including those of keys."""
+        return {index.name: index for indexes in self.table_indexes.values() for index in indexes}
+
+    @cached_property
+    def relations(self) -> dict[int, str]:
+        """The stored names of all relations, by OID."""
+        return {oids.class_oid(name): name for name in (*self.tables, *self.views, *self.sequences, *self.indexes)}
+
+    @cached_property
+    def namespaces(self) -> dict[str, int]:
+        """The OIDs of all schemas, by name."""
+        temporary = any(map(self.names.is_temporary, (*self.tables, *self.views, *self.sequences)))
+        names = ["pg_catalog", *self.names.schemas, "information_schema", *[TEMPORARY_SCHEMA] * temporary]
+        return {name: oids.namespace_oid(name) for name in names}
+
+    @cached_property
+    def linked_tables(self) -> set[str]:
+        """The tables at either end of a foreign key."""
+        return {name for t in self.tables.values() for key in t.foreign_keys for name in (t.name, key.parent)}
+
+    def referenced_index(self, key: ForeignKey) -> IndexDef | None:
+        """The unique index that a foreign key refers to."""
+        unique = (index for index in self.table_indexes.get(key.parent, ()) if index.unique and index.is_plain)
+        return next((index for index in unique if set(index.column_names) == set(key.parent_columns)), None)
+
+    def schema(self, stored: str) -> str:
+        """The name of an object's schema."""
+        owner = self.indexes[stored].table if stored in self.indexes else stored
+        return TEMPORARY_SCHEMA if self.names.is_temporary(owner) else split_name(stored)[1]
+
+    def namespace(self, stored: str) -> int:
+        """The OID of an object's schema."""
+        return oids.namespace_oid(self.schema(stored))
+
+    def database_name(self, stored: str) -> object:
+        """A database's name as the value of a row."""
+        return stored or self.names.path.default_database or (lambda transaction: transaction.database_name)
+
+    def full_name(self, stored: str, member: str | None = None) -> tuple[object, str, str]:
+        """The database, schema and name of an object, or of its constraint `member`."""
+        return self.database_name(self.names.path.database), self.schema(stored), bare_name(member or stored)
+
+
+class SystemView(NamedTuple):
+    """A system relation. `layout` lists its columns as ``name:kind``, where the default kind is text."""
+
+    layout: str
+    make: Callable[[CatalogSource], Rows] = lambda source: ()
+
+    @property
+    def columns(self) -> tuple[tuple[str, SqlType], ...]:
+        """The names and types."""
+        return _columns(self.layout)
+
+    def rows(self, source: CatalogSource) -> list[tuple[Any, ...]]:
+        """The rows. An omitted integer is 0, an omitted boolean is false and any other omitted value is NULL."""
+        defaults = {name: 0 if t.is_integer else False if t == BOOLEAN else None for name, t in self.columns}
+        return [tuple((defaults | row).values()) if isinstance(row, dict) else row for row in self.make(source)]
+
+
+@cache
+def _columns(layout: str) -> tuple[tuple[str, SqlType], ...]:
+    return tuple((name, _KINDS[kind]) for name, _, kind in (word.partition(":") for word in layout.split()))
+
+
+def row(**values: Any) -> dict[str, Any]:
+    """A row with the given columns."""
+    return values
+
+
+def array(values: Iterable[Any]) -> Array:
+    """A one-dimensional array."""
+    return Array.of_scalars(tuple(values))
