@@ -144,7 +144,7 @@ def _call(binder: ExpressionBinder, node: exp.Anonymous, overloads: _Overloads, 
 
 def _implementation(context: StatementContext, name: str) -> Any:
     if name in INQUIRIES:
-        return PrivilegeInquiry(INQUIRIES[name], context.dictionary)
+        return PrivilegeInquiry(INQUIRIES[name], context.names)
     if name == "pg_get_userbyid":
         return partial(role_name, context.dictionary.access)
     return getattr(_lookups(context), name)

@@ -8,13 +8,12 @@ from sqlglot import exp
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.system_views import find_system_view
 from exdbsql.engine.query.ir.expressions import Call, Expr
-from exdbsql.engine.txn.session_sequences import plain_name
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.changes.ownership import relation_key
 from exdbsql.schema.errors import DataError, ProgrammingError
-from exdbsql.schema.model.access import DATABASE, PRIVILEGES, PUBLIC, Access, ObjectKey
-from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.access import PRIVILEGES, PUBLIC, Access, ObjectKey
+from exdbsql.schema.model.search_path import Names, split_identifiers
 from exdbsql.schema.types.sql_types import BIGINT, TEXT
 
 if TYPE_CHECKING:
@@ -44,9 +43,10 @@ def role_name(access: Access, oid: int) -> str:
 class PrivilegeInquiry:
     """One of the functions in INQUIRIES. Roles and objects are given by name or OID."""
 
-    def __init__(self, kind: str, dictionary: Dictionary) -> None:
+    def __init__(self, kind: str, names: Names) -> None:
         self._kind = kind
-        self._dictionary = dictionary
+        self._names = names
+        self._dictionary = dictionary = names.dictionary
         self._access = dictionary.access
         self._relations = {oids.oid_of("class", name): name for name in dictionary.relation_names()}
 
@@ -88,15 +88,19 @@ class PrivilegeInquiry:
 
     def _object(self, target: str | int) -> ObjectKey | None:
         if self._kind == "database":
-            return DATABASE
+            known = self._dictionary.databases
+            return ObjectKey("database", next((one for one in known if target in (one, oids.database_oid(one))), ""))
         if self._kind == "schema":
-            name = next((name for name, oid in oids.NAMESPACES.items() if target in (name, oid)), None)
+            name = next(
+                (one for one in (*oids.NAMESPACES, *self._names.schemas) if target in (one, oids.namespace_oid(one))),
+                None,
+            )
             if name is None and isinstance(target, str):
                 raise ProgrammingError(f'schema "{target}" does not exist', sqlstate=sqlstate.INVALID_SCHEMA_NAME)
-            return None if name is None else ObjectKey("schema", name)
+            return None if name is None else ObjectKey("schema", self._names.schemas.get(name, name))
         if isinstance(target, int):
             return relation_key(self._dictionary, self._relations.get(target, ""))
-        key = relation_key(self._dictionary, plain_name(target.removeprefix("pg_temp.")))
+        key = relation_key(self._dictionary, self._names.relation(split_identifiers(target)))
         if key is None:
             raise ProgrammingError(f'relation "{target}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)
         return key

@@ -135,6 +135,15 @@ def _sequences(source: CatalogSource) -> Rows:
         )
 
 
+def _domains(source: CatalogSource) -> Rows:
+    for name, domain in source.domains.items():
+        yield (
+            *source.full_name(name),
+            *_data_type(domain.base),
+            domain.default and source.expression_sql(domain.default, None),
+        )
+
+
 def _schemata(source: CatalogSource) -> Rows:
     for name in sorted(source.namespaces):
         owner = source.access.acl(ObjectKey("schema", source.names.schemas.get(name, name))).owner
@@ -186,6 +195,11 @@ RELATIONS: Final = {
     "table_privileges": _PRIVILEGES,
     "role_table_grants": _PRIVILEGES,
     "schemata": SystemView("catalog_name schema_name schema_owner", _schemata),
+    "domains": SystemView(
+        "domain_catalog domain_schema domain_name data_type character_maximum_length:i numeric_precision:i "
+        "numeric_scale:i domain_default",
+        _domains,
+    ),
     "triggers": SystemView(
         "trigger_catalog trigger_schema trigger_name event_manipulation event_object_catalog event_object_schema "
         "event_object_table action_order action_condition action_statement action_orientation action_timing "

@@ -5,8 +5,10 @@ from typing import Final
 
 from sqlglot import exp
 
+from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name, quote_names
 from exdbsql.schema.base.tokens import Token, tokenize
+from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.expressions import identifier_name
 from exdbsql.schema.model.queries import parse_query
 
@@ -17,6 +19,8 @@ def with_column_names(query: str, own: Sequence[str], declared: Sequence[str]) -
     """A query like `query`, whose columns are called `own`, with the `declared` names."""
     if own == declared:
         return query
+    if len(own) != len(declared):
+        return f"SELECT {quote_names(declared)} FROM ({query}) AS widened"
     root, items = parse_query(query), _select_list(query)
     changed = [i for i, name in enumerate(declared) if own[i] != name]
     if not isinstance(root, exp.Select) or root.is_star or len(items) != len(own) or _uses_labels(root, own, declared):
@@ -26,6 +30,19 @@ def with_column_names(query: str, own: Sequence[str], declared: Sequence[str]) -
         label = 1 + item[-2].is_word("as") if isinstance(root.expressions[i], exp.Alias) else 0
         query = f"{query[: item[-1 - label].end]} AS {quote_name(declared[i])}{query[item[-1].end :]}"
     return query
+
+
+def column_positions(own: Sequence[str], declared: Sequence[str]) -> Sequence[int]:
+    """The query's column for each column of a materialized view. ADD COLUMN may have widened a ``*`` in the query."""
+    if len(own) == len(declared):
+        return range(len(own))
+    if any(own.count(name) != 1 for name in declared):
+        raise OperationalError(
+            "the query of the materialized view no longer returns its columns",
+            sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE,
+            hint="Drop the materialized view and create it again.",
+        )
+    return [own.index(name) for name in declared]
 
 
 def _uses_labels(root: exp.Select, own: Sequence[str], declared: Sequence[str]) -> bool:
