@@ -49,6 +49,7 @@ class Column:
         generated: text of the expression that the stored value is computed by, or None.
         identity: for an identity column, how its sequence is used; the sequence says that the column owns it.
         domain: the declared domain, whose base type is `type`.
+        collation: None for the default collation.
     """
 
     name: str
@@ -58,6 +59,7 @@ class Column:
     generated: str | None = None
     identity: Identity | None = None
     domain: Domain | None = None
+    collation: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

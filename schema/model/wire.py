@@ -173,16 +173,18 @@ def _key_from_wire(packed: Any) -> UniqueKey:
 
 def _column_to_wire(column: Column) -> list[Any]:
     identity = column.identity.value if column.identity else None
-    return [column.name, str(column.domain or column.type), column.not_null, column.default, column.generated, identity]
+    packed = [column.name, str(column.domain or column.type), column.not_null, column.default, column.generated]
+    return [*packed, identity, column.collation] if column.collation else [*packed, identity]
 
 
 def _column_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Column:
-    name, type_text, not_null, default, generated, identity = packed
+    name, type_text, not_null, default, generated, identity, *collation = packed
     base, domain = base_and_domain(parse_declared_type(_text(type_text), types))
     return Column(
         name=_text(name),
         type=base,
         domain=domain,
+        collation=_text(collation[0]) if collation else None,
         not_null=bool(not_null),
         default=_or_none(default),
         generated=_or_none(generated),
