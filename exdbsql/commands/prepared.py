@@ -51,7 +51,7 @@ def read_prepare(reader: TokenReader) -> Prepare:
     types: list[str] = []
     if reader.accept_symbol("("):
         while True:
-            types.append(str(read_type(reader)))
+            types.append(_parameter_type(reader))
             if not reader.accept_symbol(","):
                 break
         reader.expect_symbol(")")
@@ -151,3 +151,11 @@ def _values(session: CommandSession, found: Prepare, arguments: tuple[str, ...])
     stored = {t.name: t.coerce for t in (REAL, array_of(REAL))}  # a result has reals in their output form
     pairs = zip(shape.columns or (), rows[0], strict=True)
     return tuple(stored[c.type_name](value) if c.type_name in stored else value for c, value in pairs)
+
+
+def _parameter_type(reader: TokenReader) -> str:
+    """Consume a column type or one of the types of the system catalogs."""
+    if reader.accept("pg_catalog"):
+        reader.expect_symbol(".")
+    found = reader.accept_one_of("oid", "name", "regclass", "regtype")
+    return str(read_type(reader)) if found is None else found.value
