@@ -140,6 +140,8 @@ class IntegrityError(DatabaseError):
     """A constraint was violated. The error names the constraint and the key."""
 
     default_sqlstate = "23000"
+    column: str | None = None
+    """The column of a not-null violation. A remote connection does not receive it."""
 
     def __init__(
         self,

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.types.sql_types import SqlType
 
 Row = tuple[Any, ...]
 Parameters = Sequence[Any] | dict[str, Any] | None
@@ -24,6 +25,8 @@ class ColumnInfo:
     size: int | None = None
     precision: int | None = None
     scale: int | None = None
+    sql_type: SqlType | None = field(default=None, compare=False, repr=False)
+    """The exact type, if the statement was planned in this process."""
 
     @property
     def description(self) -> tuple[str, str, None, int | None, int | None, int | None, None]:
