@@ -28,6 +28,7 @@ from exdbsql.engine.query.binder import (
 from exdbsql.engine.query.binder import literal_lists as runs
 from exdbsql.engine.query.binder import special_functions as special
 from exdbsql.engine.query.binder.path_functions import under_search_path
+from exdbsql.engine.query.binder.system_relations import table_oid
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, AGGREGATE_NODES, WINDOW_FUNCTIONS
 from exdbsql.engine.query.functions.catalog_functions import TYPE_ALIASES
 from exdbsql.engine.query.functions.conversions import common_type, convert, retyped
@@ -146,7 +147,7 @@ class ExpressionBinder:
             return role_functions.user(self, node)
         if whole_rows.source_of(self, node) is not None:
             raise self.context.unsupported(node, "a row as a value")
-        return self.scope.resolve(node)
+        return table_oid(self.scope, node) if name_of(node.this) == "tableoid" else self.scope.resolve(node)
 
     def literal(self, node: exp.Literal) -> Expr:
         return self.context.literal(node)
