@@ -36,3 +36,4 @@ INT2VECTOR: Final = CatalogType("int2vector", 22, array_of(SMALLINT))
 OIDVECTOR: Final = CatalogType("oidvector", 30, array_of(BIGINT))
 NUMBERED_ELEMENT: Final = CatalogType("record", 1007, array_of(INTEGER))
 """A result of ``_pg_expandarray``. The field x is the element and n is its position."""
+CATALOG_TYPES: Final = {t.oid: t for t in (CHAR, NAME, INT2VECTOR, OIDVECTOR, NUMBERED_ELEMENT)}

@@ -36,7 +36,7 @@ def _data_type(t: SqlType) -> tuple[Any, ...]:
     return name, t.length, t.precision if name == "numeric" else _BITS.get(name), 0 if t.is_integer else t.scale
 
 
-def _type_details(source: CatalogSource, t: SqlType) -> tuple[Any, ...]:
+def _type_details(source: CatalogSource, t: SqlType, collation: str | None) -> tuple[Any, ...]:
     base = t.element or t
     database, schema, name = source.full_name(base.name)
     if not base.is_enum:
@@ -46,7 +46,7 @@ def _type_details(source: CatalogSource, t: SqlType) -> tuple[Any, ...]:
     digits = None
     if not (t.is_array or t.is_enum) and (t.is_temporal or t.name == "interval"):
         digits = 0 if t.name == "date" else 6 if t.precision is None else t.precision
-    return octets, radix, digits, t.fields and t.fields.upper(), None, database, schema, "_" * t.is_array + name
+    return octets, radix, digits, t.fields and t.fields.upper(), collation, database, schema, "_" * t.is_array + name
 
 
 def _columns(source: CatalogSource) -> Rows:
@@ -62,7 +62,7 @@ def _columns(source: CatalogSource) -> Rows:
                 *(_yes(not is_required(table, column)), *_data_type(column.type)),
                 *(_yes(column.identity), column.identity and column.identity.value),
                 *("ALWAYS" if column.generated else "NEVER", column.generated and text),
-                *_type_details(source, column.type),
+                *_type_details(source, column.type, column.collation),
                 *(source.full_name(column.domain.name) if column.domain else [None] * 3),
                 *(map(str, (s.start, s.increment, s.maximum, s.minimum)) if s else [None] * 4),
                 *(_yes(s and s.cycle), str(position), _yes(table)),

@@ -97,6 +97,11 @@ def namespace_oid(name: str) -> int:
     return NAMESPACES.get(name) or oid_of("namespace", name)
 
 
+def collation_oid(name: str) -> int:
+    """The OID of a collation."""
+    return {"default": 100, "C": 950, "POSIX": 951}.get(name) or oid_of("collation", name)
+
+
 def database_oid(name: str) -> int:
     """The OID of a database. The default database has the empty name."""
     return oid_of("database", name) if name else DATABASE

@@ -88,7 +88,8 @@ def _attributes(source: CatalogSource) -> Rows:
                 attalign=t["typalign"], attstorage=t["typstorage"], attcompression="",
                 attnotnull=is_required(source.tables.get(name), column),
                 atthasdef=bool(column.default or column.generated), attidentity=_IDENTITIES[column.identity],
-                attgenerated="s" if column.generated else "", attislocal=True, attcollation=t["typcollation"],
+                attgenerated="s" if column.generated else "", attislocal=True,
+                attcollation=oids.collation_oid(column.collation) if column.collation else t["typcollation"],
             )  # fmt: skip
 
 

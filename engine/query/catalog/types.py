@@ -116,8 +116,11 @@ def _labels(source: CatalogSource) -> Rows:
 
 def _collations(source: CatalogSource) -> Rows:
     yield 100, "default", 11, oids.OWNER, "d", True, -1, None, None, None, None
-    for oid, name in ((950, "C"), (951, "POSIX")):
-        yield oid, name, 11, oids.OWNER, "c", True, -1, name, name, None, None
+    used = {column.collation for table in source.tables.values() for column in table.columns if column.collation}
+    for name in sorted(used - {"default"} | {"C", "POSIX"}):
+        is_icu = name.endswith("-x-icu")
+        locales = (None, None, name.removesuffix("-x-icu")) if is_icu else (name, name, None)
+        yield oids.collation_oid(name), name, 11, oids.OWNER, "i" if is_icu else "c", True, -1, *locales, None
 
 
 RELATIONS: Final = {
