@@ -11,7 +11,7 @@ PIP_INSTALL := $(BIN)/python -W 'ignore:Editable installation' -m pip install --
 export PYTHONDONTWRITEBYTECODE :=
 export PYTHONPYCACHEPREFIX := $(abspath $(VENV))/pycache
 
-.PHONY: demo check test lint types layers unit test-matrix test-threads compiled test-compiled soak bench bench-cluster clean help
+.PHONY: demo check test lint types layers unit test-matrix test-threads test-clients compiled test-compiled soak bench bench-cluster clean help
 
 help:
 	@echo "make demo           start three nodes and show SQL, replication, SCATTER and GATHER"
@@ -19,6 +19,7 @@ help:
 	@echo "make test           run lint, type checks, import contracts and all tests except the soak tests"
 	@echo "make test-matrix    compare all operators and type pairs with the PostgreSQL in EXDBSQL_POSTGRESQL"
 	@echo "make test-threads   run the threading and cancellation tests; PYTHON and VENV select the interpreter"
+	@echo "make test-clients   run PostgreSQL's clients against three nodes; needs psql, pgbench, npm, Java and JDBC"
 	@echo "make soak           run the soak tests, then randomized tests with new seeds until Ctrl-C"
 	@echo "make bench          compare the embedded engine with sqlite3, and with DuckDB and PostgreSQL if installed"
 	@echo "make bench-cluster  compare the commit rate of three nodes with other stores; needs a C compiler"
@@ -47,7 +48,7 @@ CHECK_TESTS := \
 	tests/differential/test_sql_cases.py tests/hostile tests/tpch \
 	tests/cluster/core tests/cluster/replica/test_replica.py tests/cluster/transport/test_wire.py \
 	tests/simulation/test_core_schedules.py tests/simulation/test_restart_schedules.py \
-	tests/exdbsql/protocol tests/exdbsql/server/test_service.py tests/exdbsql/dbapi/test_connection.py \
+	tests/exdbsql/pgwire tests/exdbsql/protocol tests/exdbsql/server/test_service.py tests/exdbsql/dbapi/test_connection.py \
 	tests/exdbsql/session/test_transactions.py tests/exdbsql/session/test_read_committed.py \
 	tests/exdbsql/commands/test_control.py tests/exdbsql/daemon tests/exdbsql/replication/test_three_nodes.py \
 	tests/shell/render tests/shell/test_cli.py tests/e2e/test_durable.py tests/e2e/test_examples.py
@@ -77,6 +78,16 @@ test-matrix: $(INSTALLED)
 
 test-threads: $(INSTALLED)
 	$(BIN)/python -m pytest -q -n 2 --dist worksteal -m threads
+
+CLIENTS := $(abspath $(VENV))/clients
+
+$(CLIENTS)/.installed: $(INSTALLED)
+	@$(PIP_INSTALL) --editable '.[clients]'
+	@npm install --silent --ignore-scripts --prefix $(CLIENTS) pg@8
+	@touch $@
+
+test-clients: $(CLIENTS)/.installed
+	PATH="$(abspath $(BIN)):$$PATH" NODE_PATH=$(CLIENTS)/node_modules $(BIN)/python -m pytest -q tests/clients
 
 # The compiled build is a full copy of the package in a separate folder, so the checkout stays pure Python.
 COMPILED := build/compiled
