@@ -28,7 +28,9 @@ from exdbsql.replication.replicator import Replication
 from exdbsql.schema.base.locks import new_reentrant_lock
 from exdbsql.schema.ddl.features import new_feature
 from exdbsql.schema.errors import IntegrityError, InterfaceError
+from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.search_path import SearchPath
 from exdbsql.session.lock_manager import LockManager
 from exdbsql.session.session import Session
 from exdbsql.session.watchdog import Watchdog
@@ -61,7 +63,7 @@ class Database:
         self.name = name
         self.engine = engine
         engine.name = name
-        self.statements = StatementCache(engine)
+        self.statements = StatementCache(engine, path=SearchPath(default_database=name))
         self.locks = LockManager(replication)
         self.broker = NotificationBroker() if replication is None else replication.log.broker
         self.watch = Watchdog()
@@ -82,23 +84,23 @@ class Database:
         """The node's id in its cluster, or None."""
         return None if self.replication is None else self.replication.node_id
 
-    def connect(self) -> Connection:
-        """Open a connection for use by one thread at a time.
+    def connect(self, database: str | None = None) -> Connection:
+        """Open a connection for use by one thread at a time. `database` is one that CREATE DATABASE made.
 
         Raises:
             InterfaceError: the database is closed.
         """
-        return Connection(self.open_session())
+        return Connection(self.open_session(database))
 
-    def connect_async(self) -> AsyncConnection:
+    def connect_async(self, database: str | None = None) -> AsyncConnection:
         """Open a connection for this thread's event loop. This method is not a coroutine.
 
         Raises:
             InterfaceError: the database is closed, or no event loop is running.
         """
-        return AsyncConnection(self.connect())
+        return AsyncConnection(self.connect(database))
 
-    def open_session(self) -> Session:
+    def open_session(self, database: str | None = None) -> Session:
         """Open a session for a connection.
 
         Raises:
@@ -109,6 +111,12 @@ class Database:
             if self._closed:
                 raise InterfaceError(f"the database {self.name} is closed", sqlstate="08003", hint=hint_after_fork())
             self._sessions.add(session)
+        if database is not None:
+            try:
+                session.log_in(SUPERUSER, database)
+            except BaseException:
+                session.close()
+                raise
         return session
 
     def sessions(self) -> list[Session]:
@@ -131,6 +139,10 @@ class Database:
         """How many other sessions have an open transaction that changed something."""
         with self._lock:
             return sum(session.block.has_writes for session in list(self._sessions) if session is not other_than)
+
+    def sessions_in(self, database: str) -> list[Session]:
+        """This node's open sessions in a database."""
+        return [session for session in list(self._sessions) if session.path.database == database]
 
     @property
     def n_sessions(self) -> int:

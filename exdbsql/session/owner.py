@@ -56,5 +56,11 @@ class SessionOwner(CommandDatabase, Protocol):
     def sessions(self) -> list[Session]:
         """The open sessions."""
 
+    def open_session(self, database: str | None = None) -> Session:
+        """Open a session in a database."""
+
+    def sessions_in(self, database: str) -> list[Session]:
+        """This node's open sessions in a database."""
+
     def forget(self, session: Session) -> None:
         """Unregister a closed session."""
