@@ -244,7 +244,7 @@ def _set(session: CommandSession, statement: SetVariable) -> Answer:
         undone = statement.local or _is_undone(session, name)
         session.settings.set(name, statement.value, local=statement.local, in_transaction=undone)
         if name == "client_encoding" and session.settings.get(name) not in ("UTF8", "SQL_ASCII"):
-            session.notice("NOTICE: client_encoding applies only to script files; COPY has the option ENCODING")
+            session.notice("NOTICE: client_encoding applies only to script files and to PostgreSQL's protocol")
     return _done(statement.tag)
 
 
