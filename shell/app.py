@@ -6,6 +6,7 @@ Exit codes, psql's: 0 everything went well; 1 a statement failed (``-c``, or a s
 
 import io
 import os
+import socket
 import sys
 from dataclasses import dataclass
 from enum import IntEnum
@@ -14,6 +15,7 @@ from exdbsql.schema.errors import Error
 from exdbsql.shell.commands.dispatch import Dispatcher
 from exdbsql.shell.commands.scripts import run_file, run_lines
 from exdbsql.shell.commands.table import all_commands
+from exdbsql.shell.commands.variables import assign
 from exdbsql.shell.connection.link import CannotConnectError, Link
 from exdbsql.shell.connection.targets import link_to
 from exdbsql.shell.execution import paths
@@ -48,6 +50,8 @@ class ShellOptions:
     format: str | None = None
     read_only: bool = False
     order: tuple[str, ...] = ()
+    tuples_only: bool = False
+    variables: tuple[str, ...] = ()
 
 
 def run_shell(options: ShellOptions) -> int:
@@ -65,7 +69,7 @@ def run_shell(options: ShellOptions) -> int:
         link = make_link(options.target)
         link.open()
     except (CannotConnectError, Error) as error:
-        output.complain(f"exdbsql: {_first_words(error)}")
+        output.complain(f"exdbsql: {_first_words(error, options.target or '')}")
         return ExitCode.NO_CONNECTION
     except KeyboardInterrupt:
         return ExitCode.INTERRUPTED
@@ -78,6 +82,8 @@ def run_shell(options: ShellOptions) -> int:
         read_only=options.read_only,
         stop_on_error=options.stop_on_error,
     )
+    for variable in options.variables:
+        assign(context, *variable.split("=", 1))
     try:
         return _run(context, options)
     except QuitRequest:
@@ -174,11 +180,18 @@ def _settings(options: ShellOptions, output: Output, typed: bool) -> Settings:
             output.complain(f"exdbsql: {complaint}")
     if options.format is not None:
         settings.format = options.format
+    settings.tuples_only |= options.tuples_only
     return settings
 
 
-def _first_words(error: Exception) -> str:
+def _first_words(error: Exception, target: str) -> str:
     """A connection error in one message, with the hint where there is one."""
     hint = getattr(error, "hint", None) or getattr(getattr(error, "error", None), "hint", None)
+    if ":" not in target and _is_unknown_host(error):
+        hint = f"There is no folder or host of this name. To create a database here, run: exdbsql shell ./{target}"
     text = str(error) if not isinstance(error, Error) else error.message
     return f"{text}\nHINT: {hint}" if hint else text
+
+
+def _is_unknown_host(error: BaseException | None) -> bool:
+    return error is not None and (isinstance(error, socket.gaierror) or _is_unknown_host(error.__cause__))

@@ -140,6 +140,9 @@ def serve(config: Path) -> None:
     type=click.Choice(FORMATS),
     help="Output format.  [default: table, or tsv in a pipe]",
 )
+@click.option("-A", "--no-align", is_flag=True, help="Separate fields with |; the same as --format unaligned.")
+@click.option("-t", "--tuples-only", is_flag=True, help="Print neither column names nor the row count.")
+@click.option("-v", "--set", "variables", multiple=True, metavar="NAME=VALUE", help="Set a variable; repeatable.")
 @click.option("--readonly", is_flag=True, help="Refuse every statement that may write.")
 def shell(
     target: str | None,
@@ -147,6 +150,9 @@ def shell(
     files: tuple[str, ...],
     on_error: str,
     format_: str | None,
+    no_align: bool,
+    tuples_only: bool,
+    variables: tuple[str, ...],
     readonly: bool,
 ) -> None:
     """Open a SQL shell on TARGET.
@@ -158,12 +164,17 @@ def shell(
     """
     from exdbsql.shell.app import ShellOptions, run_shell
 
+    for variable in variables:
+        if "=" not in variable or not variable.partition("=")[0].isidentifier():
+            raise click.BadParameter(f'"{variable}" is not of the form NAME=VALUE', param_hint="--set")
     options = ShellOptions(
         target=target,
         commands=commands,
         files=files,
         stop_on_error=on_error == "stop",
-        format=format_,
+        format=format_ or ("unaligned" if no_align else None),
+        tuples_only=tuples_only,
+        variables=variables,
         read_only=readonly,
         order=click.get_current_context().meta["order"],
     )

@@ -1,23 +1,28 @@
-r"""Commands that describe the schema: ``\d``, ``\dt``, ``\di``, ``\dv``, ``\ds``, ``\du``, ``\dp``, ``\sql``.
+r"""Commands that describe the schema: ``\d`` and its variants, and ``\sql``.
 
 They use SHOW and catalog queries, so they work on both local and remote databases.
 """
 
 import difflib
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import Any
 
+from exdbsql.engine.query.functions.scalar import FUNCTIONS
 from exdbsql.shell.commands.registry import Command
 from exdbsql.shell.connection.database import Result
 from exdbsql.shell.execution import executor
 from exdbsql.shell.execution.catalog import column_of, quoted_name
 from exdbsql.shell.execution.context import CommandError, Context
 from exdbsql.shell.render.local_result import columns
+from exdbsql.shell.render.tables import visible
 
 _GROUP = "Schema"
-_DESCRIPTION = columns(("column", "text"), ("type", "text"), ("nullable", "text"), ("default", "text"))
+_DESCRIPTION = columns(
+    ("column", "text"), ("type", "text"), ("nullable", "text"), ("default", "text"), ("comment", "text")
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,14 +35,33 @@ class _Kind:
 
 _TABLES = _Kind("table", "SHOW TABLES")
 _INDEXES = _Kind("index", "SHOW INDEXES")
+_RELATIONS = "pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace"
+_SHOWN = "CASE WHEN pg_table_is_visible(c.oid) THEN '' ELSE nspname || '.' END || relname"
+"""A name as SHOW TABLES gives it: with its schema only outside the search path."""
+_IS_USERS = "nspname NOT IN ('pg_catalog', 'information_schema', 'pg_toast')"
+_PLACES = f"SELECT {_SHOWN}, nspname, relname, relkind FROM {_RELATIONS} WHERE {_IS_USERS}"
 _VIEWS = _Kind(
-    "view", "SELECT viewname AS view, definition AS query FROM pg_views WHERE schemaname = 'public' ORDER BY viewname"
+    "view",
+    f"SELECT {_SHOWN} AS view, pg_get_viewdef(c.oid) AS query FROM {_RELATIONS} "
+    f"WHERE relkind = 'v' AND {_IS_USERS} ORDER BY 1",
 )
 _SEQUENCES = _Kind(
     "sequence",
-    "SELECT sequencename AS sequence, data_type AS type, start_value AS start, increment_by AS increment, "
-    "last_value AS last FROM pg_sequences ORDER BY sequencename",
+    f"SELECT {_SHOWN} AS sequence, data_type AS type, start_value AS start, increment_by AS increment, "
+    f"last_value AS last FROM {_RELATIONS} JOIN pg_sequences ON schemaname = nspname AND sequencename = relname "
+    "ORDER BY 1",
 )
+_SCHEMAS = _Kind(
+    "schema",
+    "SELECT nspname AS schema, pg_get_userbyid(nspowner) AS owner FROM pg_namespace "
+    "WHERE nspname !~ '^pg_' AND nspname <> 'information_schema' ORDER BY 1",
+)
+_TYPES = f"""
+SELECT nspname AS schema, typname AS type, CASE typtype WHEN 'e' THEN 'enum' ELSE 'domain' END AS kind,
+    CASE typtype WHEN 'd' THEN format_type(typbasetype, typtypmod)
+    ELSE (SELECT string_agg(enumlabel, ', ' ORDER BY enumsortorder) FROM pg_enum WHERE enumtypid = t.oid)
+    END AS definition, coalesce(obj_description(t.oid, 'pg_type'), '') AS comment
+FROM pg_type t JOIN pg_namespace n ON n.oid = typnamespace WHERE typtype IN ('e', 'd') AND {_IS_USERS} ORDER BY 1, 2"""
 _ROLES = _Kind(
     "role",
     "SELECT rolname AS role, rolcanlogin AS login, rolsuper AS superuser, rolcreaterole AS createrole, "
@@ -46,13 +70,14 @@ _ROLES = _Kind(
 )
 _PRIVILEGES = _Kind(
     "relation",
-    "SELECT relname AS relation, pg_get_userbyid(relowner) AS owner, array_to_string(relacl, ', ') AS privileges "
-    "FROM pg_class WHERE relkind <> 'i' ORDER BY relname",
+    f"SELECT {_SHOWN} AS relation, pg_get_userbyid(relowner) AS owner, array_to_string(relacl, ', ') AS privileges "
+    f"FROM {_RELATIONS} WHERE relkind <> 'i' AND {_IS_USERS} ORDER BY 1",
 )
 _KINDS = (_TABLES, _VIEWS, _SEQUENCES, _INDEXES)
 
 _COLUMNS_OF = """
-SELECT a.attname, format_type(a.atttypid, a.atttypmod), a.attnotnull, pg_get_expr(d.adbin, d.adrelid), a.attidentity, a.attgenerated
+SELECT a.attname, format_type(a.atttypid, a.atttypmod), a.attnotnull, pg_get_expr(d.adbin, d.adrelid), a.attidentity,
+    a.attgenerated, col_description(a.attrelid, a.attnum)
 FROM pg_attribute a LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
 WHERE a.attrelid = CAST(:relation AS regclass) AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum"""
 _INDEXES_OF = """
@@ -64,6 +89,8 @@ WHERE conrelid = CAST(:relation AS regclass) ORDER BY conname"""
 _REFERENCES_TO = """
 SELECT CAST(CAST(conrelid AS regclass) AS text), conname, pg_get_constraintdef(oid) FROM pg_constraint
 WHERE contype = 'f' AND confrelid = CAST(:relation AS regclass) ORDER BY 1, 2"""
+_COMMENT_OF = "SELECT obj_description(CAST(:relation AS regclass), 'pg_class')"
+_QUALIFIED = re.compile(r'((?:"[^"]*")+|[^".]+)\.(.+)')
 _QUERY_OF = "SELECT pg_get_viewdef(CAST(:relation AS regclass))"
 
 
@@ -76,7 +103,7 @@ def describe(context: Context, argument: str) -> None:
     for kind in _KINDS:
         listed = executor.execute(context, kind.listing)
         names = _names(listed, kind.name)
-        found = _matching(names, argument)
+        found = _matching(context, names, argument)
         for name in found if kind in (_TABLES, _VIEWS) else ():
             _describe_relation(context, kind, name, listed)
         if found and kind not in (_TABLES, _VIEWS):
@@ -120,6 +147,36 @@ def list_roles(context: Context, argument: str) -> None:
     _list(context, _ROLES, argument)
 
 
+def list_schemas(context: Context, argument: str) -> None:
+    """``\\dn [PATTERN]``"""
+    _list(context, _SCHEMAS, argument)
+
+
+def list_types(context: Context, argument: str) -> None:
+    """``\\dT [PATTERN]``"""
+    result = executor.execute(context, _TYPES)
+    executor.show_rows(context, result.columns or (), [row for row in result.rows if _fits_in(argument, *row[:2])])
+
+
+def list_functions(context: Context, argument: str) -> None:
+    """``\\df [PATTERN]``: SQL cannot create functions, so it lists the built-in ones with fixed argument types."""
+    rows = {
+        (
+            name,
+            "SETOF " * bool(one.rows) + ("record" if len(one.rows or ()) > 1 else _type_name(one.result)),
+            ", ".join(map(_type_name, one.args)),
+        )
+        for name, overloads in FUNCTIONS.items()
+        if _fits_in(argument, "pg_catalog", name)
+        for one in overloads
+    }
+    executor.show_rows(context, columns(("function", "text"), ("result", "text"), ("arguments", "text")), sorted(rows))
+
+
+def _type_name(kind: object) -> str:
+    return str(getattr(kind, "name", kind))
+
+
 def list_privileges(context: Context, argument: str) -> None:
     """``\\dp [PATTERN]``"""
     _list(context, _PRIVILEGES, argument)
@@ -132,12 +189,12 @@ def show_sql(context: Context, argument: str) -> None:
     tables = _names(executor.execute(context, _TABLES.listing), "table")
     views = _names(executor.execute(context, _VIEWS.listing), "view")
     texts = [
-        str(executor.execute(context, f"SHOW CREATE TABLE {quoted_name(n)}").rows[0][-1])
-        for n in _matching(tables, argument)
+        str(executor.execute(context, f"SHOW CREATE TABLE {_sql_name(context, n)}").rows[0][-1])
+        for n in _matching(context, tables, argument)
     ]
-    for name in _matching(views, argument):
+    for name in _matching(context, views, argument):
         query = str(_ask(context, _QUERY_OF, name)[0][0]).rstrip(";")
-        texts.append(f"CREATE VIEW {quoted_name(name)} AS {query};")
+        texts.append(f"CREATE VIEW {_sql_name(context, name)} AS {query};")
     if not texts:
         raise CommandError(_not_found(argument, [*tables, *views]))
     for text in texts:
@@ -150,7 +207,15 @@ def _list(context: Context, kind: _Kind, pattern: str) -> None:
 
 def _ask(context: Context, sql: str, relation: str) -> Sequence[tuple[Any, ...]]:
     """The rows of a question to the catalog about one relation."""
-    return context.link.execute(sql, {"relation": quoted_name(relation)}).rows
+    return context.link.execute(sql, {"relation": _sql_name(context, relation)}).rows
+
+
+def _sql_name(context: Context, name: str) -> str:
+    """SQL for a listed name, in which a dot may or may not separate a schema."""
+    for shown, schema, own, _ in context.link.execute(_PLACES).rows if "." in name else ():
+        if shown == name != own:
+            return f"{quoted_name(schema)}.{quoted_name(own)}"
+    return quoted_name(name)
 
 
 def _names(result: Result, what: str) -> list[str]:
@@ -158,27 +223,41 @@ def _names(result: Result, what: str) -> list[str]:
     return [str(row[place]) for row in result.rows]
 
 
-def _matching(names: list[str], pattern: str) -> list[str]:
-    """The names that a pattern with ``*`` and ``?`` means; unquoted patterns are folded like SQL names."""
+def _matching(context: Context, names: list[str], pattern: str) -> list[str]:
+    """The listed names that fit a pattern, which may name a schema."""
+    places = context.link.execute(_PLACES).rows if _QUALIFIED.fullmatch(pattern) else ()
+    found = {own if kind == "i" else shown for shown, schema, own, kind in places if _fits_in(pattern, schema, own)}
+    return [name for name in names if name in found or _fits(pattern, name)]
+
+
+def _fits_in(pattern: str, schema: str, name: str) -> bool:
+    parts = _QUALIFIED.fullmatch(pattern)
+    return _fits(pattern or "*", name) if parts is None else _fits(parts[1], schema) and _fits(parts[2], name)
+
+
+def _fits(pattern: str, name: str) -> bool:
+    """An unquoted pattern is folded like a name and may contain ``*`` and ``?``."""
     if pattern.startswith('"') and pattern.endswith('"') and len(pattern) > 1:
-        return [name for name in names if name == pattern[1:-1].replace('""', '"')]
-    return [name for name in names if fnmatchcase(name, pattern.lower())]
+        return name == pattern[1:-1].replace('""', '"')
+    return fnmatchcase(name, pattern.lower())
 
 
 def _show_matching(context: Context, result: Result, what: str, pattern: str) -> None:
     """Write the rows of a listing whose name fits."""
     place = column_of(result, what)
-    wanted = set(_matching(_names(result, what), pattern or "*"))
+    wanted = set(_matching(context, _names(result, what), pattern or "*"))
     rows = [row for row in result.rows if row[place] in wanted]
     if pattern and not rows:
-        raise CommandError(_not_found(pattern, _names(result, what)))
+        raise CommandError(
+            _not_found(pattern, _names(result, what), what if what in ("role", "schema") else "relation")
+        )
     executor.show_rows(context, result.columns or (), rows)
 
 
-def _not_found(name: str, known: list[str]) -> str:
+def _not_found(name: str, known: list[str], what: str = "relation") -> str:
     close = difflib.get_close_matches(name.strip('"').lower(), known, n=1)
     hint = f'; did you mean "{close[0]}"?' if close else ""
-    return f'relation "{name}" does not exist{hint}'
+    return f'{what} "{name}" does not exist{hint}'
 
 
 def _describe_relation(context: Context, kind: _Kind, name: str, listed: Result) -> None:
@@ -189,10 +268,14 @@ def _describe_relation(context: Context, kind: _Kind, name: str, listed: Result)
         (of_kind,) = (row[column_of(listed, "kind")] for row in listed.rows if row[column_of(listed, "table")] == name)
         context.output.line(f'Table "{name}" ({of_kind})')
     rows = [
-        (column, type_name, "not null" if not_null else "", _default(default, identity, generated))
-        for column, type_name, not_null, default, identity, generated in _ask(context, _COLUMNS_OF, name)
+        (column, type_name, "not null" if not_null else "", _default(default, identity, generated), comment or "")
+        for column, type_name, not_null, default, identity, generated, comment in _ask(context, _COLUMNS_OF, name)
     ]
-    executor.show_rows(context, _DESCRIPTION, rows, footer=False)
+    width = None if any(row[-1] for row in rows) else -1
+    executor.show_rows(context, _DESCRIPTION[:width], [row[:width] for row in rows], footer=False)
+    for (comment,) in _ask(context, _COMMENT_OF, name):
+        if comment:
+            context.output.line(f"Comment: {visible(comment)}")
     for line in _below_view(context, name) if kind is _VIEWS else _below_table(context, name):
         context.output.line(line)
     context.output.line()
@@ -239,6 +322,9 @@ COMMANDS = (
     Command("di", "[PATTERN]", "list indexes", _GROUP, list_indexes, ("indexes",), "index"),
     Command("dv", "[PATTERN]", "list views", _GROUP, list_views, ("views",), "table"),
     Command("ds", "[PATTERN]", "list sequences", _GROUP, list_sequences, ("sequences",)),
+    Command("dn", "[PATTERN]", "list schemas", _GROUP, list_schemas),
+    Command("df", "[PATTERN]", "list built-in functions", _GROUP, list_functions),
+    Command("dT", "[PATTERN]", "list enums and domains", _GROUP, list_types),
     Command("du", "[PATTERN]", "list roles", _GROUP, list_roles),
     Command("dp", "[PATTERN]", "list owners and privileges", _GROUP, list_privileges, (), "table"),
     Command("sql", "NAME", "show the DDL of a table or view", _GROUP, show_sql, ("schema",), "table"),

@@ -2,12 +2,12 @@
 
 from collections.abc import Sequence
 
-from exdbsql.schema.base.statements import is_complete, split_statements
+from exdbsql.schema.base.statements import split_statements
 from exdbsql.schema.errors import Error
 from exdbsql.shell.commands import registry
 from exdbsql.shell.commands.registry import Command, Invocation
 from exdbsql.shell.connection.link import CannotConnectError, ConnectionLostError
-from exdbsql.shell.connection.words import command_place
+from exdbsql.shell.connection.words import command_place, words
 from exdbsql.shell.execution import executor
 from exdbsql.shell.execution.context import CommandError, Context, Outcome
 
@@ -31,7 +31,20 @@ class Dispatcher:
         behind = None if place is None else registry.parse(text[place:])
         if behind is None:
             return executor.run_sql(context, text, where)
-        return self._run_command(context, behind, where, text[:place])
+        statement, unfinished = text[:place], ""
+        if not self._takes_statement(behind):
+            end = max((word.end for word in words(statement) if word.text == ";"), default=0)
+            statement, unfinished = statement[:end], statement[end:]
+        outcome = self._run_command(context, behind, where, statement)
+        if not executor.is_blank(unfinished):
+            context.unfinished = unfinished.strip() + "\n"
+        return outcome
+
+    def _takes_statement(self, invocation: Invocation) -> bool:
+        try:
+            return bool(registry.find(self.commands, invocation.name).behind)
+        except CommandError:
+            return False
 
     def _run_command(self, context: Context, invocation: Invocation, where: str, statement: str = "") -> Outcome:
         text = f"\\{invocation.name} {invocation.argument}".rstrip()
@@ -61,12 +74,7 @@ class Dispatcher:
 def _take_statement(context: Context, command: Command, text: str, where: str) -> Outcome:
     """Make ready what stands before `command`: the last statement is the command's to run, those before it run here."""
     if not command.behind:
-        if is_complete(text):
-            return executor.run_sql(context, text, where)
-        raise CommandError(
-            f"\\{command.name} cannot follow an unfinished statement: end the statement with a semicolon, or "
-            "discard it with \\r"
-        )
+        return executor.run_sql(context, text, where)
     if command.behind == "drops":
         return Outcome.DONE
     *earlier, last = [part.text for part in split_statements(text)]

@@ -1,8 +1,7 @@
-"""Commands about how results look: ``\\x``, ``\\timing``, ``\\pset``, and the variables of ``\\set``."""
-
-import re
+"""Commands about how results look: ``\\x``, ``\\timing``, ``\\pset``."""
 
 from exdbsql.shell.commands.registry import Command
+from exdbsql.shell.commands.variables import unquote
 from exdbsql.shell.execution import executor
 from exdbsql.shell.execution.context import CommandError, Context
 from exdbsql.shell.render import settings as table_of_settings
@@ -33,7 +32,7 @@ def print_setting(context: Context, argument: str) -> None:
         executor.show_rows(context, columns(("setting", "text"), ("value", "text"), ("meaning", "text")), rows)
         return
     if value:
-        _change(context, name, _unquote(value.strip()))
+        _change(context, name, unquote(value.strip()))
     elif name not in table_of_settings.BY_NAME:
         _change(context, name, value)  # says that there is no such setting
     _tell(context, f"{name} is {shown(getattr(context.settings, name))}.")
@@ -44,31 +43,15 @@ def set_format(context: Context, argument: str) -> None:
     print_setting(context, f"format {argument}".rstrip())
 
 
-def set_variable(context: Context, argument: str) -> None:
-    """``\\set [NAME VALUE]``: the value is a number, true, false, null, or text."""
-    name, _, value = argument.partition(" ")
-    variables = context.settings.variables
-    if not name:
-        rows = [(key, None if variables[key] is None else str(variables[key])) for key in sorted(variables)]
-        executor.show_rows(context, columns(("variable", "text"), ("value", "text")), rows)
-        return
-    if not name.isidentifier():
-        raise CommandError(f'invalid variable name "{name}": use letters, digits and _ only')
-    variables[name] = _value(value.strip())
-    if name == "ON_ERROR_STOP":
-        context.stop_on_error = _unquote(value.strip()).lower() not in ("off", "false", "no", "0")
+def tuples_only(context: Context, argument: str) -> None:
+    """``\\t [on|off]``"""
+    _change(context, "tuples_only", argument or shown(not context.settings.tuples_only))
+    _tell(context, f"Tuples only is {shown(context.settings.tuples_only)}.")
 
 
-def unset_variable(context: Context, argument: str) -> None:
-    """``\\unset NAME``"""
-    if argument not in context.settings.variables:
-        raise CommandError(f'variable "{argument}" does not exist')
-    del context.settings.variables[argument]
-
-
-def echo(context: Context, argument: str) -> None:
-    """``\\echo TEXT``"""
-    context.output.line(_unquote(argument))
+def toggle_alignment(context: Context, argument: str) -> None:
+    """``\\a``"""
+    set_format(context, "table" if context.settings.format == "unaligned" else "unaligned")
 
 
 def _change(context: Context, name: str, text: str) -> None:
@@ -84,29 +67,11 @@ def _tell(context: Context, text: str) -> None:
         context.output.say(text)
 
 
-def _unquote(text: str) -> str:
-    if len(text) > 1 and text[0] == text[-1] == "'":
-        return text[1:-1].replace("''", "'")
-    return text
-
-
-def _value(text: str) -> bool | int | float | str | None:
-    words: dict[str, bool | None] = {"true": True, "false": False, "null": None}
-    if text.lower() in words:
-        return words[text.lower()]
-    if re.fullmatch(r"[+-]?\d+", text):
-        return int(text)
-    if re.fullmatch(r"[+-]?(\d+\.\d*|\.\d+)([eE][+-]?\d+)?", text):
-        return float(text)
-    return _unquote(text)
-
-
 COMMANDS = (
     Command("x", "[on|off|auto]", "show one line per column", _GROUP, expanded, ("expanded",), "switch"),
     Command("timing", "[on|off]", "show how long statements take", _GROUP, timing, ("timer",), "switch"),
     Command("pset", "[NAME [VALUE]]", "show or change a setting", _GROUP, print_setting, (), "setting"),
     Command("format", "[NAME]", "set the output format", _GROUP, set_format, ("mode",), "format"),
-    Command("set", "[NAME VALUE]", "set or list variables; use :NAME in SQL", _GROUP, set_variable, (), "variable"),
-    Command("unset", "NAME", "remove a variable", _GROUP, unset_variable, (), "variable"),
-    Command("echo", "TEXT", "write a line", _GROUP, echo, ("print",)),
+    Command("a", "", "switch between aligned and unaligned output", _GROUP, toggle_alignment),
+    Command("t", "[on|off]", "omit column names and the row count", _GROUP, tuples_only, (), "switch"),
 )

@@ -30,8 +30,7 @@ class Command:
         aliases: other names.
         completes: what kind of word its argument is, for completion.
         behind: what it does with a statement that it stands behind, on the same line or a later one: it "runs" it,
-            "drops" it, or
-            may not stand there.
+            "drops" it, or leaves it to be continued.
     """
 
     name: str

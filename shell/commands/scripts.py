@@ -34,8 +34,8 @@ class ScriptInput:
     line: int
 
 
-def inputs(lines: Iterable[str]) -> Iterator[ScriptInput]:
-    """Cut lines into inputs."""
+def inputs(lines: Iterable[str], unfinished: Callable[[], str] = str) -> Iterator[ScriptInput]:
+    """Cut lines into inputs. `unfinished` gives the part of the last input that the next one continues."""
     gathered: list[str] = []
     unscanned: list[str] = []  # the end of `gathered`, from the start of a token
     started = 1
@@ -58,7 +58,8 @@ def inputs(lines: Iterable[str]) -> Iterator[ScriptInput]:
         last = deque(scan(text), maxlen=1)
         if not last or last[0].is_symbol(";") or command_place(text) is not None:
             yield _input("".join(gathered), started)
-            gathered, unscanned = [], []
+            kept = unfinished()
+            gathered, unscanned = ([kept], [kept]) if kept else ([], [])
         else:
             unscanned = [text[last[0].start :]]
     rest = "".join(gathered)
@@ -101,11 +102,12 @@ def run_lines(
         return Outcome.UNREADABLE
     finally:
         context.script, context.data = before
+        context.unfinished = ""
 
 
 def _run_inputs(context: Context, lines: Lines, name: str, run: Run) -> Outcome:
     result = Outcome.DONE
-    for item in inputs(lines):
+    for item in inputs(lines, context.take_unfinished):
         outcome = run(context, item.text, f"{name}:{item.line}: " if name else "")
         if outcome in (Outcome.FAILED, Outcome.UNREADABLE):
             outcome = result = Outcome.FAILED

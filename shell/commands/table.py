@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from exdbsql.shell.commands import cluster, describe, display, files, general
+from exdbsql.shell.commands import cluster, describe, display, files, general, variables
 from exdbsql.shell.commands.registry import Command, help_text
 from exdbsql.shell.execution.context import Context, Outcome
 
@@ -24,6 +24,7 @@ def all_commands(run_file: Callable[[Context, str], Outcome]) -> tuple[Command, 
         *describe.COMMANDS,
         *cluster.COMMANDS,
         *display.COMMANDS,
+        *variables.COMMANDS,
         *files.commands(run_file),
     )
     return table

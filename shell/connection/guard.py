@@ -10,7 +10,7 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError
 from exdbsql.shell.connection.words import Word, unquoted, words
 
-_READING = "SELECT SHOW VALUES TABLE DESCRIBE"
+_READING = "SELECT SHOW VALUES TABLE DESCRIBE LISTEN UNLISTEN"
 _CONTROL = "BEGIN START COMMIT END ROLLBACK ABORT SAVEPOINT RELEASE SET RESET DISCARD DECLARE FETCH MOVE CLOSE"
 _MAY_PASS = frozenset((*_READING.split(), *_CONTROL.split()))
 _WRITING = frozenset(["INSERT", "UPDATE", "DELETE", "MERGE", "CREATE", "DROP", "ALTER", "TRUNCATE"])

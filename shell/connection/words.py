@@ -6,8 +6,10 @@ statement is complete.
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+
+from exdbsql.schema.base.identifiers import quote_text
 
 _WORD = re.compile(
     r"""
@@ -23,6 +25,7 @@ _WORD = re.compile(
     re.VERBOSE | re.DOTALL,
 )
 
+_COMMAND = re.compile(r"\\(?:[^\W\d_]|\?)")
 _WHOLE_STRING = re.compile(r"[eE]'(?:[^'\\]|\\.|'')*'|'(?:[^']|'')*'", re.DOTALL)
 
 
@@ -56,7 +59,7 @@ def command_place(text: str) -> int | None:
     if "\\" not in text:
         return None
     backslashes = (word.start for word in words(text) if word.text == "\\")
-    return next((place for place in backslashes if text[place + 1 : place + 2].isalpha()), None)
+    return next((place for place in backslashes if _COMMAND.match(text, place)), None)
 
 
 def inside_literal(text: str) -> bool:
@@ -91,3 +94,26 @@ def unquoted(word: Word) -> str:
 def variables_of(text: str) -> list[str]:
     """The names of the ``:name`` placeholders of `text`, in order, each once."""
     return list(dict.fromkeys(word.text[1:] for word in words(text) if word.kind == "variable"))
+
+
+def interpolate(text: str, values: Mapping[str, str], *, plain: bool = False) -> str:
+    """Replace ``:'name'`` by a literal and ``:"name"`` by an identifier. With `plain`, replace ``:name`` too.
+
+    Unknown names stay unchanged, as in psql.
+    """
+    if not values or ":" not in text:
+        return text
+    parts, done, colon_end = [], 0, -1
+    for word in words(text):
+        if word.text == ":":
+            colon_end = word.end
+        elif word.start == colon_end and word.text[0] in "'\"" and word.text[1:-1] in values:
+            value = values[word.text[1:-1]]
+            quoted = quote_text(value) if word.kind == "string" else '"' + value.replace('"', '""') + '"'
+            before = text[done : word.start - 1]
+            parts += [before, " " * before[-1:].isalpha(), quoted]  # a letter must not become a prefix such as E
+            done = word.end
+        elif plain and word.kind == "variable" and word.text[1:] in values:
+            parts += [text[done : word.start], values[word.text[1:]]]
+            done = word.end
+    return "".join(parts) + text[done:]

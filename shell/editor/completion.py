@@ -14,6 +14,7 @@ from itertools import takewhile
 from prompt_toolkit.completion import CompleteEvent, Completer, Completion, PathCompleter
 from prompt_toolkit.document import Document
 
+from exdbsql.commands.setting_definitions import SETTINGS
 from exdbsql.shell.commands.registry import Command
 from exdbsql.shell.connection.words import Word, inside_literal, unquoted, words
 from exdbsql.shell.editor.vocabulary import FUNCTIONS, KEYWORDS
@@ -63,6 +64,10 @@ class ShellCompleter(Completer):
     def _arguments(self, command: Command, argument: str) -> Iterable[str]:
         catalog = self._catalog.current
         match command.completes:
+            case "node":
+                return map(str, catalog.nodes)
+            case "table" if command.name.upper() in _EXCHANGE and {"to", "from"} & {*argument.lower().split(" ")[:-1]}:
+                return [*map(str, catalog.nodes), "all"]
             case "table":
                 return catalog.tables
             case "relation":
@@ -143,6 +148,14 @@ def candidates_after(
         past_tables = any(word.upper in ("TO", "FROM") for word in statement)
         yield ("node", map(str, catalog.nodes)) if past_tables else ("table", table_names)
         yield "keyword", _cased(("ALL", "TABLE", "TO", "FROM", "NODE"), typed)
+        return
+    if first == "ALTER" and before in ("NODE", "TO") and statement[1].upper == "CLUSTER":
+        yield "node", map(str, catalog.nodes)
+        if before == "NODE":
+            return
+    if first in ("SET", "RESET", "SHOW") and before in (first, "LOCAL", "SESSION"):
+        yield "setting", SETTINGS
+        yield "keyword", _cased(KEYWORDS, typed)
         return
     if before in _BEFORE_TABLE:
         yield "table", table_names

@@ -98,7 +98,9 @@ class _Loop:
         if link.is_open:
             self._last_description = link.description
         self._context.catalog.refresh_if_stale(link)
-        return self._session.prompt([("class:prompt", prompt_text(link, self._last_description))])
+        return self._session.prompt(
+            [("class:prompt", prompt_text(link, self._last_description))], default=self._context.take_unfinished()
+        )
 
     def _confirmed(self, question: str) -> bool:
         return _ask(question)

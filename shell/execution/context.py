@@ -46,6 +46,8 @@ class Context:
         data: the lines behind the statement in the script that it is in, for COPY ... FROM STDIN.
         script: the script that is running.
         restrict_key: the key of ``\\restrict``, while the shell's commands are refused.
+        unfinished: the statement that the last command interrupted. The next input continues it.
+        listening: the link on which LISTEN has run.
         depth: how many scripts lie inside one another.
         history: the statements typed, oldest first, for ``\\s``.
     """
@@ -66,3 +68,10 @@ class Context:
     script: Lines | None = None
     restrict_key: str | None = None
     depth: int = 0
+    unfinished: str = ""
+    listening: Link | None = None
+
+    def take_unfinished(self) -> str:
+        """Return and clear `unfinished`."""
+        text, self.unfinished = self.unfinished, ""
+        return text

@@ -36,6 +36,15 @@ or  TABLE name""",
         """[WITH ...] DELETE FROM table [[AS] alias] [USING table, ...]
     [WHERE condition] [RETURNING expression, ...]""",
     ),
+    "LOCK": (
+        "lock tables until the transaction ends",
+        """LOCK [TABLE] table, ... [IN mode MODE] [NOWAIT]
+    mode: ACCESS SHARE | ROW SHARE | ROW EXCLUSIVE | SHARE UPDATE EXCLUSIVE | SHARE | SHARE ROW EXCLUSIVE
+        | EXCLUSIVE | ACCESS EXCLUSIVE""",
+    ),
+    "LISTEN": ("receive the notifications of a channel", "LISTEN channel"),
+    "UNLISTEN": ("stop receiving notifications", "UNLISTEN {channel | *}"),
+    "NOTIFY": ("send a notification to the listeners on all nodes", "NOTIFY channel [, 'payload']"),
     "MERGE": (
         "insert, update or delete rows based on another table",
         """MERGE INTO table [[AS] alias] USING {table | (query)} [[AS] alias] ON condition

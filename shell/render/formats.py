@@ -1,6 +1,6 @@
 """Results for programs (csv, tsv, json, jsonl, markdown), and the choice of a format.
 
-NULL is never the empty string:
+NULL differs from the empty string, except in psql's format ``unaligned``:
 
 =========  =======================================================================
 csv        NULL is nothing between the commas, the empty string is ``""`` (PostgreSQL's COPY, RFC 4180)
@@ -15,6 +15,7 @@ JSON, so the second is called ``name_2``.
 
 import json
 from collections.abc import Callable, Iterator, Sequence
+from itertools import islice
 from typing import Any
 
 from exdbsql.shell.connection.database import ResultColumn
@@ -36,8 +37,19 @@ def render(columns: Columns, rows: Rows, settings: Settings, look: Look, termina
         lines = tables.table(columns, cells, look)
         if settings.expanded == "auto" and columns and len(lines[1]) > terminal_width:
             return tables.vertical(columns, cells, look)
-        return iter(lines)
-    return _FOR_PROGRAMS[settings.format](columns, rows, look)
+        return iter(lines[2:] if settings.tuples_only and columns else lines)
+    skipped = _HEADER_LINES.get(settings.format, 0) if settings.tuples_only else 0
+    return islice(_FOR_PROGRAMS[settings.format](columns, rows, look), skipped, None)
+
+
+def unaligned(columns: Columns, rows: Rows, look: Look) -> Iterator[str]:
+    """The output of ``psql -A``. Nothing is escaped, and NULL is empty unless its text has been set."""
+    null = "" if look.null == Settings.null else look.null
+    yield "|".join(column.name for column in columns)
+    for row in rows:
+        yield "|".join(null if value is None else plain_text(value) for value in row)
+    if look.footer:
+        yield tables.row_count(len(rows))
 
 
 def csv(columns: Columns, rows: Rows, look: Look) -> Iterator[str]:
@@ -114,4 +126,6 @@ _FOR_PROGRAMS: dict[str, Callable[[Columns, Rows, Look], Iterator[str]]] = {
     "json": json_array,
     "jsonl": json_lines,
     "markdown": markdown,
+    "unaligned": unaligned,
 }
+_HEADER_LINES = {"csv": 1, "tsv": 1, "markdown": 2, "unaligned": 1}

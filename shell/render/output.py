@@ -54,7 +54,7 @@ class Output:
             null=settings.null,
             unicode=people and settings.linestyle == "unicode" and _takes_box_lines(self._out),
             colour=people and "NO_COLOR" not in os.environ and os.environ.get("TERM") != "dumb",
-            footer=settings.footer,
+            footer=settings.footer and not settings.tuples_only,
         )
 
     @property

@@ -12,7 +12,7 @@ from typing import Any
 
 from exdbsql.schema.base.encodings import decode_file
 
-FORMATS = ("table", "vertical", "csv", "tsv", "json", "jsonl", "markdown")
+FORMATS = ("table", "vertical", "csv", "tsv", "json", "jsonl", "markdown", "unaligned")
 HUMAN_FORMATS = frozenset({"table", "vertical"})
 
 
@@ -26,12 +26,14 @@ class Settings:
     timing: bool = False
     pager: bool = True
     footer: bool = True
+    tuples_only: bool = False
     linestyle: str = "unicode"
     verbosity: str = "default"
     complete_while_typing: bool = True
     confirm: bool = True
     history_size: int = 10_000
     variables: dict[str, Any] = field(default_factory=dict)
+    variable_texts: dict[str, str] = field(default_factory=dict)
 
 
 @dataclass(frozen=True)
@@ -81,6 +83,7 @@ SETTINGS: tuple[Setting, ...] = (
     _on_off("timing", "show how long each statement took"),
     _on_off("pager", "page results that do not fit the terminal"),
     _on_off("footer", "show the row count below a table"),
+    _on_off("tuples_only", "omit column names and the row count"),
     _choice("linestyle", "line style of tables on a terminal", "unicode", "ascii"),
     _choice("verbosity", "how much of an error is shown", "terse", "default", "verbose"),
     _on_off("complete_while_typing", "offer completions without Tab"),
