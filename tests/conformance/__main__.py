@@ -2,6 +2,7 @@
 
 import argparse
 import os
+import signal
 import sys
 from pathlib import Path
 
@@ -46,6 +47,7 @@ def main() -> int:
     parser.add_argument("--nodes", type=int, default=1, help="size of the exdbsql cluster")
     parser.add_argument("--folder", type=Path, default=Path("build/conformance"), help="for sources and results")
     options = parser.parse_args()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # The servers must stop too.
     results = [check(suite, options) for name, suite in SUITES.items() if options.suite in (None, name)]
     return 0 if all(results) else 1
 
