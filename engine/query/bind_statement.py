@@ -15,6 +15,7 @@ from exdbsql.engine.query.binder.with_clause import CHANGES, CommonTables
 from exdbsql.engine.query.ir.plan import Plan, Scan, output_columns, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Insert
 from exdbsql.engine.query.rules import optimise
+from exdbsql.engine.query.semantics.collation_keys import collate_statement
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.statistics import DatabaseStatistics
 
@@ -41,7 +42,7 @@ def _bound(tree: exp.Expr, context: StatementContext, statistics: DatabaseStatis
         return _with_changes(tree, kind, context, statistics)
     if not isinstance(tree, (exp.Select, exp.SetOperation, exp.Subquery, exp.Values)):
         raise context.unsupported(tree, f"the statement {context.text.split(None, 1)[0].upper()}")
-    plan = settle(context, QueryBinder(context).bind(tree, None))
+    plan = collate_statement(context, settle(context, QueryBinder(context).bind(tree, None)))
     return BoundStatement("select", query=optimise(plan, statistics), columns=output_columns(plan))
 
 
@@ -54,20 +55,21 @@ def _with_changes(
     with_ = tree.args.get("with_")
     if with_ is not None:
         queries = tables.tables(with_, None)
+    ctes = tuple((table.number, table.plan or table.change) for table in tables.made)
     parts: list[tuple[int, Plan | Change]] = []
     for table in tables.made:
         if table.plan is not None:
-            parts.append((table.number, optimise(table.plan, statistics)))
+            parts.append((table.number, optimise(collate_statement(context, table.plan, ctes), statistics)))
         else:
-            parts.append((table.number, _optimised(table.change, statistics)))
+            parts.append((table.number, _optimised(collate_statement(context, table.change, ctes), statistics)))
     if kind is not None:
-        change = _optimised(ChangeBinder(context, queries).bind(tree), statistics)
+        change = _optimised(collate_statement(context, ChangeBinder(context, queries).bind(tree), ctes), statistics)
         columns = change.returning.columns if change.returning is not None else ()
         bound = BoundStatement(kind, change=change, columns=columns, tables=tuple(parts))
     else:
         body = tree.copy()
         body.set("with_", None)
-        plan = settle(context, queries.bind(body, None))
+        plan = collate_statement(context, settle(context, queries.bind(body, None)), ctes)
         bound = BoundStatement(
             "select", query=optimise(plan, statistics), columns=output_columns(plan), tables=tuple(parts)
         )

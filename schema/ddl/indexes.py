@@ -6,7 +6,7 @@ Every index is an ordered index. The index method, operator classes and storage 
 from exdbsql.schema.base.tokens import Token
 from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.names import read_column_names, read_if_not_exists, read_relation_name
-from exdbsql.schema.ddl.storage import accept_collation, accept_parameters, accept_tablespace, read_qualified_name
+from exdbsql.schema.ddl.storage import accept_parameters, accept_tablespace, read_collation, read_qualified_name
 from exdbsql.schema.model.ddl_statements import CreateIndex
 from exdbsql.schema.model.expressions import check_expression
 from exdbsql.schema.model.table import IndexColumn, IndexDef
@@ -56,7 +56,7 @@ def _read_column(reader: TokenReader, table: str, before: list[IndexColumn]) -> 
         with reader.at(token):
             # Whether the column exists is for the dictionary to say; that it comes once is seen here.
             require_key_column(name, (name,), [column.name for column in before])
-    accept_collation(reader)
+    read_collation(reader)
     _accept_operator_class(reader)
     descending, nulls_swapped = _read_direction(reader)
     return IndexColumn(name, descending, expression, nulls_swapped)

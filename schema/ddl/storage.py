@@ -7,6 +7,8 @@ from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.tokens import TokenKind
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_actions import StorageSetting
+from exdbsql.schema.types.collations import CODE_POINT_COLLATIONS, COLLATION_HINT, is_collation
+from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.token_reader import TokenReader
 
 _PARAMETERS: Final = (
@@ -14,7 +16,6 @@ _PARAMETERS: Final = (
     "deduplicate_items", "buffering", "fastupdate", "gin_pending_list_limit", "pages_per_range", "autosummarize",
     "n_distinct", "n_distinct_inherited", "security_barrier", "security_invoker",
 )  # fmt: skip
-_CODE_POINT_COLLATIONS: Final = ("C", "POSIX", "ucs_basic", "default")
 
 
 def read_parameters(reader: TokenReader) -> dict[str, str]:
@@ -82,9 +83,24 @@ def accept_collation(reader: TokenReader) -> bool:
     if not reader.accept_new("collate"):
         return False
     name = read_qualified_name(reader, "a collation")
-    if name not in _CODE_POINT_COLLATIONS:
+    if name not in CODE_POINT_COLLATIONS:
         raise reader.not_supported(f'COLLATE "{name}"', at=token, hint='Text sorts by code point, as with COLLATE "C".')
     return True
+
+
+def read_collation(reader: TokenReader, sql_type: SqlType | None = None) -> str | None:
+    """Consume an optional COLLATE clause for a column of this type. Return None for the default collation."""
+    token = reader.peek()
+    if not reader.accept_new("collate"):
+        return None
+    name = read_qualified_name(reader, "a collation")
+    if not is_collation(name):
+        raise reader.not_supported(f'COLLATE "{name}"', at=token, hint=COLLATION_HINT)
+    if sql_type is not None and not (sql_type.element or sql_type).is_text:
+        with reader.at(token):
+            message = f"collations are not supported by type {sql_type}"
+            raise ProgrammingError(message, sqlstate=sqlstate.DATATYPE_MISMATCH)
+    return None if name == "default" else name
 
 
 def read_qualified_name(reader: TokenReader, what: str) -> str:

@@ -15,6 +15,7 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext, name_of
 from exdbsql.engine.query.semantics.outputs import Output
 from exdbsql.schema import sqlstate
+from exdbsql.schema.types.collations import is_icu
 from exdbsql.schema.types.sql_types import TEXT
 
 
@@ -46,7 +47,9 @@ class OrderBinder:
         self.context.only(order, ("expressions",), "ORDER BY")
         keys = []
         for item in order.expressions:
-            node = item.this.this if isinstance(item.this, exp.Collate) else item.this
+            node = item.this
+            if isinstance(node, exp.Collate) and not is_icu(name_of(node.expression)):
+                node = node.this
             place = self._position(node, len(columns))
             if place is None and isinstance(node, exp.Column) and node.args.get("table") is None:
                 name = name_of(node.this)

@@ -1,0 +1,89 @@
+"""Sort keys and case conversion for ICU collations. The system's ICU library is loaded on first use."""
+
+import ctypes
+import ctypes.util
+import sys
+from ctypes import POINTER, c_char_p, c_int32, c_void_p
+from functools import cache
+from typing import Any, Final
+
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.sqlstate import UNDEFINED_OBJECT
+from exdbsql.schema.types.collations import ICU_SUFFIX
+from exdbsql.schema.values.array import Array
+
+_UTF16: Final = "utf-16-le" if sys.byteorder == "little" else "utf-16-be"
+_DOTLESS_I: Final = ("tr-", "az-")
+
+
+@cache
+def _library() -> tuple[ctypes.CDLL, str]:
+    """Return the library and the version suffix of its symbols."""
+    for path in filter(None, map(ctypes.util.find_library, ("icui18n", "icucore"))):
+        library = ctypes.CDLL(path)
+        for suffix in ("", *(f"_{version}" for version in range(53, 200))):
+            if hasattr(library, f"ucol_open{suffix}"):
+                return library, suffix
+    raise NotSupportedError("ICU collations need the ICU library", hint="Install libicu on this node.")
+
+
+@cache
+def _function(name: str, result: Any, *arguments: Any) -> Any:
+    library, suffix = _library()
+    return ctypes.PYFUNCTYPE(result, *arguments)((name + suffix, library))
+
+
+@cache
+def collator(collation: str) -> int:
+    """Return the address of a collator, which stays open. Raises 42704 if ICU does not know the locale."""
+    locale = collation.removesuffix(ICU_SUFFIX).replace("-", "_").encode()
+    known = map(_function("uloc_getAvailable", c_char_p, c_int32), range(_function("uloc_countAvailable", c_int32)()))
+    if locale == b"und" or locale in known:
+        address: int | None = _function("ucol_open", c_void_p, c_char_p, POINTER(c_int32))(locale, c_int32())
+        if address is not None:
+            return address
+    raise ProgrammingError(f'collation "{collation}" does not exist', sqlstate=UNDEFINED_OBJECT)
+
+
+def collation_key(value: Any, collation: str) -> Any:
+    """Map a text, or the elements of an array, to a text whose code point order is the order of the collation.
+
+    The key ends with a zero and the original text. This breaks ties as PostgreSQL does and makes the key reversible.
+    """
+    if not isinstance(value, str):
+        return None if value is None else Array(collation_key(item, collation) for item in value)
+    write = _function("ucol_getSortKey", c_int32, c_void_p, c_char_p, c_int32, c_char_p, c_int32)
+    units = value.encode(_UTF16, "surrogatepass")
+    size = 2 * len(units) + 16
+    while True:
+        key = ctypes.create_string_buffer(size)
+        size = write(collator(collation), units, len(units) // 2, key, size)
+        if size <= len(key):
+            return f"{key.value.decode('latin-1')}\0{value}"
+
+
+def collation_value(key: Any, collation: str) -> Any:
+    """Invert `collation_key`."""
+    if not isinstance(key, str):
+        return None if key is None else Array(collation_value(item, collation) for item in key)
+    return key.partition("\0")[2]
+
+
+def collation_sorted(values: list[Any], collation: str, descending: bool) -> list[Any]:
+    """Sort the input of an aggregate, which is a list of values or of argument tuples. A NULL keeps its position."""
+
+    def key(item: Any) -> Any:
+        return collation_key(item[0] if type(item) is tuple else item, collation)
+
+    ordered = iter(sorted((item for item in values if item is not None), key=key, reverse=descending))
+    return [None if item is None else next(ordered) for item in values]
+
+
+def collation_lower(text: str, collation: str) -> str:
+    """Apply Unicode's full lowercase mapping. It does not need the library, so definitions can use it."""
+    return (text.replace("I", "ı").replace("İ", "i") if collation.startswith(_DOTLESS_I) else text).lower()
+
+
+def collation_upper(text: str, collation: str) -> str:
+    """Apply Unicode's full uppercase mapping."""
+    return (text.replace("i", "İ") if collation.startswith(_DOTLESS_I) else text).upper()

@@ -1,0 +1,144 @@
+"""Derives the collation of a bound expression from its columns and COLLATE clauses."""
+
+from collections.abc import Iterable, Mapping
+from typing import Any, Final, NamedTuple
+
+from exdbsql.engine.query.ir import plan as p
+from exdbsql.engine.query.ir.expressions import Accumulator, Call, Column, Expr, Fold, RowSubquery, ScalarSubquery
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.table import Table
+from exdbsql.schema.types.collations import ICU_SUFFIX, is_icu
+
+COLLATE: Final = "COLLATE"
+"""The name of the `Call` that marks a COLLATE clause until collations are applied."""
+_COLLATION_MISMATCH: Final = "42P21"
+_INDETERMINATE_COLLATION: Final = "42P22"
+
+
+class Derivation(NamedTuple):
+    """No name means the default collation. Several names are an error only where a collation is needed."""
+
+    names: frozenset[str] = frozenset()
+    explicit: bool = False
+
+
+def with_collation(context: StatementContext, arg: Expr, name: str) -> Expr:
+    """Bind ``arg COLLATE name``. A code point collation matters only if it can override an ICU collation."""
+    texts = name, context.text, *(view.query for view in context.dictionary.views.values())
+    if any(ICU_SUFFIX in text for text in texts) or any(map(has_icu_column, context.dictionary.tables.values())):
+        return Call(arg.type, arg.nullable, COLLATE, "{0}", (arg,), names=(("collation", name),))
+    return arg
+
+
+def has_icu_column(table: Table) -> bool:
+    """Whether a column has an ICU collation."""
+    return any(is_icu(column.collation) for column in table.columns if column.collation)
+
+
+def is_collatable(expr: Expr) -> bool:
+    """Whether the expression is a text or an array of texts."""
+    return expr.type is not None and (expr.type.element or expr.type).is_text
+
+
+def _merged(parts: Iterable[Derivation]) -> Derivation:
+    found = list(parts)
+    explicit = [part for part in found if part.explicit]
+    names = frozenset(name for part in explicit or found for name in part.names)
+    if explicit and len(names) > 1:
+        first, second, *_ = sorted(names)
+        message = f'collation mismatch between explicit collations "{first}" and "{second}"'
+        raise ProgrammingError(message, sqlstate=_COLLATION_MISMATCH)
+    return Derivation(names, bool(explicit))
+
+
+class Collations:
+    """The collations within one statement, whose relation numbers are unique."""
+
+    def __init__(self, nodes: list[Any], tables: Mapping[int, Table], ctes: Mapping[int, p.Plan]) -> None:
+        self._tables = tables
+        self.relations = {node.rel: node for node in nodes if isinstance(node, p.RELATIONS)}
+        self._ctes = dict(ctes)
+        self._folds: dict[int, tuple[Expr, ...]] = {}
+        self._known: dict[int, Derivation] = {}
+        for node in nodes:
+            if isinstance(node, p.With):
+                self._ctes.update((number, plan) for number, _, plan in node.ctes)
+            elif isinstance(node, p.Recursive):
+                self._ctes[node.cte] = node
+            elif isinstance(node, Fold):
+                for before, step in zip((node.first, *node.steps), node.steps, strict=False):
+                    self._folds.update((id(e), (before,)) for e in p.walk(step) if isinstance(e, Accumulator))
+
+    def icu_name(self, *operands: Expr | Derivation) -> str | None:
+        """Return the ICU collation of an operation on these operands, or None for code point order."""
+        names = _merged(one if isinstance(one, Derivation) else self._of(one) for one in operands).names
+        if not any(map(is_icu, names)):
+            return None
+        if len(names) > 1:
+            message = "could not determine which collation to use for string comparison"
+            raise ProgrammingError(message, sqlstate=_INDETERMINATE_COLLATION, hint="Add a COLLATE clause.")
+        return min(names)
+
+    @recursive
+    def output(self, plan: Any, index: int) -> Derivation:
+        """The collation of a query's output column. It is implicit outside the query."""
+        return Derivation(self._output(plan, index).names - {"default"})
+
+    @recursive
+    def _output(self, plan: Any, index: int) -> Derivation:
+        match plan:
+            case p.Project():
+                return self._of(plan.exprs[index])
+            case p.Values():
+                return self._of(tuple(row[index] for row in plan.rows))
+            case p.SetOperation():
+                return _merged([self._output(plan.left, index), self._output(plan.right, index)])
+            case p.Recursive(base=child) | p.With(body=child):
+                return self._output(child, index)
+        return self._output(plan.child, index)
+
+    @recursive
+    def _of(self, value: Any) -> Derivation:
+        if isinstance(value, tuple):
+            return _merged([self._of(item) for item in value])
+        if not isinstance(value, Expr) or not is_collatable(value):
+            return Derivation()
+        if id(value) not in self._known:
+            self._known[id(value)] = self._derive(value)
+        return self._known[id(value)]
+
+    def _derive(self, expr: Expr) -> Derivation:
+        match expr:
+            case Call() if expr.name == COLLATE:
+                return Derivation(frozenset([expr.names[0][1]]), explicit=True)
+            case Column():
+                return self._column(expr.rel, expr.index)
+            case Accumulator():
+                return self._of(self._folds.get(id(expr)))
+            case Fold():
+                return self._of(expr.steps[-1:])
+            case ScalarSubquery() | RowSubquery():
+                return _merged(self.output(expr.plan, i) for i in range(len(p.output_columns(expr.plan))))
+        return self._of(tuple(getattr(expr, name) for name in p.CHILD_FIELDS[type(expr)]))
+
+    def _column(self, rel: int, index: int) -> Derivation:
+        if rel in self._tables:
+            columns = self._tables[rel].columns[index : index + 1]  # The hidden key follows the columns.
+            return Derivation(frozenset(column.collation for column in columns if column.collation))
+        match node := self.relations.get(rel):
+            case p.Derived():
+                return self.output(node.plan, index)
+            case p.CteScan():
+                return self.output(self._ctes[node.cte], index)
+            case p.Aggregate() | p.GroupingSets():
+                return self._of((*node.keys, *(call.args for call in node.calls))[index])
+            case p.Window():
+                return self._of((node.calls[index].aggregate or node.calls[index]).args)
+            case p.ProjectSet():
+                return self._of(node.calls[index])
+            case p.FunctionScan():
+                calls = [call for call, width in zip(node.calls, node.widths, strict=True) for _ in range(width)]
+                return Derivation(self._of(getattr(calls[index], "args", ())).names)
+        return Derivation()
