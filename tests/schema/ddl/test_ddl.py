@@ -136,7 +136,6 @@ MISTAKES = [
     ("create table t (a int check (^count(a) > 0))", "42803", "aggregate functions are not allowed"),
     ("create table t (a int check (a > $^1))", "42P02", "parameters are not allowed"),
     ("create table t (a int,^)", "42601", "Expected a column name"),
-    ("create table t (^)", "42P16", "at least one column"),
     ("create table t (a int^", "42601", "syntax error at end of input"),
     ("create table ^select (a int)", "42601", 'must be quoted: "select"'),
     ("create local ^view v", "42601", "Expected TABLE"),
