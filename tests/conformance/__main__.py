@@ -6,10 +6,10 @@ import signal
 import sys
 from pathlib import Path
 
-from . import django_suite, report, servers
+from . import django_suite, report, servers, sqlalchemy_suite
 from .suite import Suite, read_outcomes
 
-SUITES = {suite.package: suite for suite in (django_suite.SUITE,)}
+SUITES = {suite.package: suite for suite in (django_suite.SUITE, sqlalchemy_suite.SUITE)}
 
 
 def check(suite: Suite, options: argparse.Namespace) -> bool:
