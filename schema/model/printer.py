@@ -197,6 +197,8 @@ def _column_sql(column: Column, table: Table, sequence: Sequence | None) -> str:
     primary = table.declared_primary_key
     in_primary_key = primary is not None and column.name in primary.columns
     parts = [quote_name(column.name), str(column.domain or column.type)]
+    if column.collation is not None:
+        parts.append(f"COLLATE {quote_name(column.collation)}")
     if column.default is not None:
         parts.append(f"DEFAULT {column.default}")
     if column.generated is not None:

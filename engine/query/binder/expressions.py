@@ -53,6 +53,7 @@ from exdbsql.engine.query.ir.plan import Plan, output_columns, used_rels
 from exdbsql.engine.query.parser.tokens import MARK
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics import single_evaluation as once
+from exdbsql.engine.query.semantics.collation_derivation import with_collation
 from exdbsql.engine.query.semantics.context import COMPARE, StatementContext, name_of
 from exdbsql.engine.query.semantics.in_literals import stranger
 from exdbsql.engine.query.semantics.outputs import comparable_with_query
@@ -62,6 +63,7 @@ from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.errors import DatabaseError
+from exdbsql.schema.types.collations import is_collation
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.sql_types import (
     BIGINT,
@@ -431,9 +433,10 @@ class ExpressionBinder:
         return found
 
     def collate(self, node: exp.Collate) -> Expr:
-        if name_of(node.expression) not in ("C", "POSIX", "ucs_basic", "default"):
+        name = name_of(node.expression)
+        if not is_collation(name):
             raise self.context.unsupported(node, f"the collation {node.expression.sql('postgres').replace(MARK, '')}")
-        return self.text(node.this, "COLLATE", padded=True)
+        return with_collation(self.context, self.text(node.this, "COLLATE", padded=True), name)
 
     def node_function(self, node: exp.Expr) -> Expr:
         name, keys = NODE_FUNCTIONS[type(node)]
