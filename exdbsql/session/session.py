@@ -46,6 +46,7 @@ from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.types.value_size import room_behind
 from exdbsql.schema.values.date_style import DEFAULT
 from exdbsql.schema.values.date_style import current as current_date_style
+from exdbsql.session.activity import Activity
 from exdbsql.session.definitions import SessionDefinitions
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.read_committed import STALE, kept_rows
@@ -94,7 +95,10 @@ class Session(SessionDefinitions):
         self._in_own_context: Callable[..., Any] = with_exact_numerics(Context()).run
         super().__init__(database)
         self.settings.changed = self._apply_settings
-        self.block.given_values.settings = SettingFunctions(self.settings, self.block.modes)
+        self.last_query = ""
+        self.activity = Activity(self, database.sessions)
+        self.notifications.pid = self.activity.pid
+        self.block.given_values.settings = SettingFunctions(self.settings, self.block.modes, self.activity)
         if database.engine.memory_limit is not None:
             self.limit_statements()
 
@@ -113,6 +117,11 @@ class Session(SessionDefinitions):
         if not self.block.is_open:
             return IDLE
         return FAILED if self.block.failed else OPEN
+
+    @property
+    def is_running(self) -> bool:
+        """Whether a statement is in progress."""
+        return bool(self._running.thread)
 
     @property
     def target_description(self) -> tuple[str, int | None]:
@@ -198,6 +207,7 @@ class Session(SessionDefinitions):
         """
         planned = self._planned.get(sql)
         running, block = self._running, self.block
+        self.last_query = sql
         if running.thread or in_callbacks:
             self._check_may_start()
         if planned is None or planned.dictionary is not self._catalog.dictionary:
@@ -429,6 +439,7 @@ class Session(SessionDefinitions):
 
     def run_many(self, sql: str, rows: Sequence[Any]) -> Answer:
         """Run one statement for each row of parameters, as one statement: all or nothing."""
+        self.last_query = sql
         planned = self._prepare(sql, rows[0] if rows else None)
         if not isinstance(planned, PlannedStatement) or planned.gives_rows:
             raise InterfaceError("executemany requires a data-modifying statement that returns no rows")
