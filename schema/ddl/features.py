@@ -6,16 +6,18 @@ leave the nodes with different definitions. The names that these functions retur
 
 import re
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from typing import Final
 
 from exdbsql.schema.base.statements import split_tokens
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
+from exdbsql.schema.changes.alter_changes import alter_table
 from exdbsql.schema.changes.type_rules import enum_of
 from exdbsql.schema.ddl.parser import read_ddl
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.canonical import type_references
-from exdbsql.schema.model.ddl_actions import SetType
+from exdbsql.schema.model.ddl_actions import DropColumn, SetType
 from exdbsql.schema.model.ddl_statements import (
     AlterTable,
     AlterType,
@@ -38,6 +40,7 @@ _EXPRESSIONS: Final = {
     "the function date()": r"(^|[-+(,=<>]| (select|where|and|or|by|on|when|then|else)) date \((?![^()]*\) as (\(|not |materialized ))",
     "a pattern escape function": r"[~*(,] (like_escape|similar_to_escape) \(",
     "a national character constant": r" N' ",
+    "a SELECT without columns": r"(?<! as)(?<! \.) select (all )?($|(from|where|group|having|order|limit|offset|union|except|intersect|\)) )",
     "the operator @": r"(?<!@) @ (?![@?])",
 }
 """Patterns over an expression's tokens, which are separated by spaces. A quote stands for a string or a quoted name."""
@@ -90,6 +93,8 @@ def new_definition(statement: DdlStatement, before: Dictionary) -> str | None:
             return "a comment on the index of a constraint"
         case AlterType(name, RenameType()) if _rename_fails_at_level_0(name, before):
             return _QUALIFIED_RENAME
+        case AlterTable() if _drops_last_column(statement, before):
+            return "a table without columns"
         case CreateView(view):
             expressions = {view.query}
         case CreateIndex(index):
@@ -104,6 +109,15 @@ def new_definition(statement: DdlStatement, before: Dictionary) -> str | None:
                 expressions.update(a.using for a in statement.actions if isinstance(a, SetType) and a.using)
     shapes = [f" {' '.join(_shape(text, token) for token in tokenize(text))} " for text in expressions]
     return next((name for name, form in _EXPRESSIONS.items() if any(re.search(form, s) for s in shapes)), None)
+
+
+def _drops_last_column(statement: AlterTable, before: Dictionary) -> bool:
+    """Whether the table has no columns after one of the actions."""
+    return any(
+        not alter_table(before, replace(statement, actions=statement.actions[:count])).tables[statement.name].columns
+        for count, action in enumerate(statement.actions, 1)
+        if isinstance(action, DropColumn)
+    )
 
 
 def _rename_fails_at_level_0(name: str, before: Dictionary) -> bool:

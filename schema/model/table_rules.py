@@ -75,7 +75,6 @@ def complete_table(table: Table, taken: Collection[str]) -> Table:
     `taken`: names of all tables, indexes and keys of the dictionary, which no key of this table may bear (42P07).
     """
     check_name(table.name)
-    require_columns(table.columns)
     types: dict[str, SqlType] = {}
     for column in table.columns:
         require_new_column(column.name, types)

@@ -401,6 +401,8 @@ class ChangeBinder:
             expr = self._returned(binder, item, target)
             exprs.append(expr)
             columns.append(OutputColumn(output_name(item), expr.type, expr.nullable))
+        if not columns:
+            raise self.context.error(clause, "RETURNING must have at least one column", sqlstate.SYNTAX_ERROR)
         return Returning(tuple(exprs), tuple(columns))
 
     def _returned(self, binder: ExpressionBinder, item: exp.Expr, target: exp.Expr) -> Expr:

@@ -106,7 +106,7 @@ def _named(node: exp.Expr) -> tuple[str, bool]:
         inner, stands = ("", False) if default is None else _named(default)
         return (inner, True) if stands else ("case", False)
     if isinstance(node, exp.Subquery):
-        first = node.this.expressions[0] if isinstance(node.this, exp.Select) else None
+        first = next(iter(node.this.expressions), None) if isinstance(node.this, exp.Select) else None
         return (output_name(first), True) if first is not None else ("?column?", False)
     found = _own_name(node)
     return found, found not in ("?column?", "interval")
