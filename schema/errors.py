@@ -33,10 +33,13 @@ The first two levels follow PEP 249. The numbers are the values of `Error.code` 
 """
 
 import builtins
-from typing import ClassVar, TypedDict, Unpack
+import re
+from typing import ClassVar, Final, TypedDict, Unpack
 
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.stored_names import without_prefixes
+
+STORED_PREFIX: Final = re.compile(r"\x01([^\x01]{0,63})\x01([^\x01]{0,63})\x01")
+"""The database and schema in a stored name (:mod:`exdbsql.schema.base.stored_names`). Errors omit them."""
 
 
 class Warning(builtins.Warning):  # PEP 249 fixes the name
@@ -77,15 +80,15 @@ class Error(Exception):
     default_retryable: ClassVar[bool] = False
 
     def __init__(self, message: str, **details: Unpack[ErrorDetails]) -> None:
-        message, detail, hint = without_prefixes(message), details.get("detail"), details.get("hint")
+        message, detail, hint = STORED_PREFIX.sub("", message), details.get("detail"), details.get("hint")
         super().__init__(message)
         retryable = details.get("retryable")
         self.message = message
         self.sqlstate = details.get("sqlstate") or self.default_sqlstate
         self.retryable = self.default_retryable if retryable is None else retryable
-        self.detail = detail and without_prefixes(detail)
+        self.detail = detail and STORED_PREFIX.sub("", detail)
         self.context = details.get("context")
-        self.hint = hint and without_prefixes(hint)
+        self.hint = hint and STORED_PREFIX.sub("", hint)
         self.position = details.get("position")
         self.statement = details.get("statement")
         self.file = details.get("file")

@@ -5,14 +5,14 @@ a prefix with the database and the schema. The default database is "" here, what
 stored expressions contain stored names as quoted identifiers, so they do not depend on a search path.
 """
 
-import re
 from typing import Final
+
+from exdbsql.schema.errors import STORED_PREFIX
 
 SEPARATOR: Final = "\x01"
 PUBLIC_SCHEMA: Final = "public"
 TEMPORARY_SCHEMA: Final = "pg_temp"
 SYSTEM_SCHEMAS: Final = ("pg_catalog", "information_schema")
-_PREFIX: Final = re.compile("\x01([^\x01]{0,63})\x01([^\x01]{0,63})\x01")
 
 
 def stored_name(database: str, schema: str, name: str) -> str:
@@ -22,7 +22,7 @@ def stored_name(database: str, schema: str, name: str) -> str:
 
 def split_name(stored: str) -> tuple[str, str, str]:
     """The database, schema and own name. Temporary relations have no prefix, so they seem to be in public."""
-    prefix = _PREFIX.match(stored)
+    prefix = STORED_PREFIX.match(stored)
     return ("", PUBLIC_SCHEMA, stored) if prefix is None else (prefix[1], prefix[2], stored[prefix.end() :])
 
 
@@ -48,4 +48,4 @@ def schema_of(stored: str) -> str:
 
 def without_prefixes(message: str) -> str:
     """A message in which objects have their own names."""
-    return _PREFIX.sub("", message) if SEPARATOR in message else message
+    return STORED_PREFIX.sub("", message) if SEPARATOR in message else message

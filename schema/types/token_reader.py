@@ -135,7 +135,9 @@ class TokenReader:
             return ".".join(parts)
         if parts[:-1] not in ((), (PUBLIC_SCHEMA,)):
             raise self.not_supported(
-                f'the schema "{parts[-2]}" in a list of definitions', hint="Execute each statement separately."
+                "a schema other than public in a list of definitions",
+                at=next(t for t in self._tokens if t.start == start),
+                hint="Execute each statement separately.",
             )
         return parts[-1]
 

@@ -122,7 +122,15 @@ def test_a_start_up_schema_with_schemas():
 
 def test_the_shell_changes_the_database_of_a_folder(tmp_path):
     def shell(script):
-        command = [sys.executable, "-m", "exdbsql", "shell", str(tmp_path / "data"), "-f", "-"]
+        command = [
+            sys.executable,
+            "-c",
+            "from exdbsql.shell.cli import main; main()",
+            "shell",
+            str(tmp_path / "data"),
+            "-f",
+            "-",
+        ]
         return subprocess.run(command, input=script, text=True, capture_output=True, check=True).stdout
 
     shell(

@@ -44,7 +44,7 @@ def test_settings_of_dumps(auto):
         auto.execute(f"SET {name} = {value}")
         assert one(auto, f"SHOW {name}") == one(auto, "SELECT current_setting(?)", name.upper()) == shown
     assert one(auto, "SELECT pg_catalog.set_config('search_path', '', false)") == ""
-    assert one(auto, "SELECT count(*) FROM cup") == 0
+    assert one(auto, "SELECT count(*) FROM public.cup") == 0
 
 
 def test_refusals(auto):
@@ -52,7 +52,6 @@ def test_refusals(auto):
         "SET standard_conforming_strings = off": "0A000",
         "SET default_with_oids = true": "0A000",
         "SET session_replication_role = replica": "0A000",
-        "SET search_path = sales, pg_catalog": "0A000",
         "SELECT set_config('transaction_timeout', '1s', false)": "0A000",
         "SET row_security = maybe": "22023",
         "SET NAMES 'utf8mb4'": "22023",

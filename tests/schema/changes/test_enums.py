@@ -5,7 +5,7 @@ import pickle
 import pytest
 
 from exdbsql.schema.ddl.parser import CreateType, DropType, parse_ddl
-from exdbsql.schema.errors import DatabaseError, DataError, NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import DatabaseError, DataError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_from_wire, dictionary_to_wire
 from exdbsql.schema.types.codec import pack, unpack
 from exdbsql.schema.types.sql_types import TEXT, array_of, enum_type
@@ -177,7 +177,7 @@ def test_names_resolve_with_the_dictionary_s_types() -> None:
     assert parse_type('public."Empty"[]', types) == array_of(types["Empty"])
     with pytest.raises(ProgrammingError):
         parse_type("pg_catalog.mood", types)
-    with pytest.raises(NotSupportedError):
+    with pytest.raises(ProgrammingError, match="does not exist"):
         parse_type("app.mood", types)
 
 

@@ -172,7 +172,7 @@ UNSUPPORTED = [
     ("create unique index i on t using ^gin (a)", "a unique index"),
     ("^create or replace function f()", "CREATE FUNCTION"),
     ("^create materialized view v", "CREATE MATERIALIZED VIEW"),
-    ("^drop schema s", "DROP SCHEMA"),
+    ("create schema s ^create table t (a int)", "inside CREATE SCHEMA"),
     ("^truncate t", "TRUNCATE"),
 ]  # fmt: skip
 

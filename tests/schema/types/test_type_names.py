@@ -73,7 +73,7 @@ def test_spellings_have_one_canonical_name_that_reads_back(text: str, canonical:
         ("time with time zone", "0A000", "time with time zone"),
         ("int[x]", "42601", "Expected a size"),
         ("text array[3", "42601", "end of input"),
-        ("app.kind", "0A000", "a type in a schema"),
+        ("app.kind", "42704", 'type "app.kind" does not exist'),
         ("varchar(x)", "42601", "whole number"),
         ("numeric(1", "42601", "end of input"),
         ("int int", "42601", 'at or near "int"'),
