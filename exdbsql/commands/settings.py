@@ -80,6 +80,10 @@ class Settings:
         self._custom |= checked._custom
         self.go_back(Values(self.values.session, self.values.local))
 
+    def report_version(self, version: str) -> None:
+        """Replace `server_version`, for clients that expect a version of PostgreSQL."""
+        self._defaults = {**self._defaults, "server_version": version}
+
     def get(self, name: str) -> str:
         """The value as text.
 
