@@ -16,13 +16,14 @@ from exdbsql.schema.errors import Error
 from exdbsql.shell.connection import guard
 from exdbsql.shell.connection.database import Result, ResultColumn
 from exdbsql.shell.connection.link import CannotConnectError, ConnectionLostError
-from exdbsql.shell.connection.words import variables_of, words
+from exdbsql.shell.connection.words import interpolate, variables_of, words
 from exdbsql.shell.execution.context import CommandError, Context, Outcome
 from exdbsql.shell.execution.copying import run_stream_copy, stream_copy
 from exdbsql.shell.execution.local_times import in_local_time
 from exdbsql.shell.render.formats import render
 from exdbsql.shell.render.messages import error_text
 from exdbsql.shell.render.settings import HUMAN_FORMATS
+from exdbsql.shell.render.tables import visible
 
 _CHANGES_NAMES = frozenset({"CREATE", "DROP", "ALTER"})
 
@@ -48,11 +49,16 @@ def run_sql(context: Context, text: str, where: str = "") -> Outcome:
 def run_statement(context: Context, sql: str, where: str = "") -> Outcome:
     """Run one statement and write what it gave."""
     context.last_statement = sql
+    sql = interpolate(sql, context.settings.variable_texts)
     started = time.perf_counter()
     try:
         result = execute(context, sql)
         seconds = time.perf_counter() - started
         show(context, result)
+        if result.tag == "LISTEN":
+            context.listening = context.link
+        if context.listening is context.link:
+            _show_notifications(context)
     except KeyboardInterrupt as interrupt:
         context.output.complain(str(interrupt) or "Cancelled.")
         return Outcome.INTERRUPTED
@@ -74,6 +80,19 @@ def run_statement(context: Context, sql: str, where: str = "") -> Outcome:
             case SetVariable("client_encoding" | "all", value):
                 context.script.encoding = python_encoding(value or "") or "utf-8"
     return Outcome.DONE
+
+
+def _show_notifications(context: Context) -> None:
+    """Print what has arrived. A failure here does not concern the statement, which has succeeded."""
+    write = context.output.line if context.settings.format in HUMAN_FORMATS else context.output.complain
+    try:
+        while batch := context.link.call(lambda connection: connection.session.receive_notifications(0.0), ""):
+            for channel, payload, pid in batch:
+                content = f' with payload "{payload}"' if payload else ""
+                sender = f"received from server process with PID {pid}"
+                write(visible(f'Asynchronous notification "{channel}"{content} {sender}.'))
+    except (Error, ConnectionLostError) as error:
+        report(context, error, "")
 
 
 def execute(context: Context, sql: str) -> Result:
