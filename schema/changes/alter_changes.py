@@ -231,7 +231,7 @@ def _set_type(dictionary: "Dictionary", table: Table, action: SetType) -> "Dicti
         check_expression(action.using, table.name, table.column_names, "transform expressions")
     if column.default is not None:
         default_expression(column.default, action.type)
-    made = _with_column(table, replace(column, type=action.type, domain=action.domain))
+    made = _with_column(table, replace(column, type=action.type, domain=action.domain, collation=action.collation))
     require_types(made, dictionary.types)
     changed = with_table(dictionary, made)
     for child in changed.tables.values():

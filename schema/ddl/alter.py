@@ -8,7 +8,7 @@ from dataclasses import replace
 from exdbsql.schema.ddl.constraints import TableDraft, read_table_constraint, skip_expression, within
 from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists, read_relation_name
 from exdbsql.schema.ddl.sequences import read_identity_changes, read_identity_kind, read_sequence_options
-from exdbsql.schema.ddl.storage import accept_collation, accept_column_setting, read_table_setting
+from exdbsql.schema.ddl.storage import accept_column_setting, read_collation, read_table_setting
 from exdbsql.schema.ddl.table import read_column
 from exdbsql.schema.model.ddl_actions import (
     AddColumn,
@@ -175,11 +175,10 @@ def _read_identity_action(reader: TokenReader, name: str) -> AlterAction:
 
 def _read_set_type(reader: TokenReader, name: str) -> SetType:
     sql_type, domain = base_and_domain(read_declared_type(reader))
-    accept_collation(reader)
+    collation = read_collation(reader, sql_type)
     if not reader.accept("using"):
-        return SetType(name, sql_type, domain=domain)
+        return SetType(name, sql_type, domain=domain, collation=collation)
     start, end = skip_expression(reader)
     with within(reader, start):
-        return SetType(
-            name, sql_type, check_expression(reader.slice(start, end), "", None, "transform expressions"), domain
-        )
+        using = check_expression(reader.slice(start, end), "", None, "transform expressions")
+    return SetType(name, sql_type, using, domain, collation)

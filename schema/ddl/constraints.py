@@ -12,7 +12,7 @@ from exdbsql.schema.base.tokens import Token
 from exdbsql.schema.ddl.foreign_keys import read_references, read_timing
 from exdbsql.schema.ddl.names import read_column_names
 from exdbsql.schema.ddl.sequences import read_sequence_options
-from exdbsql.schema.ddl.storage import accept_collation, accept_column_storage, accept_parameters, accept_tablespace
+from exdbsql.schema.ddl.storage import accept_column_storage, accept_parameters, accept_tablespace, read_collation
 from exdbsql.schema.errors import Error, ProgrammingError
 from exdbsql.schema.model.expressions import default_expression
 from exdbsql.schema.model.sequences import SequenceOptions
@@ -127,7 +127,10 @@ def read_column_constraint(reader: TokenReader, draft: TableDraft, seen: set[str
     name = _read_constraint_name(reader, draft)
     column = draft.columns[-1]
     token = reader.peek()
-    if not named and (accept_collation(reader) or accept_column_storage(reader)):
+    if not named and reader.next_is("collate"):
+        draft.columns[-1] = replace(column, collation=read_collation(reader, column.type))
+        return True
+    if not named and accept_column_storage(reader):
         return True
     if reader.accept("not", "null"):
         _once(reader, token, seen, "not null", against="null", column=column)

@@ -77,6 +77,7 @@ class SetType:
     type: SqlType
     using: str | None = None
     domain: Domain | None = None
+    collation: str | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -118,7 +118,8 @@ def _describe(column: Column) -> str:
     default = f" default {column.default}" if column.default is not None else ""
     generated = f" generated always as ({column.generated}) stored" if column.generated is not None else ""
     identity = f" generated {column.identity.value.lower()} as identity" if column.identity else ""
-    return f"{column.domain or column.type}{default}{generated}{identity}{' not null' if column.not_null else ''}"
+    declared = str(column.domain or column.type) + (f' collate "{column.collation}"' if column.collation else "")
+    return f"{declared}{default}{generated}{identity}{' not null' if column.not_null else ''}"
 
 
 def _printed(to_sql: Callable[[Named], str]) -> Callable[[str, Named, Named, Sides], list[str]]:

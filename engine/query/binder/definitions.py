@@ -15,6 +15,7 @@ from exdbsql.engine.query.ir.plan import output_columns, rewrite, walk
 from exdbsql.engine.query.ir.zone_dependence import evaluated_in_utc
 from exdbsql.engine.query.parser.parse import parse_statement
 from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.collation_keys import collate_definition
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, table_source
 from exdbsql.schema.base.coercion_rules import bind_stored, old_rules
@@ -69,7 +70,8 @@ def new_expression(
             source.nullable = [True] * len(table.columns)
         scope.add(source, None)
     context.next_rel = rel + 1
-    return context, node, in_utc(ExpressionBinder(context, scope, QueryBinder(context), place).bind, node)
+    value = in_utc(ExpressionBinder(context, scope, QueryBinder(context), place).bind, node)
+    return context, node, collate_definition(value, table, rel)
 
 
 def bound_default(dictionary: Dictionary, table: Table, position: int) -> Expr:
