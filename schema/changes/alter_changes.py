@@ -50,7 +50,7 @@ from exdbsql.schema.model.expressions import (
     referenced_columns,
 )
 from exdbsql.schema.model.table import Check, Column, Table, UniqueKey
-from exdbsql.schema.model.table_rules import complete_table, require_columns, require_single_primary_key
+from exdbsql.schema.model.table_rules import complete_table, require_single_primary_key
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
@@ -141,7 +141,6 @@ def _drop_column(dictionary: "Dictionary", table: Table, action: DropColumn) -> 
     gone = indexes_using(dictionary, table.name, name)
     dictionary = release_indexes(dictionary, gone, cascade=action.cascade)
     table = dictionary.table(table.name)
-    require_columns([column for column in table.columns if column.name != name])
     made = replace(
         table,
         columns=tuple(column for column in table.columns if column.name != name),

@@ -17,7 +17,6 @@ from exdbsql.schema.model.expressions import check_expression, generated_express
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import Check, Column, OnCommit, Table, TableKind
 from exdbsql.schema.model.table_rules import (
-    require_columns,
     require_key_column,
     require_new_column,
     require_order,
@@ -135,10 +134,8 @@ def _read_elements(reader: TokenReader, draft: TableDraft) -> None:
         raise reader.not_supported("CREATE TABLE ... " + reader.take().value.upper())
     reader.expect_symbol("(")
     closing = reader.peek()
-    if closing is not None and closing.is_symbol(")"):
-        with reader.at(closing):
-            require_columns(())
-    while True:
+    is_empty = closing is not None and closing.is_symbol(")")
+    while not is_empty:
         if not read_table_constraint(reader, draft):
             read_column(reader, draft)
         else:
@@ -177,7 +174,8 @@ def _read_column_type(reader: TokenReader, draft: TableDraft, name: str) -> SqlT
 def _finish(reader: TokenReader, draft: TableDraft, kind: Token | None) -> Table:
     """The table, once keys and expressions can be checked against all columns."""
     names = [column.name for column in draft.columns]
-    require_columns(names)
+    if not names:
+        reader.uses("a table without columns")
     for parts in draft.key_columns:
         for position, (column, token) in enumerate(parts):
             with reader.at(token):

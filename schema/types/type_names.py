@@ -200,7 +200,7 @@ def _text_with_length(reader: TokenReader, name: str) -> SqlType:
 def _temporal(reader: TokenReader, name: str) -> SqlType:
     precision = None
     if reader.accept_symbol("("):
-        precision = _bounded(reader, f"{name} precision", 0, 6)
+        precision = _seconds_precision(reader, name)
         reader.expect_symbol(")")
     zoned = name == "timestamptz"
     if not zoned and reader.accept("with", "time", "zone"):
@@ -214,6 +214,14 @@ def _temporal(reader: TokenReader, name: str) -> SqlType:
     return SqlType(f"timestamp {'with' if zoned else 'without'} time zone", precision=precision)
 
 
+def _seconds_precision(reader: TokenReader, name: str) -> int:
+    """As in PostgreSQL, a precision above 6 means 6."""
+    precision = _bounded(reader, f"{name} precision", 0, 6 if uses_old_rules() else 2**31 - 1)
+    if precision > 6:
+        reader.uses("a precision above 6 for seconds")
+    return min(precision, 6)
+
+
 def _interval(reader: TokenReader) -> SqlType:
     start = reader.peek()
     fields = _interval_fields(reader)
@@ -225,7 +233,7 @@ def _interval(reader: TokenReader) -> SqlType:
             )
     precision = None
     if (fields is None or fields.endswith("second")) and reader.accept_symbol("("):
-        precision = _bounded(reader, "interval precision", 0, 6)
+        precision = _seconds_precision(reader, "interval")
         reader.expect_symbol(")")
     return SqlType("interval", precision=precision, fields=fields)
 

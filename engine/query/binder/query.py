@@ -175,7 +175,7 @@ class QueryBinder:
     # SELECT
 
     def _select(self, node: exp.Select, parent: Scope | None) -> Plan:
-        self._refuse_clauses(node)
+        self.context.only(node, _SELECT_PARTS, "SELECT")
         scope = Scope(self.context, parent)
         plan = FromBinder(self.context, scope, self).bind(node)
         where = node.args.get("where")
@@ -188,11 +188,6 @@ class QueryBinder:
             return self._project(node, scope, plan, parent)
         finally:
             self.context.pin_literals = pinned
-
-    def _refuse_clauses(self, node: exp.Select) -> None:
-        self.context.only(node, _SELECT_PARTS, "SELECT")
-        if not node.expressions:
-            raise self.context.unsupported(node, "a SELECT without columns")
 
     def _project(self, node: exp.Select, scope: Scope, plan: Plan, parent: Scope | None) -> Plan:
         grouping = Grouping(self.context, scope, self.context.new_rel())
@@ -278,6 +273,8 @@ class QueryBinder:
         parent: Scope | None,
     ) -> Plan:
         distinct = node.args.get("distinct")
+        if distinct is not None and not visible:
+            raise self.context.error(node, "SELECT DISTINCT must have at least one column", sqlstate.SYNTAX_ERROR)
         if distinct is not None and distinct_on is None:
             if width > visible:
                 raise self.context.error(

@@ -104,7 +104,7 @@ def change_function(
         text = part if isinstance(part, str) else _quoted(table.columns[part].name)
         context, node, value = new_expression(text, catalog.dictionary, table, ROW_REL, "ALTER TABLE")
         codes.append(compiler.value(in_utc(operators.assigned, context, node, value, target, name)))
-    return compile_function(module, _OF_ROW, f"({', '.join(codes)},)")
+    return compile_function(module, _OF_ROW, f"({', '.join(codes)},)" if codes else "()")
 
 
 def _quoted(name: str) -> str:
