@@ -128,7 +128,7 @@ class RowReader:
     # --- the quick way -------------------------------------------------------------------------------------------------
 
     def _take(self, block: str) -> None:
-        rows = None if self._header_lines else self._quickly(block)
+        rows = None if self._header_lines or not self._names else self._quickly(block)
         if rows is None:
             self._step_by_step(block)
             return
@@ -249,6 +249,8 @@ class RowReader:
             raise _bad(f'missing data for column "{self._names[len(fields)]}"')
 
     def _values(self, fields: Sequence[str | None], line: int) -> tuple[Any, ...]:
+        if not self._names and len(fields) == 1 and not fields[0]:
+            return ()
         if len(fields) > len(self._names):
             self._check_number(fields)
         values = []
