@@ -6,6 +6,7 @@ from typing import Any, Final
 
 from exdbsql.common.binary_values import INT16, INT32, NULL, binary_codec
 from exdbsql.common.result import ColumnInfo, Row
+from exdbsql.engine.query.catalog.catalog_types import CatalogType
 from exdbsql.engine.query.catalog.oids import type_modifier, type_oid
 from exdbsql.pgwire import backend
 from exdbsql.pgwire.frontend import binary_flags
@@ -18,6 +19,8 @@ _FIELD: Final = Struct("!IhIhih")
 _ROW_HEADER: Final = Struct("!cih")
 _WIDTHS: Final = {
     16: 1,
+    18: 1,
+    19: 64,
     21: 2,
     **dict.fromkeys((23, 26, 700, 1082), 4),
     **dict.fromkeys((20, 701, 1083, 1114, 1184), 8),
@@ -43,8 +46,8 @@ class RowFormat:
         self._encoders: list[Callable[[Any], bytes]] = []
         fields = [INT16.pack(len(columns))]
         for column, is_binary in zip(columns, binary_flags(formats, len(columns), "columns"), strict=True):
-            kind = _type_of(column, types)
-            oid = type_oid(kind)
+            kind = column.sql_type or _type_of(column, types)
+            oid = kind.oid if isinstance(kind, CatalogType) else type_oid(kind)
             fields.append(backend.string(column.name, encoding))
             fields.append(_FIELD.pack(0, 0, oid, _WIDTHS.get(oid, -1), type_modifier(kind), is_binary))
             self._encoders.append(binary_codec(kind, encoding).encode if is_binary else _text_encoder(kind, encoding))

@@ -162,11 +162,13 @@ def first_with_ties(
 
 def null_violation(table: str, column: str) -> NoReturn:
     """Raise 23502."""
-    raise IntegrityError(
+    error = IntegrityError(
         f'null value in column "{column}" of relation "{table}" violates not-null constraint',
         sqlstate=sqlstate.NOT_NULL_VIOLATION,
         table=table,
     )
+    error.column = column
+    raise error
 
 
 def check_violation(table: str, constraint: str, row: tuple[Any, ...]) -> NoReturn:
