@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from contextlib import suppress
 from dataclasses import replace
 from decimal import Decimal
@@ -138,7 +137,6 @@ def _functions() -> list[Function]:
         ),
         _function("pg_encoding_to_char", (INTEGER,), TEXT, "({0} is not None and 'UTF8')"),
         _function("pg_is_in_recovery", (), BOOLEAN, "False"),
-        _function("pg_backend_pid", (), INTEGER, "getpid()", names=(("getpid", os.getpid),)),
         _function("pg_relation_is_publishable", (BIGINT,), BOOLEAN, "({0} is None)"),
         _function("pg_get_statisticsobjdef_columns", (BIGINT,), TEXT, "None", nullable=True),
         _function("pg_is_other_temp_schema", (BIGINT,), BOOLEAN, "({0} is None)"),
