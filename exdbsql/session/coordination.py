@@ -23,6 +23,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ClusterError, ConflictError, OperationalError
 from exdbsql.schema.model.table import REPLICATED
+from exdbsql.session.lock_status import lock_status
 from exdbsql.session.locks import SessionLocks, rows_of
 from exdbsql.session.notifications import SessionNotifications
 from exdbsql.session.owner import SessionOwner
@@ -182,6 +183,10 @@ class SessionCoordination(SessionLocks):
                     sqlstate=sqlstate.LOCK_NOT_AVAILABLE,
                     hint="Roll back, call pg_advisory_unlock_all(), and take the locks again.",
                 )
+
+    def lock_status(self) -> list[tuple[Any, ...]]:
+        """The rows of ``pg_locks``."""
+        return lock_status(self._database)
 
     # Notifications
 

@@ -285,7 +285,7 @@ class SessionLocks(LockOwner):
     def rollback_to(self, mark: Mark) -> None:
         """Release the locks taken since a savepoint."""
         self._unlock_from(mark[0])
-        self.notifications.rollback_to(sum(mark[2:]))
+        self.notifications.rollback_to(mark[2])
         while len(self._shared) > mark[1]:
             self._shared.popitem()
 

@@ -130,3 +130,12 @@ def test_nobody_answers_discover() -> None:
     assert done.returncode == 2
     assert done.stderr.startswith("exdbsql: ")
     assert "Traceback" not in done.stderr
+
+
+def test_a_command_keeps_the_typed_statement(terminal: Terminal) -> None:
+    terminal.expect("memory>")
+    terminal.type("SELECT 4000 +\r\\conninfo\r")
+    terminal.expect("Transaction: idle")
+    terminal.expect("memory>")
+    terminal.type("321;\r")
+    terminal.expect("4321")

@@ -3,7 +3,7 @@
 import pytest
 
 from exdbsim.checks import Violation
-from exdbsim.lock_world import LockWorld
+from exdbsim.lock_world import AdvisoryWorld, LockWorld
 from exdbsql.cluster.locks.channel import Channel
 from exdbsql.cluster.locks.server import LockServer
 from exdbsql.cluster.locks.table import LockTable
@@ -36,3 +36,15 @@ def test_a_broken_rule_is_detected(monkeypatch, target, method, result, symptom)
     monkeypatch.setattr(target, method, lambda *_: result)
     with pytest.raises(Violation, match=symptom):
         [LockWorld(seed).run() for seed in range(100)]
+
+
+@pytest.mark.parametrize("seeds", [range(6), pytest.param(range(6, 100), marks=pytest.mark.soak)], ids=["few", "many"])
+def test_advisory_seeds(seeds):
+    for seed in seeds:
+        AdvisoryWorld(seed).run()
+
+
+def test_an_advisory_lock_that_is_reclaimed_too_late_is_detected(monkeypatch):
+    monkeypatch.setattr("exdbsql.cluster.locks.server.OBJECT_LOCKS", 0)
+    with pytest.raises(Violation, match="did not notice"):
+        [AdvisoryWorld(seed).run() for seed in range(100)]

@@ -5,10 +5,19 @@ from itertools import product
 from typing import Any, Final
 
 from exdbsql.engine.query.functions.signatures import Function
+from exdbsql.engine.query.library.text_hash import hash_text, hash_text_extended
 from exdbsql.schema.errors import NotSupportedError
-from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, TEXT, SqlType
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, SMALLINT, TEXT, TIMESTAMPTZ, SqlType
 
 VOID: Final = TEXT
+"""A function without a result returns an empty string."""
+
+LOCK_COLUMNS: Final = (
+    *(("locktype", TEXT), ("database", BIGINT), ("relation", BIGINT), ("page", INTEGER), ("tuple", SMALLINT)),
+    *(("virtualxid", TEXT), ("transactionid", BIGINT), ("classid", BIGINT), ("objid", BIGINT), ("objsubid", SMALLINT)),
+    *(("virtualtransaction", TEXT), ("pid", INTEGER), ("mode", TEXT), ("granted", BOOLEAN), ("fastpath", BOOLEAN)),
+    ("waitstart", TIMESTAMPTZ),
+)
 
 
 def _function(name: str, args: tuple[SqlType, ...], result: SqlType, *call: object, **more: Any) -> Function:
@@ -33,6 +42,11 @@ def _functions() -> Iterator[Function]:
             name = f"pg_{'' if waits else 'try_'}advisory_{'' if for_session else 'xact_'}lock{suffix}"
             yield _function(name, key, VOID if waits else BOOLEAN, "advisory_lock", shared, for_session, waits)
     yield _function("pg_advisory_unlock_all", (), VOID, "advisory_unlock_all")
+    yield Function("hashtext", (TEXT,), INTEGER, "hash_text({0})", names=(("hash_text", hash_text),))
+    yield Function(
+        "hashtextextended", (TEXT, BIGINT), BIGINT, "hash_64({0}, {1})", names=(("hash_64", hash_text_extended),)
+    )
+    yield _function("pg_lock_status", (), TEXT, "lock_status", rows=LOCK_COLUMNS, nullable=True)
     yield _function("pg_notify", (TEXT, TEXT), VOID, "notify", strict=False)
     yield _function("pg_listening_channels", (), TEXT, "listening_channels", rows=(("pg_listening_channels", TEXT),))
 

@@ -92,7 +92,7 @@ def test_a_mistake_is_shown_where_it_is(text: str, position: int, hint: str) -> 
     assert hint in (caught.value.hint or "")
 
 
-@pytest.mark.parametrize("text", ["lock table t", "rollback prepared 'x'"])
+@pytest.mark.parametrize("text", ["rollback prepared 'x'"])
 def test_what_is_left_out_says_so(text: str) -> None:
     with pytest.raises(NotSupportedError):
         parse_control(text)

@@ -74,7 +74,7 @@ def test_help_on_sql(bench):
 
 def test_the_help_on_sql_knows_every_statement():
     """Whatever may begin a statement begins a line of the help, apart from what is refused by name."""
-    refused = {"lock", "call", "listen", "notify", "do", "refresh"}
+    refused = {"call", "do", "refresh"}
     begins = {
         word.removeprefix("or  ").partition(" ")[0].lower()
         for _, syntax in STATEMENTS.values()
@@ -215,8 +215,8 @@ def test_commands_behind_a_statement(bench):
     bench.run("SELECT 1 \\r")
     with pytest.raises(QuitRequest):
         bench.run("SELECT 1\n\\q")
-    assert bench.run("SELECT 1 \\dt") is Outcome.FAILED
-    assert "end the statement with a semicolon" in bench.complaints()
+    assert bench.run("SELECT 1 \\echo a") is Outcome.DONE
+    assert bench.context.take_unfinished() == "SELECT 1\n"
     assert bench.run("SELECT 1 \\nonsense") is Outcome.FAILED
     assert len(bench.server.ran) == ran
     bench.run("-- tables\n\\dt")

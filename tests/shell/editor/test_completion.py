@@ -115,3 +115,9 @@ def test_the_names_come_by_sql():
 def test_the_nodes_come_by_sql(server):
     server.answers["SHOW INDEXES"] = rows_of(("table", "text"), ("index", "text"), rows=[])
     assert fetch(server.connect()).nodes == (0, 1)
+
+
+def test_node_ids_and_settings(offered):
+    assert offered("ALTER CLUSTER REMOVE NODE ") == ["0", "1", "2"]
+    assert offered("\\scatter sites to ") == ["0", "1", "2", "all"]
+    assert offered("SET LOCAL lock_t")[0] == offered("show lock_t")[0] == "lock_timeout"

@@ -13,8 +13,11 @@ from random import Random
 from exdbsim.engine_machine import OPENING, SCHEMA, EngineMachine, Work
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.replication.state_machine import ddl_command
+from exdbsql.schema.ddl.access import as_role
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error, IntegrityError
+from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.types import codec
 
 PARENTS = 5
@@ -84,7 +87,7 @@ class DefinitionMachine(EngineMachine):
 
     def apply(self, index: int, origin: Origin, command: bytes) -> object:
         result = super().apply(index, origin, command)
-        if isinstance(result, Error) and (command[:1] == b"T" or codec.unpack(command)[0] != "ddl"):
+        if isinstance(result, Error) and (command[:1] == b"T" or codec.unpack(command)[0] not in ("ddl", "ddl1")):
             fair = result.retryable or isinstance(result, IntegrityError)
             assert fair, f"a transaction was void with {result!r}, which says neither to retry nor what it broke"
         return result
@@ -104,3 +107,40 @@ class DefinitionMachine(EngineMachine):
             assert not bent, f"pliable has {width} columns, and rows {bent}"
         finally:
             transaction.rollback()
+
+
+ACCESS_CHANGES = (
+    *["CREATE ROLE clerk", "GRANT owners TO clerk", "REVOKE owners FROM clerk"] * 3,
+    *["CREATE ROLE owners", "ALTER TABLE pliable OWNER TO owners"] * 3,
+    "GRANT SELECT, UPDATE ON parent TO clerk",
+    "REVOKE ALL ON parent FROM clerk",
+    "ALTER ROLE clerk LOGIN",
+    "DROP ROLE clerk",
+)
+
+
+class RoleMachine(DefinitionMachine):
+    """Roles and privileges change too. A clerk's DDL takes effect only if the clerk owns the table at that position."""
+
+    def _statement(self, rng: Random) -> str:
+        if rng.random() < 0.3:
+            return as_role("clerk", f"COMMENT ON TABLE pliable IS '{rng.getrandbits(30)}'")
+        return as_role(SUPERUSER, rng.choice(ACCESS_CHANGES))
+
+    def command(self, rng: Random) -> bytes | None:
+        return ddl_command(self._statement(rng), extended=True) if rng.random() < 0.4 else super().command(rng)
+
+    def _works(self) -> tuple[Work, ...]:
+        return *super()._works(), self._change_access, self._change_access
+
+    def _change_access(self, transaction: Transaction, rng: Random) -> None:
+        text = self._statement(rng)
+        transaction.execute_ddl(parse_ddl(text)[0], text)
+
+    def apply(self, index: int, origin: Origin, command: bytes) -> object:
+        access = self.engine.dictionary.access
+        result = super().apply(index, origin, command)
+        if result is None and b"AS ROLE clerk" in command:
+            is_owner = {"clerk", "owners"} <= access.roles.keys() and access.is_member("clerk", "owners")
+            assert is_owner, "DDL took effect without the privilege"
+        return result

@@ -13,7 +13,7 @@ from exdbsim.machine import command
 from exdbsim.world import World
 from exdbsql.cluster.core.phases import ENDED, IN_CLUSTER
 from exdbsql.cluster.host.lock_host import NodeLockHost
-from exdbsql.cluster.locks.modes import EXCLUSIVE, SHARED
+from exdbsql.cluster.locks.modes import EXCLUSIVE, EXCLUSIVE_LOCK, SHARED
 from exdbsql.cluster.locks.table import GRANTED, LockRequest
 
 SPACE = ("row", 1)
@@ -210,3 +210,59 @@ class LockWorld(World):
     def locks(self):
         servers = [self.hosts[node.id].service.server for node in self.alive()]
         return [lock for server in servers if server is not None for lock in server.table.listing()]
+
+
+class AdvisorySession(Session):
+    """Holds one advisory lock for a long time, and verifies it with a round trip as a committing session does."""
+
+    def step(self):
+        self.lock = self.ask({1}, self.granted)
+
+    def ask(self, keys, then):
+        request = LockRequest(self.owner, ("advisory", ""), keys, EXCLUSIVE_LOCK)
+        request.notify = then
+        self.service.client.acquire(request)
+        return request
+
+    def granted(self, outcome):
+        assert outcome == GRANTED
+        self.term, self.since = self.service._term, self.world.now
+        self.later(self.verify, self.world.rng.choice([20, 600]) if self.world.faults else 20)
+
+    def verify(self):
+        self.ask(set(), partial(self.verified, self.world.now))
+
+    def verified(self, until, _):
+        """Under one leader, the verified periods of two holders must not overlap."""
+        if not self.service.client.holds(self.lock):
+            if self.world.is_strict:
+                raise Violation(f"session {self.owner} lost its lock without a fault")
+        elif self.term == self.service._term:
+            periods = self.world.periods.setdefault(self.term, [])
+            if any(start < until and self.since < end for start, end in periods):
+                raise Violation(f"session {self.owner} did not notice that it lost its lock")
+            periods.append((self.since, until))
+        self.committed(None)
+
+    def begin(self):
+        self.is_idle = False
+        self.later(super().begin, 300 if self.world.faults else 1)
+
+
+class AdvisoryWorld(LockWorld):
+    def __init__(self, seed, trace=False):
+        super().__init__(seed, trace)
+        self.periods, self.unseen = {}, None
+
+    def peers_of(self, node):
+        return [peer for peer in super().peers_of(node) if not (self.faults and peer == self.unseen)]
+
+    def equip(self, node):
+        self.hosts[node.id] = SimulatedHost(self, node)
+        self.sessions.append(AdvisorySession(self, node, 0))
+
+    def client(self):
+        """The leader also loses nodes for a moment."""
+        super().client()
+        if self.faults and self.rng.random() < 0.1:
+            self.unseen = self.rng.randrange(3)

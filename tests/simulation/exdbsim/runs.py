@@ -10,7 +10,7 @@ from unittest.mock import patch
 from exdbsim import broken_dots, broken_exchange, broken_storage
 from exdbsim.blackouts import Blackouts
 from exdbsim.checks import Excused
-from exdbsim.definition_machine import DefinitionMachine
+from exdbsim.definition_machine import DefinitionMachine, RoleMachine
 from exdbsim.durable_exchanges import DurableExchanges
 from exdbsim.engine_machine import EngineMachine
 from exdbsim.exchange_world import ExchangeWorld
@@ -45,6 +45,7 @@ class Life(Protocol):
 KINDS: dict[str, Callable[[int, bool], Life]] = {
     "": lambda seed, trace: World(seed, trace=trace),
     "engine": lambda seed, trace: World(seed, trace=trace, machine=EngineMachine),
+    "roles": lambda seed, trace: World(seed, trace=trace, machine=RoleMachine),
     "definition": lambda seed, trace: World(seed, trace=trace, machine=DefinitionMachine),
     "exchange": lambda seed, trace: ExchangeWorld(seed, trace=trace),
     "durable": lambda seed, trace: DurableExchanges(seed, trace=trace),
