@@ -95,6 +95,12 @@ or  CREATE TABLE name (...) [REPLICATED | DISTRIBUTED | LOCAL]""",
     "CREATE VIEW": ("create a view", "CREATE [OR REPLACE] VIEW name [(column, ...)] AS query"),
     "ALTER VIEW": ("rename a view", "ALTER VIEW [IF EXISTS] name RENAME TO name"),
     "DROP VIEW": ("remove views", "DROP VIEW [IF EXISTS] name, ... [CASCADE]"),
+    "CREATE SCHEMA": ("create a schema", "CREATE SCHEMA [IF NOT EXISTS] [name] [AUTHORIZATION role]"),
+    "ALTER SCHEMA": ("change a schema", "ALTER SCHEMA name {RENAME TO name | OWNER TO role}"),
+    "DROP SCHEMA": ("remove schemas", "DROP SCHEMA [IF EXISTS] name, ... [CASCADE]"),
+    "CREATE DATABASE": ("create a database", "CREATE DATABASE name [OWNER role]"),
+    "ALTER DATABASE": ("change a database", "ALTER DATABASE name {RENAME TO name | OWNER TO role | SET name = value}"),
+    "DROP DATABASE": ("remove a database", "DROP DATABASE [IF EXISTS] name [WITH (FORCE)]"),
     "CREATE SEQUENCE": (
         "create a sequence, whose values are unique across all nodes; see nextval('name')",
         """CREATE SEQUENCE [IF NOT EXISTS] name [AS {smallint | integer | bigint}]
