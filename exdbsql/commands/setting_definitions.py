@@ -99,7 +99,7 @@ def _one_of(*words: str, **synonyms: str) -> Check:
     return check
 
 
-check_isolation: Final = _one_of(READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE)
+check_isolation: Final = _one_of(READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE, **{"read uncommitted": READ_COMMITTED})
 
 _TIMES = {"ms": 1.0, "s": 1000.0, "min": 60_000.0, "h": 3_600_000.0, "d": 86_400_000.0}
 _SIZES = {"kB": 1.0, "MB": 1024.0, "GB": 1024.0**2, "TB": 1024.0**3}
@@ -195,6 +195,7 @@ _READ_ONLY: Final = {
     "is_superuser": Setting("on", None),
     "lc_collate": Setting("C", None),
     "lc_ctype": Setting("C.UTF-8", None),
+    "max_connections": Setting("2000", None),
     "max_function_args": Setting("100", None),
     "max_index_keys": Setting("32", None),
     "max_prepared_transactions": Setting("0", None),

@@ -15,6 +15,7 @@ from exdbsql.engine.query.binder.definitions import check_view, new_expression
 from exdbsql.engine.query.definitions.expression_checks import check_definitions
 from exdbsql.engine.query.definitions.row_functions import change_function
 from exdbsql.engine.query.ir.zone_dependence import depends_on_zone
+from exdbsql.engine.query.library.array_values import map_array
 from exdbsql.engine.query.parser.nesting import deeply
 from exdbsql.engine.query.semantics.operators import assigned
 from exdbsql.schema import sqlstate
@@ -26,9 +27,11 @@ from exdbsql.schema.model.ddl_actions import SetType
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.datetime_types import ISO_ONLY_HINT
-from exdbsql.schema.types.sql_types import TIME, TIMESTAMPTZ
+from exdbsql.schema.types.sql_types import TEXT, TIME, TIMESTAMPTZ, array_of
 from exdbsql.schema.values import date_style
+from exdbsql.schema.values.array import Array
 
+_TEXTS = array_of(TEXT)
 _TYPE_CLAUSE = re.compile(r"\balter (column )?+\S+ (set data )?type ")
 
 
@@ -42,13 +45,20 @@ def with_iso_dates(text: str, dictionary: Dictionary) -> str:
         text = _converting_in_zone(text, dictionary)
     trial: dict[Token, str] = {}
     taken: set[str] = set()
+    arrays: dict[Token, Array] = {}
+
+    def distinct(value: str) -> str:
+        while value in taken:  # trailing spaces tell equal strings apart: one may be a date and another a text
+            value += " "
+        taken.add(value)
+        return value
+
     for token in scan(text):
-        if token.kind is TokenKind.STRING and _may_be_date(token.value):
-            value = token.value
-            while value in taken:  # trailing spaces tell equal strings apart: one may be a date and another a text
-                value += " "
-            taken.add(value)
-            trial[token] = value
+        if token.kind is TokenKind.STRING and _may_be_local_times(token.value):
+            arrays[token] = map_array(_TEXTS.parse(token.value), distinct)
+            trial[token] = _TEXTS.format(arrays[token])
+        elif token.kind is TokenKind.STRING and _may_be_date(token.value):
+            trial[token] = distinct(token.value)
     if not trial:
         return text
     spellings: dict[str, str] = {}
@@ -58,6 +68,9 @@ def with_iso_dates(text: str, dictionary: Dictionary) -> str:
     except Error as error:
         if error.sqlstate in (sqlstate.INVALID_DATETIME_FORMAT, sqlstate.DATETIME_FIELD_OVERFLOW):
             raise
+    for token, array in arrays.items():
+        if (spelled := map_array(array, lambda value: spellings.get(value, value))) != array:
+            spellings[trial[token]] = _TEXTS.format(spelled)
     return _with_strings(text, {token: spellings[value] for token, value in trial.items() if value in spellings})
 
 
@@ -114,6 +127,14 @@ def _type_clauses(text: str) -> list[list[Token]]:
 def may_have_styled_dates(text: str) -> bool:
     """Whether `with_iso_dates` might change a statement of this script."""
     return any(token.kind is TokenKind.STRING and _may_be_date(token.value) for token in scan(text))
+
+
+def _may_be_local_times(value: str) -> bool:
+    """Whether a string is an array of timestamps, and the time zone is not UTC."""
+    try:
+        return date_style.current.get().zone is not None and bool(array_of(TIMESTAMPTZ).parse(value))
+    except Error:
+        return False
 
 
 def _may_be_date(value: str) -> bool:

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Param
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.schema.types.sql_types import DATE, TIMESTAMP
+from exdbsql.schema.types.sql_types import DATE, TIMESTAMP, TIMESTAMPTZ
 from exdbsql.schema.values import interval_arithmetic as arithmetic
 
 _FOLDED: Final = {f.__name__: f for f in (arithmetic.add_interval, arithmetic.subtract_interval)}
@@ -24,6 +24,8 @@ def folded(context: StatementContext, call: Expr) -> Expr:
         return call
     function = _FOLDED.get(call.names[0][0])
     if function is None or not all(_is_literal(context, arg) for arg in call.args):
+        return call
+    if call.type == TIMESTAMPTZ and not context.literals:  # A stored definition is bound in UTC, but runs in any zone.
         return call
     values = [_literal_value(context, arg) for arg in call.args]
     if call.template.index("{0}") > call.template.index("{1}"):
