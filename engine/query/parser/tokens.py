@@ -265,7 +265,7 @@ def _is_operator(before: list[Token], following: Token | None, text: str) -> boo
     if not before or following is None or not is_operand_end(before[-1], text):
         return False
     kind = following.token_type
-    if kind in (TokenType.STRING, TokenType.IDENTIFIER, TokenType.L_PAREN, TokenType.PLACEHOLDER):
+    if kind in (TokenType.STRING, TokenType.IDENTIFIER, TokenType.L_PAREN, TokenType.PLACEHOLDER, TokenType.PARAMETER):
         return True
     return kind == TokenType.VAR and text[following.start : following.end + 1].lower() not in RESERVED_WORDS | {
         "rows",
