@@ -27,7 +27,7 @@ from exdbsql.schema.types.type_names import parse_declared_type, parse_type
 
 
 def table_to_wire(table: Table) -> list[Any]:
-    """id, name, kind, columns, primary key or None, uniques, checks, foreign keys."""
+    """id, name, kind, columns, primary key or None, uniques, checks, foreign keys; a materialized view's query and state."""
     return [
         table.id,
         table.name,
@@ -37,6 +37,7 @@ def table_to_wire(table: Table) -> list[Any]:
         [_key_to_wire(key) for key in table.uniques],
         [[check.name, check.expression, *_validity(check)] for check in table.checks],
         [_foreign_key_to_wire(key) for key in table.foreign_keys],
+        *(() if table.query is None else (table.query, table.is_populated)),
     ]
 
 
@@ -61,7 +62,8 @@ def type_from_wire(packed: Any) -> SqlType:
 
 def table_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Table:
     """The table that `table_to_wire` gave; `types` are those of its dictionary."""
-    table_id, name, kind, columns, primary_key, uniques, checks, foreign_keys = packed
+    table_id, name, kind, columns, primary_key, uniques, checks, foreign_keys, *materialized = packed
+    query, is_populated = materialized or (None, True)
     return Table(
         id=int(table_id),
         name=_text(name),
@@ -71,6 +73,8 @@ def table_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Table:
         uniques=tuple(_key_from_wire(key) for key in uniques),
         checks=tuple(Check(_text(called), _text(text), all(validity)) for called, text, *validity in checks),
         foreign_keys=tuple(map(_foreign_key_from_wire, foreign_keys)),
+        query=_or_none(query),
+        is_populated=bool(is_populated),
     )
 
 

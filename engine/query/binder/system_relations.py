@@ -17,6 +17,7 @@ from exdbsql.engine.query.ir.plan import Derived, FunctionScan, OutputColumn, Pl
 from exdbsql.engine.query.semantics.context import StatementContext, name_of
 from exdbsql.engine.query.semantics.scope import Scope, Source
 from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.access import ObjectKey, Requirement
 from exdbsql.schema.types.sql_types import BIGINT, SqlType
 
@@ -36,15 +37,19 @@ def catalog_source(context: StatementContext) -> CatalogSource:
 
 
 def system_relation(binder: "FromBinder", node: exp.Table, alias: str, names: Sequence[str], rel: int) -> Plan | None:
-    """Add a system relation or a sequence to the scope. Return None if the name means neither."""
+    """Add a system relation, sequence or unpopulated materialized view to the scope. Return None for other names."""
     context, dictionary = binder.context, binder.context.dictionary
     parts = [name_of(part) for part in node.parts]
     stored = context.relation_name(node)
     schema = parts[-2] if len(parts) > 1 else None
-    if stored in dictionary.tables or stored in dictionary.views:
+    table = dictionary.tables.get(stored)
+    if (table is not None and table.is_populated) or stored in dictionary.views:
         return None
     columns: Sequence[tuple[str, SqlType]]
-    if stored in dictionary.sequences:
+    if table is not None:
+        oid, read = oids.class_oid(stored), _unpopulated_reader(context.table(node).name)
+        columns = [(column.name, column.type) for column in table.columns]
+    elif stored in dictionary.sequences:
         oid, read = oids.class_oid(stored), _sequence_reader(context, stored)
         columns = [(column.name, column.type) for column in SEQUENCE_COLUMNS]
     elif (view := find_system_view(schema, parts[-1])) is not None:
@@ -68,6 +73,17 @@ def _reader(rows: list[tuple[Any, ...]]) -> _Reader:
     if not any(any(map(callable, row)) for row in rows):
         return lambda transaction: rows
     return lambda transaction: [tuple(v(transaction) if callable(v) else v for v in row) for row in rows]
+
+
+def _unpopulated_reader(name: str) -> _Reader:
+    def read(transaction: Any) -> list[tuple[Any, ...]]:
+        raise OperationalError(
+            f'materialized view "{name}" has not been populated',
+            sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE,
+            hint="Use the REFRESH MATERIALIZED VIEW command.",
+        )
+
+    return read
 
 
 def _sequence_reader(context: StatementContext, name: str) -> _Reader:

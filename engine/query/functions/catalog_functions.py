@@ -102,6 +102,7 @@ def _functions() -> list[Function]:
                 "pg_collation_is_visible",
             ),
             "pg_opclass_is_visible",
+            "pg_opfamily_is_visible",
         )
     ]
     for more in ((), (BOOLEAN,)):
@@ -136,6 +137,8 @@ def _functions() -> list[Function]:
             names=(("set_config", _set_config),),
         ),
         _function("pg_encoding_to_char", (INTEGER,), TEXT, "({0} is not None and 'UTF8')"),
+        _function("pg_char_to_encoding", (TEXT,), INTEGER, "(6 if {0}.upper() in ('UTF8', 'UTF-8') else -1)"),
+        _function("getdatabaseencoding", (), TEXT, "'UTF8'"),
         _function("pg_is_in_recovery", (), BOOLEAN, "False"),
         _function("pg_relation_is_publishable", (BIGINT,), BOOLEAN, "({0} is None)"),
         _function("pg_get_statisticsobjdef_columns", (BIGINT,), TEXT, "None", nullable=True),

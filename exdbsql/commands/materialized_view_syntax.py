@@ -1,0 +1,41 @@
+"""Parses the statements that run the query of a materialized view."""
+
+from dataclasses import dataclass
+
+from exdbsql.schema.ddl.materialized_views import read_query, read_with_data
+from exdbsql.schema.ddl.names import read_column_names, read_if_not_exists
+from exdbsql.schema.ddl.storage import accept_tablespace, read_parameters
+from exdbsql.schema.types.token_reader import TokenReader
+
+
+@dataclass(frozen=True, slots=True)
+class Materialize:
+    """CREATE MATERIALIZED VIEW if there is a `query`, otherwise REFRESH MATERIALIZED VIEW."""
+
+    name: tuple[str, ...]
+    query: str | None
+    with_data: bool
+    columns: tuple[str, ...] = ()
+    if_not_exists: bool = False
+
+
+def read_create_materialized(reader: TokenReader) -> Materialize | None:
+    """What follows CREATE MATERIALIZED VIEW. The form with column types is plain DDL and gives None."""
+    if_not_exists, name = read_if_not_exists(reader), reader.dotted_name()
+    columns: tuple[str, ...] = ()
+    if reader.next_is_symbol("("):
+        if (token := reader.peek(2)) is not None and token.value not in (",", ")"):
+            return None
+        columns = tuple(column for column, _ in read_column_names(reader))
+    reader.accept("using", "heap")
+    if reader.accept("with"):
+        read_parameters(reader)
+    accept_tablespace(reader)
+    return Materialize(name, read_query(reader), read_with_data(reader), columns, if_not_exists)
+
+
+def read_refresh(reader: TokenReader) -> Materialize:
+    """What follows REFRESH. No refresh blocks readers, so CONCURRENTLY changes nothing."""
+    reader.expect("materialized", "view")
+    reader.accept("concurrently")
+    return Materialize(reader.dotted_name(), None, read_with_data(reader))

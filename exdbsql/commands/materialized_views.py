@@ -1,0 +1,111 @@
+"""Executes CREATE and REFRESH MATERIALIZED VIEW. The query runs on this node, and the other nodes receive its rows."""
+
+from typing import Any
+
+from exdbsql.commands.context import CommandSession
+from exdbsql.commands.materialized_view_syntax import Materialize
+from exdbsql.commands.statement_cache import DdlText, PlannedStatement
+from exdbsql.engine.query.catalog.view_text import column_positions
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.changes.materialized_views import require_materialized_view
+from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.ddl.resolution import resolved_ddl
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.model.access import ObjectKey
+from exdbsql.schema.model.ddl_statements import CreateView
+from exdbsql.schema.model.queries import read_relations
+from exdbsql.schema.model.references import shown_text
+from exdbsql.schema.model.search_path import Names
+from exdbsql.schema.model.table import Table
+
+
+def materialize(session: CommandSession, statement: Materialize) -> tuple[str, int]:
+    """Return the command tag and the row count."""
+    is_new, count = statement.query is not None, -1
+    tag = f"{'CREATE' if is_new else 'REFRESH'} MATERIALIZED VIEW"
+    session.block.check_writable(tag)
+    name = session.names.new(statement.name) if is_new else session.names.relation(statement.name)
+    if statement.if_not_exists and name in session.permanent_dictionary.relation_names():
+        session.notice(f'NOTICE: relation "{statement.name[-1]}" already exists, skipping')
+        return tag, count
+
+    def change(transaction: Transaction) -> None:
+        nonlocal count
+        if statement.query is not None:
+            _execute(session, transaction, _definition(session, statement, statement.query))
+        count = _refresh(session, transaction, name, statement.with_data)
+
+    session.change_atomically(change)
+    return ("SELECT", count) if is_new and statement.with_data else (tag, -1)
+
+
+def _plan(session: CommandSession, query: str) -> PlannedStatement:
+    planned = session.plan_query(f"SELECT * FROM ({query}) AS materialized_view")
+    if any(map(session.names.is_temporary, (*planned.tables, *read_relations(query)))):
+        raise NotSupportedError("materialized views must not use temporary tables or views")
+    return planned
+
+
+def _definition(session: CommandSession, statement: Materialize, query: str) -> str:
+    """The DDL for the log, which has stored names and column types."""
+    columns = _plan(session, query).statement.columns or ()
+    if len(statement.columns) > len(columns):
+        raise ProgrammingError("too many column names were specified", sqlstate=sqlstate.SYNTAX_ERROR)
+    names = [*statement.columns, *(column.name for column in columns[len(statement.columns) :])]
+    parts = ", ".join(f"{quote_name(name)} {column.type}" for name, column in zip(names, columns, strict=True))
+    resolved = resolved_ddl(f"CREATE VIEW {'.'.join(map(quote_name, statement.name))} AS {query}", session.names)
+    (made,) = parse_ddl(resolved, session.dictionary.types)
+    assert isinstance(made, CreateView)
+    return f"CREATE MATERIALIZED VIEW {quote_name(session.names.new(statement.name))} ({parts}) AS {made.view.query}"
+
+
+def _execute(session: CommandSession, transaction: Transaction, text: str) -> None:
+    ddl = DdlText(text, parse_ddl(text, transaction.dictionary.types)[0]).executed_by(session.settings.current_user)
+    transaction.execute_ddl(ddl.statement, ddl.text)
+
+
+def _refresh(session: CommandSession, transaction: Transaction, name: str, with_data: bool) -> int:
+    require_materialized_view(transaction.dictionary, name)
+    store = transaction.table(name)
+    transaction.below.access.require_owner(session.settings.current_user, ObjectKey("table", name))
+    transaction.check_tables([name])
+    rows = _query_rows(session, transaction, store.definition) if with_data else []
+    # Concurrent refreshes conflict on the rows that they delete. Without rows they must conflict on the definition.
+    for state in (False, with_data) if rows and not transaction.count(store) else (with_data,):
+        if store.definition.is_populated != state:
+            _execute(
+                session, transaction, f"ALTER MATERIALIZED VIEW {quote_name(name)} WITH {'' if state else 'NO '}DATA"
+            )
+            store = transaction.table(name)
+    try:
+        for key, _ in transaction.items(store):
+            transaction.delete(store, key)
+        transaction.end_statement()
+        if rows:
+            transaction.insert_many(store, rows)
+            transaction.end_statement()
+    except BaseException:
+        transaction.abort_statement()
+        raise
+    return len(rows)
+
+
+def _query_rows(session: CommandSession, transaction: Transaction, view: Table) -> list[tuple[Any, ...]]:
+    """Run the query with the privileges of the view's owner."""
+    qualifying = Names(transaction.below, session.names.path._replace(schemas=()))
+    query = _plan(session, shown_text(view.query or "", qualifying, query=True))
+    access, values = transaction.below.access, transaction.given_values
+    owner = access.acl(ObjectKey("table", view.name)).owner
+    for needed in query.statement.requirements:
+        access.require(needed.role or owner, needed.key, needed.privilege)
+    positions = column_positions([column.name for column in query.statement.columns or ()], view.column_names)
+    transaction.check_tables(query.tables)
+    user, values.current_user = values.current_user, owner
+    try:
+        rows = session.run_cancellable(query.statement.call, transaction, query.bind(None))
+    finally:
+        values.current_user = user
+    columns = list(zip(positions, view.column_types, strict=True))
+    return [tuple(t.coerce(row[at]) for at, t in columns) for row in rows]

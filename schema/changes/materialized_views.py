@@ -1,0 +1,103 @@
+"""Applies DDL to a dictionary that has materialized views.
+
+A materialized view is a table with a query. While another object is dropped or altered, it also appears as a view, so
+that the dependency rules of views protect its query.
+"""
+
+from collections.abc import Callable
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.changes.alter_changes import alter_table, with_table
+from exdbsql.schema.changes.object_changes import create_view
+from exdbsql.schema.changes.table_changes import create_table, drop_tables
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.ddl_actions import RenameColumn, RenameTable, StorageSetting
+from exdbsql.schema.model.table import View
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+_Change = Callable[["Dictionary", Any], "Dictionary"]
+
+
+def _wrong_kind(name: str, kind: str, hint: str | None = None) -> ProgrammingError:
+    return ProgrammingError(f'"{name}" is not a {kind}', sqlstate=sqlstate.WRONG_OBJECT_TYPE, hint=hint)
+
+
+def require_materialized_view(dictionary: "Dictionary", name: str) -> None:
+    """Raise 42809 if the name belongs to another kind of relation."""
+    if name in dictionary.relation_names() and (name not in dictionary.tables or not dictionary.tables[name].query):
+        raise _wrong_kind(name, "materialized view")
+
+
+def _create(dictionary: "Dictionary", statement: ddl.CreateMaterializedView) -> "Dictionary":
+    create_view(dictionary, ddl.CreateView(View(statement.table.name, statement.table.query or "")))  # Checks names.
+    return create_table(dictionary, statement)
+
+
+def _alter(dictionary: "Dictionary", statement: ddl.AlterMaterializedView) -> "Dictionary":
+    require_materialized_view(dictionary, statement.name)
+    if statement.is_populated is None:
+        return alter_table(dictionary, statement)
+    return with_table(dictionary, replace(dictionary.table(statement.name), is_populated=statement.is_populated))
+
+
+def _drop(dictionary: "Dictionary", statement: ddl.DropMaterializedView) -> "Dictionary":
+    for name in statement.names:
+        require_materialized_view(dictionary, name)
+    return drop_tables(dictionary, statement)
+
+
+MATERIALIZED_VIEW_CHANGES: Final[dict[type[ddl.DdlStatement], _Change]] = {
+    ddl.CreateMaterializedView: _create,
+    ddl.AlterMaterializedView: _alter,
+    ddl.DropMaterializedView: _drop,
+}
+
+
+def with_materialized_views(change: _Change, dictionary: "Dictionary", statement: ddl.DdlStatement) -> "Dictionary":
+    """The result of `change`, including its effect on materialized views."""
+    views = {name: View(name, table.query) for name, table in dictionary.tables.items() if table.query is not None}
+    if not views:
+        return change(dictionary, statement)
+    targets: tuple[str, ...]
+    match statement:
+        case ddl.DropTable() | ddl.DropView() | ddl.DropType():
+            targets = statement.names
+        case ddl.AlterTable() | ddl.AlterView() | ddl.AlterType():
+            targets = (statement.name,)
+        case _:
+            return _checked(change(dictionary, statement))
+    for name in targets:
+        if views.pop(name, None) is not None:
+            _require_applicable(statement, name)
+    before = replace(dictionary, views={**dictionary.views, **views})
+    after = change(before, statement)
+    if after is before:
+        return dictionary
+    kept = {name: replace(after.tables[name], query=after.views[name].query) for name in views if name in after.views}
+    made = after.changed(
+        tables={**after.tables, **kept}, views={name: view for name, view in after.views.items() if name not in views}
+    )
+    made = drop_tables(made, ddl.DropTable(tuple(name for name in views if name not in kept), cascade=True))
+    return _checked(replace(made, version=after.version))
+
+
+def _require_applicable(statement: ddl.DdlStatement, name: str) -> None:
+    if type(statement) is ddl.DropTable:
+        raise _wrong_kind(name, "table", "Use DROP MATERIALIZED VIEW to remove a materialized view.")
+    actions = statement.actions if isinstance(statement, ddl.AlterTable) else ()
+    if not all(isinstance(action, (RenameTable, RenameColumn, StorageSetting)) for action in actions):
+        raise _wrong_kind(name, "table", "The query defines the columns of a materialized view.")
+
+
+def _checked(dictionary: "Dictionary") -> "Dictionary":
+    """Reject foreign keys to materialized views."""
+    for table in dictionary.tables.values():
+        for key in table.foreign_keys:
+            if dictionary.tables[key.parent].query is not None:
+                raise _wrong_kind(key.parent, "table")
+    return dictionary

@@ -1,0 +1,68 @@
+"""Parses the DDL of materialized views.
+
+A session binds the query of CREATE MATERIALIZED VIEW and logs the statement with column types, which is the form that
+is read here. REFRESH logs a change of state as ``ALTER MATERIALIZED VIEW name WITH [NO] DATA``.
+"""
+
+from exdbsql.schema.ddl.alter import read_alter_table
+from exdbsql.schema.ddl.constraints import within
+from exdbsql.schema.ddl.names import read_if_exists, read_relation_name
+from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.ddl_actions import StorageSetting
+from exdbsql.schema.model.queries import canonical_query
+from exdbsql.schema.model.table import Column, Table, TableKind
+from exdbsql.schema.model.table_rules import require_new_column
+from exdbsql.schema.types.token_reader import TokenReader
+from exdbsql.schema.types.type_names import read_type
+
+
+def read_materialized_view_statement(reader: TokenReader) -> ddl.DdlStatement | None:
+    """Consume CREATE, ALTER or DROP MATERIALIZED VIEW, if it comes next."""
+    if reader.accept_new("create", "materialized", "view"):
+        return _read_create(reader)
+    if reader.accept_new("drop", "materialized", "view"):
+        if_exists, names = read_if_exists(reader), [read_relation_name(reader)]
+        while reader.accept_symbol(","):
+            names.append(read_relation_name(reader))
+        return ddl.DropMaterializedView(
+            tuple(names), if_exists, not reader.accept("restrict") and reader.accept("cascade")
+        )
+    if not reader.accept_new("alter", "materialized", "view"):
+        return None
+    if (token := reader.peek(1)) is not None and token.is_word("with"):
+        return ddl.AlterMaterializedView(
+            read_relation_name(reader), (StorageSetting(),), is_populated=read_with_data(reader)
+        )
+    altered = read_alter_table(reader)
+    return ddl.AlterMaterializedView(altered.name, altered.actions, altered.if_exists)
+
+
+def read_with_data(reader: TokenReader) -> bool:
+    """Consume an optional WITH [NO] DATA."""
+    return reader.accept("with", "data") or not reader.accept("with", "no", "data")
+
+
+def read_query(reader: TokenReader) -> str:
+    """Consume AS and a query, up to a final WITH [NO] DATA. Return the canonical text."""
+    reader.expect("as")
+    start = reader.offset
+    while reader.peek() is not None:
+        if reader.peek(3) is None and (reader.next_is("with", "data") or reader.next_is("with", "no", "data")):
+            break
+        reader.take()
+    with within(reader, start):
+        return canonical_query(reader.slice(start, reader.previous_end()))
+
+
+def _read_create(reader: TokenReader) -> ddl.CreateMaterializedView:
+    name = read_relation_name(reader)
+    if not reader.accept_symbol("("):
+        raise reader.not_supported("CREATE MATERIALIZED VIEW in a list of definitions", hint="Execute it separately.")
+    columns: dict[str, Column] = {}
+    while not columns or reader.accept_symbol(","):
+        column = reader.name("a column")
+        require_new_column(column, list(columns))
+        columns[column] = Column(column, read_type(reader))
+    reader.expect_symbol(")")
+    table = Table(0, name, TableKind.REPLICATED, tuple(columns.values()), query=read_query(reader), is_populated=False)
+    return ddl.CreateMaterializedView(table)
