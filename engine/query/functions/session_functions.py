@@ -34,6 +34,7 @@ _ACTIVITY_COLUMNS: Final = (
 )
 
 FUNCTION_VIEWS: Final = {
+    "pg_locks": "pg_lock_status",
     "pg_stat_activity": "pg_stat_get_activity",
     "pg_settings": "pg_show_all_settings",
     "pg_timezone_names": "pg_timezone_names",
