@@ -38,6 +38,7 @@ from exdbsql.commands.lock_table import lock_tables
 from exdbsql.commands.no_effect import NoEffect
 from exdbsql.commands.prepared import Deallocate, Execute, Prepare, run_prepared
 from exdbsql.commands.roles import AccessText, has_effect, parse_access, skips_unknown_role
+from exdbsql.commands.setting_definitions import SETTINGS
 from exdbsql.commands.settings import Settings
 from exdbsql.commands.show import exchange_answer, show
 from exdbsql.commands.statement_cache import DdlText
@@ -45,7 +46,7 @@ from exdbsql.commands.truncate import has_replicated, truncate
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import InternalError, OperationalError, ProgrammingError
+from exdbsql.schema.errors import InternalError, OperationalError
 from exdbsql.schema.model.access_actions import ConfigureRole
 
 
@@ -233,9 +234,11 @@ def _set_constraints(session: CommandSession, names: tuple[str, ...] | None, def
 def _set(session: CommandSession, statement: SetVariable) -> Answer:
     name, in_transaction = statement.name, not session.block.autocommitting
     if name in ("transaction_isolation", "transaction_read_only"):
-        raise ProgrammingError(
-            f'parameter "{name}" is set with SET TRANSACTION', sqlstate=states.INVALID_PARAMETER_VALUE
-        )
+        default, check = f"default_{name}", SETTINGS[f"default_{name}"].check
+        assert check is not None
+        value = session.settings.get(default) if statement.value is None else check(name, statement.value)
+        _set_modes(session, Modes(value) if name == "transaction_isolation" else Modes(read_only=value == "on"), False)
+        return _done(statement.tag)
     if name == "all":
         session.settings.reset_all(in_transaction=in_transaction)
     elif statement.local and not in_transaction:
