@@ -37,6 +37,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.sql_parser import parse_tokens
+from exdbsql.schema.base.tokens import TokenKind, scan
 from exdbsql.schema.errors import NotSupportedError, OperationalError, ProgrammingError
 
 CALLED_PLAINLY: Final = frozenset({*_FUNCTIONS, *AGGREGATE_NAMES, *WINDOW_FUNCTIONS, *SPECIAL_FORMS})
@@ -190,12 +191,24 @@ def parse_statement(
 
 def _tokenize(text: str) -> list[Token]:
     """sqlglot reads what follows ``@`` as a variable name, so such a text is read again with commas in its place."""
-    tokens = _POSTGRES.tokenize(text)
+    tokens = _tokenize_placeholders(text)
     signs = "@" in text and {t.start: t for t in tokens if t.token_type == TokenType.PARAMETER and t.text == "@"}
     if not signs:
         return tokens
     masked = re.sub("@", lambda found: "," if found.start() in signs else "@", text)
-    return [signs.get(token.start, token) for token in _POSTGRES.tokenize(masked)]
+    return [signs.get(token.start, token) for token in _tokenize_placeholders(masked)]
+
+
+def _tokenize_placeholders(text: str) -> list[Token]:
+    """sqlglot takes ``$1,$`` for a dollar quote, so it reads a comma in place of each placeholder's dollar sign."""
+    if not re.search(r"\$[0-9]", text):
+        return _POSTGRES.tokenize(text)
+    starts = {token.start for token in scan(text) if token.kind is TokenKind.PARAMETER and text[token.start] == "$"}
+    masked = re.sub(r"\$", lambda found: "," if found.start() in starts else "$", text)
+    return [
+        Token(TokenType.PARAMETER, "$", t.line, t.col, t.start, t.end) if t.start in starts else t
+        for t in _POSTGRES.tokenize(masked)
+    ]
 
 
 _threads_that_parse: Final[set[int]] = set()
