@@ -96,6 +96,8 @@ class PostgresConnection(ScheduledConnection[Request]):
             self.cancel(lambda request: request is self._running)
         elif self._handler.session.copying is not None:
             self._handler.session.cancel()
+        elif self._queue:
+            self._handler.cancel_rest(self._queue[0])
 
     def _finished(self, reply: bytes | None, error: BaseException | None) -> None:
         """Queue what remains of the request, so that its output follows the client's pace."""

@@ -415,7 +415,7 @@ class MessageHandler:
     def _row_format(self, shape: Shape, formats: bytes) -> RowFormat:
         found = self._row_formats.get((shape, formats))
         if found is None:
-            found = RowFormat(shape.columns or (), formats, self.encoding, self.session.dictionary.types)
+            found = RowFormat(shape.columns or (), formats, self.encoding)
             _remember(self._row_formats, (shape, formats), found)
         return found
 

@@ -17,6 +17,7 @@ _NOT_SETTINGS: Final = ("user", "database", "options", "replication")
 _REPORTED: Final = (
     *("application_name", "client_encoding", "DateStyle", "default_transaction_read_only", "integer_datetimes"),
     *("IntervalStyle", "server_encoding", "session_authorization", "standard_conforming_strings", "TimeZone"),
+    *("is_superuser", "server_version"),
 )
 
 
@@ -34,6 +35,7 @@ def apply_startup(session: Session, parameters: Mapping[str, str]) -> None:
         if name in given:
             settings.set(name, given.pop(name))  # unlike set_defaults, this checks the membership
     settings.set_defaults({name: value for name, value in _DEFAULTS.items() if name not in of_role} | given)
+    settings.report_version(SERVER_VERSION)
     session.autocommit = True
 
 
@@ -57,6 +59,4 @@ def reported(session: Session) -> dict[str, str]:
     return {
         **{name: settings.get(name.lower()) for name in _REPORTED},
         "in_hot_standby": "off",
-        "is_superuser": "on" if session.dictionary.access.is_superuser(settings.current_user) else "off",
-        "server_version": SERVER_VERSION,
     }

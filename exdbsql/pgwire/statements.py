@@ -99,7 +99,7 @@ class ParsedStatement(Statement):
 
     Attributes:
         oids: the parameter types.
-        plan: the plan at the time of Parse, or None for a utility statement.
+        plan: the latest plan, or None for a utility statement.
         takes_literals: whether it is a utility statement around a query with parameters.
     """
 
@@ -122,6 +122,7 @@ class ParsedStatement(Statement):
             session.redact(error)
             self.locate(error)
             raise
+        self._first_plan = self.plan
         self._used = len(inferred)
         inferred += [TEXT] * (len(oids) - len(inferred))
         self._types = [declared.get(n, kind) for n, kind in enumerate(inferred)]
@@ -142,7 +143,7 @@ class ParsedStatement(Statement):
 
     def is_current(self, session: Session) -> bool:
         """Whether parsing the same text again would give the same statement."""
-        plan = self.plan
+        plan = self._first_plan
         if plan is None:
             return not self.oids
         known = session.known_plan(self.text)
