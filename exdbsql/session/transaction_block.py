@@ -275,7 +275,7 @@ class TransactionBlock:
             NotSupportedError: an isolation level that this version does not keep.
         """
         has_begun = self.transaction is not None or self.has_savepoints
-        is_another = modes.isolation not in (None, self.modes.isolation)
+        is_another = modes.isolation not in (None, self.modes.isolation, self.modes.isolation_name)
         if has_begun and (is_another or (modes.read_only is False and self.modes.read_only)):
             raise OperationalError(
                 "the isolation level, and READ WRITE, must be set before any statement of the transaction",
@@ -283,7 +283,7 @@ class TransactionBlock:
                 hint="commit or roll back first",
             )
         read_only = self.modes.read_only if modes.read_only is None else modes.read_only
-        self.modes.choose(Modes(modes.isolation or self.modes.isolation))  # whatever the settings are now
+        self.modes.choose(Modes(modes.isolation or self.modes.isolation_name))  # whatever the settings are now
         self._set_read_only(read_only)
 
     def _set_read_only(self, value: bool) -> None:

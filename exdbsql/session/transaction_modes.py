@@ -6,7 +6,7 @@ BEGIN and SET TRANSACTION override the session default. SET SESSION CHARACTERIST
 
 from typing import Final
 
-from exdbsql.commands.control import Modes
+from exdbsql.commands.control import READ_COMMITTED, Modes
 from exdbsql.commands.setting_definitions import check_isolation
 from exdbsql.commands.settings import Settings
 
@@ -18,16 +18,17 @@ class TransactionModes:
 
     Attributes:
         isolation: the level of the current or next transaction.
+        isolation_name: the level as requested. READ UNCOMMITTED behaves as READ COMMITTED.
         read_only: whether writes are rejected.
         chosen: the modes specified for this transaction only.
     """
 
-    __slots__ = ("_settings", "chosen", "isolation", "read_only")
+    __slots__ = ("_settings", "chosen", "isolation", "isolation_name", "read_only")
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
         self.chosen = UNSPECIFIED
-        self.isolation = ""
+        self.isolation = self.isolation_name = ""
         self.read_only = False
         self.refresh()
 
@@ -65,6 +66,7 @@ class TransactionModes:
     def refresh(self) -> None:
         """Work out the modes from what was said."""
         chosen = self.chosen
-        self.isolation = chosen.isolation or self._settings.get("default_transaction_isolation")
+        self.isolation_name = name = chosen.isolation or self._settings.get("default_transaction_isolation")
+        self.isolation = READ_COMMITTED if name == "read uncommitted" else name
         default = self._settings.get("default_transaction_read_only") == "on"
         self.read_only = default if chosen.read_only is None else chosen.read_only
