@@ -198,6 +198,7 @@ class SqlService:
         try:
             session.may_use_files = self.server_files
             session.settings.set_defaults(self._settings)
+            session.settings.report_connection_limit(self.max_connections)
             session.log_in(role, database)
         except BaseException:
             session.close()
