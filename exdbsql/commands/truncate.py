@@ -17,7 +17,7 @@ from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.ddl_statements import AlterSequence
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import TableKind
-from exdbsql.schema.sqlstate import UNDEFINED_TABLE
+from exdbsql.schema.sqlstate import UNDEFINED_TABLE, WRONG_OBJECT_TYPE
 
 
 def truncate(transaction: Transaction, session: CommandSession, statement: Truncate) -> None:
@@ -35,6 +35,8 @@ def truncate(transaction: Transaction, session: CommandSession, statement: Trunc
         if store is None:
             hint = did_you_mean(name, tables)
             raise ProgrammingError(f'relation "{name}" does not exist', sqlstate=UNDEFINED_TABLE, hint=hint)
+        if store.definition.query is not None:
+            raise ProgrammingError(f'"{name}" is not a table', sqlstate=WRONG_OBJECT_TYPE)
         stores[store] = None
     _add_referring(stores, transaction.links, cascade=statement.cascade)
     for store in stores:

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.schema.changes.alter_changes import alter_table
 from exdbsql.schema.changes.enum_changes import alter_domain, alter_type
 from exdbsql.schema.changes.index_changes import create_index, drop_indexes
+from exdbsql.schema.changes.materialized_views import MATERIALIZED_VIEW_CHANGES, with_materialized_views
 from exdbsql.schema.changes.namespace_changes import NAMESPACE_CHANGES
 from exdbsql.schema.changes.object_changes import (
     alter_sequence,
@@ -73,6 +74,7 @@ _CHANGES: Final[dict[type[DdlStatement], Callable[["Dictionary", Any], "Dictiona
     DropView: drop_views,
     CommentOn: comment_on,
     NoEffect: no_effect,
+    **MATERIALIZED_VIEW_CHANGES,
 }
 
 
@@ -83,5 +85,5 @@ def apply_ddl(dictionary: "Dictionary", stmt: DdlStatement) -> "Dictionary":
     if type(stmt) in NAMESPACE_CHANGES:
         return NAMESPACE_CHANGES[type(stmt)](dictionary, stmt)
     authorize_ddl(dictionary, stmt)
-    made = _CHANGES[type(stmt)](dictionary, stmt)
+    made = with_materialized_views(_CHANGES[type(stmt)], dictionary, stmt)
     return made if made is dictionary else with_owners(dictionary, made, stmt)

@@ -72,6 +72,7 @@ class _Move:
             one,
             name=self.name(one.name),
             columns=tuple(self._column(one.name, column) for column in one.columns),
+            query=self._text(one.name, one.query, query=True),
             checks=tuple(replace(check, expression=self._text(one.name, check.expression)) for check in one.checks),
             foreign_keys=tuple(replace(key, parent=self.name(key.parent)) for key in one.foreign_keys),
         )

@@ -101,6 +101,8 @@ def _members(dictionary: "Dictionary", schemas: Collection[str]) -> list[ObjectK
 def _without_schemas(dictionary: "Dictionary", gone: Collection[str]) -> "Dictionary":
     members = _members(dictionary, gone)
     made = without_defaults_from(dictionary, {key.name for key in members if key.kind == "sequence"})
+    materialized = tuple(key.name for key in members if key.kind == "table" and made.tables[key.name].query)
+    made = made.with_ddl(ddl.DropMaterializedView(materialized, cascade=True))
     drops = ("view", ddl.DropView), ("table", ddl.DropTable), ("sequence", ddl.DropSequence), ("type", ddl.DropType)
     for kind, drop in drops:
         made = made.with_ddl(drop(tuple(key.name for key in members if key.kind == kind), True, True))

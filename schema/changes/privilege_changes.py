@@ -27,7 +27,15 @@ from exdbsql.schema.model.access import (
     denied,
     schema_key,
 )
-from exdbsql.schema.model.ddl_statements import AccessChange, DropSchema, DropSequence, DropTable, DropType, DropView
+from exdbsql.schema.model.ddl_statements import (
+    AccessChange,
+    DropMaterializedView,
+    DropSchema,
+    DropSequence,
+    DropTable,
+    DropType,
+    DropView,
+)
 
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
@@ -226,6 +234,8 @@ class _Changes(RoleChanges):
     def _drop_owned(self, action: actions.DropOwned) -> None:
         roles = action.roles
         owned = self._owned_by(roles)
+        views = tuple(key.name for key in owned if key.kind == "table" and self.dictionary.tables[key.name].query)
+        self.dictionary = self.dictionary.with_ddl(DropMaterializedView(views, True, action.cascade))
         for kind, drop in (("view", DropView), ("table", DropTable), ("sequence", DropSequence), ("type", DropType)):
             if names := tuple(key.name for key in owned if key.kind == kind):
                 # Dropping a type's columns rewrites rows, which only DROP TYPE itself does.

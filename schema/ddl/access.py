@@ -61,8 +61,9 @@ def is_access_statement(reader: TokenReader) -> bool:
             return True
         case ["create" | "alter" | "drop", "role" | "user" | "group", *_]:
             return True
-        case ["alter", kind, *_] if kind in _OWNED_KINDS:
-            at = 4 if words[2:4] == ["if", "exists"] else 2
+        case ["alter", kind, *_] if kind in (*_OWNED_KINDS, "materialized"):
+            at = 3 if kind == "materialized" else 2
+            at += 2 if words[at : at + 2] == ["if", "exists"] else 0
             at += 2 if words[at] == "only" else 1
             at += 2 if (dot := reader.peek(at)) is not None and dot.is_symbol(".") else 0
             return words[at : at + 2] == ["owner", "to"]
@@ -115,6 +116,9 @@ class AccessParser:
             return "drop owned", actions.DropOwned(self._roles(), self._cascade())
         if kind == "default":
             return "alter default privileges", self._defaults()
+        if kind == "materialized":
+            reader.expect("view")
+            return "alter materialized view", self._owner("table")
         if kind in _OWNED_KINDS:
             return f"alter {kind}", self._owner("type" if kind == "domain" else kind)
         if verb == "drop":

@@ -22,6 +22,8 @@ def read_comment(reader: TokenReader) -> CommentOn | NoEffect:
         key = CommentKey(whole.value.upper(), read_relation_name(reader))
     elif reader.accept_new("domain"):
         key = CommentKey("TYPE", read_relation_name(reader))
+    elif reader.accept_new("materialized", "view"):
+        key = CommentKey("TABLE", read_relation_name(reader))
     elif reader.accept("column"):
         key = CommentKey("COLUMN", *reader.column_name("Specify the column as table.column."))
     elif reader.accept_new("schema"):

@@ -95,11 +95,13 @@ def read_setting_value(reader: TokenReader, setting: str) -> str | None:
 
 def _read_set_schema(reader: TokenReader) -> ddl.SetSchema | None:
     kind = next((kind for kind in _MOVABLE if reader.next_is("alter", kind)), None)
+    is_materialized = reader.next_is("alter", "materialized", "view")
+    kind = "table" if is_materialized else kind
     last = [token for at in range(14) if (token := reader.peek(at)) is not None][-3:-1]
     if kind is None or [token.value for token in last] != ["set", "schema"]:
         return None
     reader.uses("SET SCHEMA")
-    reader.expect("alter", kind)
+    reader.expect("alter", *(("materialized", "view") if is_materialized else (kind,)))
     if_exists = read_if_exists(reader)
     reader.accept("only")
     name = read_relation_name(reader)

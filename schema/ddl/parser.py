@@ -22,6 +22,7 @@ from exdbsql.schema.ddl.alter import read_alter_table
 from exdbsql.schema.ddl.comments import read_comment
 from exdbsql.schema.ddl.domains import read_alter_domain, read_create_domain
 from exdbsql.schema.ddl.indexes import read_create_index
+from exdbsql.schema.ddl.materialized_views import read_materialized_view_statement
 from exdbsql.schema.ddl.member_names import with_member_names
 from exdbsql.schema.ddl.names import read_if_exists, read_relation_name
 from exdbsql.schema.ddl.namespaces import read_namespace_statement
@@ -157,6 +158,8 @@ def read_ddl(reader: TokenReader) -> DdlStatement:
             return NoEffect(" ".join(words[:2]).upper())
     if (found := read_namespace_statement(reader)) is not None:
         return found
+    if (found := read_materialized_view_statement(reader)) is not None:
+        return with_member_names(found)
     reader.take()
     read = {"create": _read_create, "drop": _read_drop, "alter": _read_alter, "comment": _read_comment}.get(start.value)
     stmt = read(reader, start) if read is not None else None

@@ -9,7 +9,6 @@ from exdbsql.schema.types.token_reader import TokenReader
 
 _SUPPORTED: Final = ("table", "index", "view", "sequence", "type", "temporary", "schema", "database")
 _HINTS: Final = {
-    "materialized view": "There are no materialized views. Use CREATE VIEW, or CREATE TABLE AS for a stored copy.",
     "recursive view": "Use CREATE VIEW name AS WITH RECURSIVE ...",
     "function": "An embedded connection can register a Python function with create_function().",
     "aggregate": "An embedded connection can register a Python aggregate with create_aggregate().",

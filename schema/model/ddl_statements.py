@@ -47,6 +47,16 @@ class DropTable(Statement):
 
 
 @dataclass(frozen=True, slots=True)
+class CreateMaterializedView(CreateTable):
+    """``CREATE MATERIALIZED VIEW``, with the column types that the session has derived."""
+
+
+@dataclass(frozen=True, slots=True)
+class DropMaterializedView(DropTable):
+    """``DROP MATERIALIZED VIEW``."""
+
+
+@dataclass(frozen=True, slots=True)
 class CreateIndex(Statement):
     """``CREATE INDEX``. An index that was not named has the name ""."""
 
@@ -137,6 +147,13 @@ class AlterTable(Statement):
     name: str
     actions: tuple[AlterAction, ...]
     if_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class AlterMaterializedView(AlterTable):
+    """``ALTER MATERIALIZED VIEW``. If it sets `is_populated`, its action changes nothing."""
+
+    is_populated: bool | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -46,6 +46,8 @@ def create_table_sql(table: Table, indexes: Iterable[IndexDef] = (), sequences: 
     lines = [_column_sql(column, table, own.get(column.name)) for column in table.columns] + _constraint_lines(table)
     body = ",\n    ".join(lines)
     statements = [f"CREATE {kind}TABLE {quote_name(table.name)} (\n    {body}\n){ending};"]
+    if table.query is not None:
+        statements = [f"CREATE MATERIALIZED VIEW {quote_name(table.name)} (\n    {body}\n) AS {table.query};"]
     return "\n".join(statements + [f"{create_index_sql(index)};" for index in indexes] + added)
 
 

@@ -37,12 +37,17 @@ def dictionary_sql(dictionary: "Dictionary") -> list[str]:
     script = _namespaces_sql(dictionary)
     script += [f"{create_type_sql(made)};" for _, made in sorted(dictionary.types.items())]
     script += [f"{create_sequence_sql(made)};" for made in free]
-    ordered, later = _tables_in_order(dictionary.tables)
+    ordered, later = _tables_in_order({name: t for name, t in dictionary.tables.items() if t.query is None})
     for table in ordered:
         script.append(create_table_sql(table, dictionary.indexes_of(table.name), identities.values()))
     script += [f"{add_foreign_key_sql(dictionary.tables[name], key)};" for name, key in later]
     script += [f"{sequence_owner_sql(made)};" for made in free if made.owned_by is not None]
-    script += [f"{create_view_sql(view)};" for view in _views_in_order(dictionary.views)]
+    materialized = {name: View(name, t.query) for name, t in dictionary.tables.items() if t.query is not None}
+    for view in _views_in_order({**dictionary.views, **materialized}):
+        if view.name in materialized:
+            script.append(create_table_sql(dictionary.tables[view.name], dictionary.indexes_of(view.name)))
+        else:
+            script.append(f"{create_view_sql(view)};")
     comments = sorted(dictionary.comments.items(), key=lambda item: (item[0].kind, item[0].name, item[0].part))
     return script + [f"{comment_sql(key, text)};" for key, text in comments]
 

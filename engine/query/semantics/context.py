@@ -181,6 +181,8 @@ class StatementContext:
 
     def require(self, relation: Table | View, privilege: str) -> None:
         """Record a privilege that the statement needs. Temporary relations need none."""
+        if privilege != "SELECT" and isinstance(relation, Table) and relation.query is not None:
+            raise self.error(None, f'cannot change materialized view "{relation.name}"', sqlstate.WRONG_OBJECT_TYPE)
         needed = Requirement(ObjectKey("view" if isinstance(relation, View) else "table", relation.name), privilege)
         if not relation.is_temporary and needed not in self.requirements:
             self.requirements.append(needed)
