@@ -63,12 +63,6 @@ def require_new_constraint(table: str, name: str, known: Collection[str]) -> Non
         raise ProgrammingError(message, sqlstate=sqlstate.DUPLICATE_OBJECT)
 
 
-def require_columns(columns: Collection[object]) -> None:
-    """A table has columns (42P16; PostgreSQL allows none)."""
-    if not columns:
-        raise ProgrammingError("a table needs at least one column", sqlstate=sqlstate.INVALID_TABLE_DEFINITION)
-
-
 def complete_table(table: Table, taken: Collection[str]) -> Table:
     """`table` with the rules checked, all constraints named, and NOT NULL on the columns of the primary key.
 
