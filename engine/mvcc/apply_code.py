@@ -31,10 +31,12 @@ def apply(store, version, writes):
         note_changes(store, version, writes)
     if len(writes) > {_BATCH}:
         return store.apply_many(version, writes, changes_indexes)
-    rows, chains = store.rows, store.chains
+    rows = store.rows
+    chains = store.chains
     growth = 0
     for key in writes:
-        old, row = rows.get(key), writes[key]
+        old = rows.get(key)
+        row = writes[key]
         if old is None and row is None:
             continue
         if key in chains:

@@ -11,7 +11,7 @@ from itertools import chain, filterfalse, islice
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.atomic import last_of
-from exdbsql.engine.mvcc.index import Index, keys_of_bucket
+from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.keys import TOP, same
 from exdbsql.engine.mvcc.sorted_set import Bound, SortedBlocks
 from exdbsql.engine.mvcc.versions import Key
@@ -95,24 +95,25 @@ def read_short(
             if type(key) is dict:
                 if len(key) > _BULK_BATCH:
                     return None
+                if len(found) >= limit and not whole:
+                    break
                 found += committed(index, entry, writes, snapshot, False)
             elif key not in writes and key is not None:
                 found.append(rows[key])
-            if writes:
-                if own and entry in own:
-                    for key in keys_of_bucket(own[entry]):
-                        found.append(writes[key])  # noqa: PERF401  # faster for the usual single key
-                elif not found:
-                    hidden = entry
+            elif not found and entry not in own:
+                hidden = entry
+            if own and entry in own:
+                key = own[entry]
+                found += map(writes.get, key) if type(key) is dict else (writes[key],)
     except KeyError:  # a concurrent deletion
         return None
     if store.changed_at > snapshot:
         return None
     if hidden is not None and origin is not None:
         overlay.skips[origin] = (hidden, not reverse)
-    if len(found) > limit and not whole:
-        return found[:limit]
-    return found if len(found) == limit or len(entries) < size else None
+    if len(found) < limit:
+        return found if len(entries) < size else None
+    return found if whole or len(found) == limit else found[:limit]
 
 
 def collect(

@@ -115,12 +115,12 @@ class EngineState:
         """
         if self._closed:
             raise InterfaceError("the database is closed")
-        kind = Transaction
-        if isolation != REPEATABLE_READ and isolation != READ_COMMITTED:
-            if isolation != SERIALIZABLE:
-                raise NotSupportedError(f"isolation level {isolation} is not supported")
-            kind = Transaction if read_only else SerializableTransaction
-        transaction = kind(self, read_only, isolation)
+        if isolation == REPEATABLE_READ or isolation == READ_COMMITTED:
+            transaction = Transaction(self, read_only, isolation)
+        elif isolation == SERIALIZABLE:
+            transaction = (Transaction if read_only else SerializableTransaction)(self, read_only, isolation)
+        else:
+            raise NotSupportedError(f"isolation level {isolation} is not supported")
         transaction.open_snapshot()
         return transaction
 

@@ -103,6 +103,23 @@ class SchemaCode(dict[TableStore, TableCode]):
         return True
 
 
+def free_columns(store: TableStore) -> frozenset[int]:
+    """The positions of the columns that no key constrains. Referenced columns always belong to a unique key."""
+    table, indexes = store.definition, store.checked_indexes
+    if store.size_of or any(index.is_computed for index in indexes) or not all(k.is_valid for k in table.foreign_keys):
+        return frozenset()
+    return frozenset(range(len(table.columns))).difference(
+        table.key_positions,
+        *(index.positions for index in indexes),
+        *(table.column_positions(key.columns) for key in table.foreign_keys),
+    )
+
+
+def is_unconstrained(store: TableStore) -> bool:
+    """Whether a row with a new primary key needs no further key checks."""
+    return not (store.size_of or store.checked_indexes or store.definition.foreign_keys)
+
+
 def _changed(positions: Sequence[int]) -> str:
     return " or ".join(f"old[{at}] != row[{at}]" for at in positions)
 
@@ -123,14 +140,7 @@ class _Generator:
         # A memory limit and a NOT VALID foreign key need all rows of a statement.
         if self.store.size_of is None and all(one.key.is_valid for one in self.outgoing):
             code.write = define_cached("write", self._write(), self.scope)
-            if not any(index.is_computed for index in self.indexes):
-                table = self.store.definition
-                code.free_columns = frozenset(range(len(table.columns))).difference(
-                    table.key_positions,
-                    self.referenced,
-                    *(index.positions for index in self.indexes),
-                    *(one.child_positions for one in self.outgoing),
-                )
+            code.free_columns = free_columns(self.store)
         return code
 
     def _bind(self, value: object) -> str:

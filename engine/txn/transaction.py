@@ -178,6 +178,27 @@ class Transaction(Reads):
             self._moves.append((store, new_key, new_row))
             self._moved[store, key] = new_key
 
+    def end_with_update(self, store: TableStore, key: Key, row: Row) -> None:
+        """Buffer the only change of a statement, which assigns no column of a key, and end the statement."""
+        if self.is_read_only or not self.is_open or self.catalog is not None:
+            self.put(store, key, row)
+            self.end_statement()
+            return
+        if store in self.by_table:
+            overlay = self.by_table[store]
+        else:
+            overlay = self.by_table[store] = Overlay(store)
+        if key in overlay.writes:
+            self._undo.append((overlay, (key,), overlay.writes[key]))
+            overlay.rewritten += 1
+        else:
+            self._undo.append((overlay, (key,), ABSENT))
+        if overlay.indexed:
+            overlay.put(key, row)
+        else:
+            overlay.writes[key] = row
+        self._statement_start = len(self._undo)
+
     def update_many(self, store: TableStore, rows: dict[Key, Row], assigned: frozenset[int] | None = None) -> None:
         """Replace the visible rows of these keys, like `update`. The transaction takes ownership of the dictionary.
 

@@ -46,7 +46,7 @@ def _factory(guards: tuple[str | None, ...], is_named: bool, has_literals: bool)
         usual = "type(given) is dict" + "".join(f" and names[{number}] in given" for number in numbers)
         body = [f"p{number} = given[names[{number}]]" for number in numbers]
     else:
-        usual = f"(type(given) is tuple or type(given) is list) and len(given) == {len(guards)}"
+        usual = "type(given) is tuple or type(given) is list"
         body = [f"{values}= given"]
     for number, guard in enumerate(guards):
         body += [
@@ -60,7 +60,7 @@ def _factory(guards: tuple[str | None, ...], is_named: bool, has_literals: bool)
         "            try:",
         *indented(body, 4),
         f"                return {'literals + ' * has_literals}({values})",
-        "            except Error:",
+        "            except (Error, ValueError):",
         "                pass",
         "        return literals + call(general, given)",
         "    return bind",

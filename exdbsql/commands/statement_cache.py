@@ -30,6 +30,7 @@ from exdbsql.engine.query.semantics.parameter_types import (
     ParameterTypes,
     deciding_classes,
     own_type,
+    rejects_floats,
     wanted_types,
 )
 from exdbsql.engine.query.semantics.parameters import in_order
@@ -67,6 +68,7 @@ class PlannedStatement:
         bind: the user's parameters to those values; in a generic plan it may raise NeedsTypedPlan.
         read: the fast path of a small query: rows from the user's parameters and a snapshot, or None; none on the first run.
         write: the autocommit form of a single-row change, compiled on its second use.
+        with_floats: by parameter classes, the typed plans for floats that this plan never accepts.
         literals: what the fast paths want to know of the text.
         shape: kind and columns.
         gives_rows: whether `run` gives rows rather than a count.
@@ -94,6 +96,7 @@ class PlannedStatement:
         "statement",
         "tables",
         "uses_replicated",
+        "with_floats",
         "write",
         "writes",
         "writes_replicated",
@@ -108,6 +111,7 @@ class PlannedStatement:
         self.dictionary = dictionary
         self._bound = bound
         self._typed: dict[ParameterTypes | tuple[type, ...], PlannedStatement] = {}
+        self.with_floats: dict[tuple[type, ...] | None, PlannedStatement] = {}
         self.bind = fast_binder(bound, statement.converters if typed else statement.generic_converters)
         self.literals = bound.literals
         self.read: ReadFastPath | None = self._first_read if columns is not None and not statement.writes else None
@@ -133,7 +137,7 @@ class PlannedStatement:
         other = PlannedStatement.__new__(PlannedStatement)
         for name in _SHARED:
             setattr(other, name, getattr(self, name))
-        other._bound, other._typed = bound, {}
+        other._bound, other._typed, other.with_floats = bound, {}, {}
         other.bind = fast_binder(bound, bound.statement.generic_converters)
         other.literals = bound.literals
         other.read = None if self.read is None else self._lazy_read.get()
@@ -152,7 +156,16 @@ class PlannedStatement:
             _remember(self._typed, types, planned, _TYPED_PLANS)
         if classes:
             _remember(self._typed, classes, planned, _TYPED_PLANS)
+            if any(
+                kind is float and rejects_floats(slot) for kind, slot in zip(classes, self.statement.slots, strict=True)
+            ):
+                _remember(self.with_floats, classes, planned, _TYPED_PLANS)
         return planned
+
+    def for_floats(self, parameters: Parameters) -> "PlannedStatement":
+        """The plan in `with_floats` for these parameters, or this one. It saves a failed attempt to bind them."""
+        planned = self.with_floats.get(deciding_classes(parameters), self)
+        return planned if planned.dictionary is self.dictionary else self
 
     def _types_of(self, parameters: Parameters) -> ParameterTypes:
         return wanted_types(self.statement.slots, in_order(self.statement.parameters, parameters))

@@ -119,8 +119,8 @@ class SessionCommits(ConcurrencyGuard):
                     self.coordination.verify()
             if self.notifications.pending:
                 temporary.commit(transaction, self._commit_notifying)
-            elif before is None and transaction.temporary is None:
-                self.consistency.commit(transaction)
+            elif before is None and transaction.temporary is None and not self.consistency.everywhere:
+                self._database.commit(transaction, self.consistency.sync)
             else:
                 temporary.commit(transaction, self.consistency.commit)
         except ConflictError as conflict:

@@ -35,21 +35,23 @@ class Consistency:
 
     Attributes:
         linearizable: reads see everything that was committed anywhere before they began.
+        everywhere: a commit waits for all active nodes.
+        sync: a commit waits for the disk.
     """
 
-    __slots__ = ("_database", "_everywhere", "_sync", "linearizable")
+    __slots__ = ("_database", "everywhere", "linearizable", "sync")
 
     def __init__(self, database: "SessionOwner") -> None:
         self._database = database
-        self.linearizable = self._everywhere = False
-        self._sync = True
+        self.linearizable = self.everywhere = False
+        self.sync = True
 
     def refresh(self, settings: Settings) -> None:
         """The settings have changed."""
         in_cluster = self._database.replication is not None
         self.linearizable = in_cluster and settings.get("read_consistency") == "linearizable"
-        self._everywhere = in_cluster and settings.get("synchronous_commit") == "all"
-        self._sync = settings.get("synchronous_commit") != "off"
+        self.everywhere = in_cluster and settings.get("synchronous_commit") == "all"
+        self.sync = settings.get("synchronous_commit") != "off"
 
     def before_statement(self, block: "TransactionBlock", *, uses_replicated: bool) -> None:
         """A statement is about to run, and may take a snapshot.
@@ -73,12 +75,12 @@ class Consistency:
             OperationalError: the disk refuses: :meth:`Storage.settle`.
         """
         storage = self._database.storage
-        if self._sync and isinstance(storage, Storage):
+        if self.sync and isinstance(storage, Storage):
             storage.settle_sequences()
 
     def commit(self, transaction: Transaction, sent: Sent | None = None) -> None:
         """Commit, and wait for as many nodes as the session asks for; errors as ``Database.commit``."""
-        replicated = self._everywhere and (sent is not None or TableKind.REPLICATED in transaction.written_kinds)
-        self._database.commit(transaction, self._sync, sent)
+        replicated = self.everywhere and (sent is not None or TableKind.REPLICATED in transaction.written_kinds)
+        self._database.commit(transaction, self.sync, sent)
         if replicated and self._database.replication is not None:
             self._database.replication.wait_applied_everywhere()

@@ -222,18 +222,31 @@ class Session(SessionDefinitions):
         elif (read := planned.read) is not None:
             transaction, rows = block.transaction, None
             if transaction is None:
-                if block.autocommitting and not self.consistency.linearizable:
-                    rows = read(planned.literals, parameters, self.engine.head[0], ())
+                if block.autocommitting:
+                    if not self.consistency.linearizable:
+                        rows = read(planned.literals, parameters, self.engine.head[0], ())
+                elif block.modes.is_plain and block.modes.isolation == REPEATABLE_READ and not block.locks.active:
+                    version = self.engine.head[0]
+                    rows = read(planned.literals, parameters, version, ())
+                    if rows is not None and not self._enter_at(version, planned):
+                        return self.run(sql, parameters)
             elif transaction.isolation == REPEATABLE_READ and not block.failed:
                 rows = read(planned.literals, parameters, transaction.snapshot, transaction.by_table)
             if rows is not None:
                 return planned.shape, rows, len(rows), None
         elif block.autocommitting and (write := planned.write) is not None and self._writes_directly:
-            count, bind = None, planned.bind
+            count, call = None, self._in_own_context
             running.thread = BUSY
             try:
-                if not (block.locks.guarded or block.locks.waits or block.modes.read_only):
-                    count = write(self.engine, bind(parameters, self._in_own_context), self._in_own_context)
+                if not block.locks.guarded and (
+                    block.modes.is_plain or not (block.locks.waits or block.modes.read_only)
+                ):
+                    if planned.with_floats:
+                        planned = planned.for_floats(parameters)
+                        write = planned.write
+                    if write is not None:
+                        bind = planned.bind
+                        count = write(self.engine, bind(parameters, call), call)
             except NeedsTypedPlan:
                 pass
             except BaseException as problem:
@@ -270,6 +283,18 @@ class Session(SessionDefinitions):
             if answer is not None:
                 return answer
             planned = None
+
+    def _enter_at(self, version: int, planned: PlannedStatement) -> bool:
+        """Begin the block's transaction. Return whether it sees `version` and the definitions of the plan."""
+        running, block = self._running, self.block
+        if running.thread:
+            raise self._why_not()
+        running.thread = BUSY
+        try:
+            transaction = block.transaction = block.start()
+        finally:
+            running.thread = running.at_rest
+        return transaction.snapshot == version and planned.dictionary is self._catalog.dictionary
 
     def known_plan(self, sql: str) -> PlannedStatement | None:
         """Return the plan of a text if it needs no planning. This is for scheduling, and checks no privileges."""
@@ -352,6 +377,8 @@ class Session(SessionDefinitions):
         block, functions = self.block, self._functions
         # Only user-defined functions need the caller's context variables.
         call = self._in_callers_context if functions.functions or functions.aggregates else self._in_own_context
+        if planned.with_floats:
+            planned = planned.for_floats(parameters)
         bind = planned.bind
         try:
             values = bind(parameters, call)
@@ -362,33 +389,55 @@ class Session(SessionDefinitions):
             planned = call(planned.typed_for, parameters)
             self._running.shield()
             values = planned.bind(parameters, call)
-        if block.failed or block.modes.read_only or self._in_cluster:
-            self.check_may_run(planned)
-            if self.consistency.linearizable:
-                self.consistency.before_statement(block, uses_replicated=planned.uses_replicated)
-        if block.autocommitting:
+        if not block.modes.is_plain:
+            outcome = self._run_with_hooks(call, planned, values)
+        elif block.autocommitting:
             outcome = self._run_autocommit(call, planned, values)
         else:
-            transaction = block.transaction or block.enter()
-            if planned.dictionary is not self._catalog.dictionary:
-                return None
+            transaction = block.transaction
+            if transaction is None:
+                transaction = block.transaction = block.start()
+                if planned.dictionary is not self._catalog.dictionary:
+                    return None
             self._running.thread = get_ident()
-            if block.log is None:
-                if transaction.snapshot < self.engine.rebuilt_at:
-                    transaction.check_tables(planned.tables)
-                if block.locks.waits and planned.writes:
-                    outcome = call(block.locks.run, transaction, planned.run, values, False)
-                else:
-                    outcome = call(planned.run, transaction, values)
-            else:
-                outcome = call(block.log.run, planned, planned.run, values)
-            if block.early is not None and planned.writes:
-                block.early.after_statement(block.enter())  # which may be another one by now: see `replace`
+            if transaction.snapshot < self.engine.rebuilt_at:
+                if planned.dictionary is not self._catalog.dictionary:
+                    return None
+                transaction.check_tables(planned.tables)
+            outcome = call(planned.run, transaction, values)
         if outcome is STALE:
             return None
         if planned.gives_rows:
             return planned.shape, outcome, len(outcome), None
         return planned.shape, None, outcome, None
+
+    def _run_with_hooks(self, call: Callable[..., Any], planned: PlannedStatement, values: tuple[Any, ...]) -> Any:
+        """Execute a plan with the steps that a cluster, waiting locks and non-default modes add."""
+        block = self.block
+        if block.failed or block.modes.read_only or self._in_cluster:
+            self.check_may_run(planned)
+            if self.consistency.linearizable:
+                self.consistency.before_statement(block, uses_replicated=planned.uses_replicated)
+        elif block.log is None and block.modes.isolation != READ_COMMITTED and not block.locks.waits:
+            block.modes.is_plain = True
+        if block.autocommitting:
+            return self._run_autocommit(call, planned, values)
+        transaction = block.transaction or block.enter()
+        if planned.dictionary is not self._catalog.dictionary:
+            return STALE
+        self._running.thread = get_ident()
+        if block.log is None:
+            if transaction.snapshot < self.engine.rebuilt_at:
+                transaction.check_tables(planned.tables)
+            if block.locks.waits and planned.writes:
+                outcome = call(block.locks.run, transaction, planned.run, values, False)
+            else:
+                outcome = call(planned.run, transaction, values)
+        else:
+            outcome = call(block.log.run, planned, planned.run, values)
+        if block.early is not None and planned.writes:
+            block.early.after_statement(block.enter())  # which may be another one by now: see `replace`
+        return outcome
 
     def _run_autocommit(
         self, call: Callable[..., Any], planned: PlannedStatement, values: tuple[Any, ...], attempt: int = 1
@@ -539,6 +588,7 @@ class Session(SessionDefinitions):
 
     def _apply_settings(self) -> None:
         """Put the settings into force."""
+        self.block.modes.is_plain = False
         if not self.block.is_open:  # what is set for transactions is for the next one
             self.block.modes.refresh()
         self.consistency.refresh(self.settings)

@@ -183,11 +183,10 @@ class TransactionBlock:
         if self.cursors:
             self._close_cursors()
         transaction = self.transaction
-        changed = transaction is not None and (
-            transaction.catalog is not None or transaction.temporary is not self.temporary.catalog
-        )
         self.transaction = self.log = None  # last, so that an interrupt does not lose it
-        if changed and transaction is not None:
+        if transaction is not None and (
+            transaction.catalog is not None or transaction.temporary is not self.temporary.catalog
+        ):
             try:
                 self.definitions_changed()
             except BaseException:  # interrupted: the transaction must not be lost, nor its definitions stay
@@ -237,6 +236,7 @@ class TransactionBlock:
 
     def fail(self) -> None:
         """A statement failed: refuse the next ones, where there is a block; undo it, where it was alone."""
+        self.modes.is_plain = False
         if self.autocommitting and self.transaction is not None:
             self.rollback()
         self.failed = self.is_open

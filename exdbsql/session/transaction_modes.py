@@ -21,9 +21,11 @@ class TransactionModes:
         isolation_name: the level as requested. READ UNCOMMITTED behaves as READ COMMITTED.
         read_only: whether writes are rejected.
         chosen: the modes specified for this transaction only.
+        is_plain: statements need none of the steps in `Session._run_with_hooks`. That method sets the flag, and any
+            error or change of modes or settings clears it.
     """
 
-    __slots__ = ("_settings", "chosen", "isolation", "isolation_name", "read_only")
+    __slots__ = ("_settings", "chosen", "is_plain", "isolation", "isolation_name", "read_only")
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
@@ -65,6 +67,7 @@ class TransactionModes:
 
     def refresh(self) -> None:
         """Work out the modes from what was said."""
+        self.is_plain = False
         chosen = self.chosen
         self.isolation_name = name = chosen.isolation or self._settings.get("default_transaction_isolation")
         self.isolation = READ_COMMITTED if name == "read uncommitted" else name

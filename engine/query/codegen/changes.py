@@ -35,6 +35,7 @@ from exdbsql.engine.query.ir.statements import (
     Returning,
     Update,
 )
+from exdbsql.engine.txn.table_code import free_columns
 
 
 def is_by_key(source: Plan) -> bool:
@@ -54,8 +55,6 @@ def is_one_row(source: Plan) -> bool:
 
 class ChangeCompiler:
     """Compiles one statement that changes a table."""
-
-    end_statement: tuple[str, ...] = ("txn.end_statement()",)
 
     def __init__(self, module: Module, rows: RowsCompiler) -> None:
         self.module = module
@@ -121,7 +120,7 @@ class ChangeCompiler:
             if conflict.new_row is not None:
                 update = self._replace_row(change.row, key, conflict.old_rel, conflict.new_row, body)
             lines += [f"if {old} is None:", *indented(insert), "else:", *indented(body.lines + update)]
-        self.frame.lines += [*lines, *self.end_statement]
+        self.frame.lines += lines
         return self._row_result(change, "row")
 
     def _change_row(self, change: Update | Delete) -> str:
@@ -138,7 +137,7 @@ class ChangeCompiler:
             lines += self._replace_row(change.row, self._key(change.key), scan.rel, change.new_row, self.frame)
         else:
             lines += self._write(change.row, self._key(change.key), old, "None")
-        self.frame.lines += [*lines, *self.end_statement]
+        self.frame.lines += lines
         return self._row_result(change, "row" if isinstance(change, Update) else old)
 
     def _fold_only_for_subqueries(self, expressions: object) -> None:
@@ -158,22 +157,37 @@ class ChangeCompiler:
         lines = self._new_row(row, values, frame, assigned)
         if assigned.isdisjoint(row.table.key_positions):
             return [*lines, *self._write(row, key, frame.env[old_rel], "row", assigned)]
-        return [*lines, f"txn.update({self.module.store(row.table.name)}, {key}, row)"]
+        return [*lines, f"txn.update({self.module.store(row.table.name)}, {key}, row)", "txn.end_statement()"]
 
     def _key_of(self, row: CheckedRow) -> str:
-        return f"{self.module.bind('key_of', self.module.database.table(row.table.name).key_of)}(row)"
+        primary = self.module.database.table(row.table.name).primary
+        assert primary is not None
+        if primary.order.may_be_nan:
+            return f"{self.module.bind('key_of', primary.value_of)}(row)"
+        return ", ".join(f"row[{at}]" for at in primary.positions)
 
     def _get(self, table: str, key: str) -> str:
         return f"txn.get({self.module.store(table)}, {key})"
 
     def _add(self, row: CheckedRow) -> list[str]:
-        return [f"txn.insert({self.module.store(row.table.name)}, row)"]
+        return [f"txn.insert({self.module.store(row.table.name)}, row)", "txn.end_statement()"]
 
     def _write(
         self, row: CheckedRow, key: str, old: str, new: str, assigned: frozenset[int] | None = None
     ) -> list[str]:
         store = self.module.store(row.table.name)
-        return [f"write = txn._database.code[{store}].write", f"write(txn, {store}, {key}, {old}, {new})"]
+        if self._is_free(row, assigned):
+            return [f"txn.end_with_update({store}, {key}, {new})"]
+        return [
+            f"write = txn._database.code[{store}].write",
+            f"write(txn, {store}, {key}, {old}, {new})",
+            "txn.end_statement()",
+        ]
+
+    def _is_free(self, row: CheckedRow, assigned: frozenset[int] | None) -> bool:
+        """Whether an update assigns no column of a unique or foreign key."""
+        store = self.module.database.table(row.table.name)
+        return bool(assigned and not row.table.is_temporary and assigned <= free_columns(store))
 
     def _row_result(self, change: Change, row: str) -> str:
         if change.returning is None:

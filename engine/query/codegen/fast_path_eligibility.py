@@ -34,7 +34,9 @@ HARMLESS: Final = (Column, Param, Const, Compare, Logical, Not, IsNull)
 """Expressions that cannot fail and look at nothing but rows and parameters."""
 
 _ARITHMETIC: Final = re.compile(r"\(\{0\} [-+*] \{1\}\)|\(-\{0\}\)")
-_CONVERSION: Final = re.compile(r"(coerce_numeric\w*|numeric|float|Decimal|without_zone)\(\{0\}\)|\{0\}")
+_CONVERSION: Final = re.compile(
+    r"(coerce_numeric\w*|numeric|float|numeric_to_float|float_to_numeric|Decimal|without_zone)\(\{0\}\)|\{0\}"
+)
 _KNOWN: Final[dict[type, frozenset[str]]] = {
     Table: frozenset(("id", "name", "kind", "columns", "primary_key", "uniques", "checks")),
     TableColumn: frozenset(("name", "type", "not_null", "default")),

@@ -22,7 +22,7 @@ from exdbsql.engine.mvcc.keys import TOP
 from exdbsql.engine.query.codegen.fast_path_eligibility import HARMLESS
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.rows import RowsCompiler
-from exdbsql.engine.query.ir.expressions import Column, Expr
+from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.plan import Limit, Plan, PointAccess, Project, RangeAccess, Scan, SeekAccess, walk
 from exdbsql.engine.query.parser.parse import Placeholders
 from exdbsql.engine.query.semantics.context import COMPARE, Slot
@@ -49,6 +49,8 @@ def compile_read(
     limit = None
     if isinstance(plan, Limit) and plan.offset is None and not plan.locks:
         plan, limit = plan.child, plan.limit
+        if isinstance(limit, Call) and limit.template == "{0}":  # the conversion to bigint
+            limit = limit.args[0]
     if not isinstance(plan, Project) or plan.visible != len(plan.exprs) or placeholders.style == "named":
         return None
     scan = plan.child

@@ -17,6 +17,7 @@ from exdbsql.engine.query.codegen.function import clock_lines, parameter_lines
 from exdbsql.engine.query.codegen.module import Module, indented
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, CheckedRow, Delete, Insert, Update
+from exdbsql.engine.txn.table_code import is_unconstrained
 from exdbsql.schema.model.table import REPLICATED
 
 WriteFastPath = Callable[[Any, tuple[Any, ...], Callable[..., Any]], int | None]
@@ -69,8 +70,6 @@ def _is_eligible(change: Change) -> bool:
 class _Compiler(ChangeCompiler):
     """Replaces the transaction's reads and writes with those of the newest rows."""
 
-    end_statement = ()
-
     def _get(self, table: str, key: str) -> str:
         return f"{self.module.store(table)}.rows.get({key})"
 
@@ -87,10 +86,11 @@ class _Compiler(ChangeCompiler):
         self, row: CheckedRow, key: str, old: str, new: str, assigned: frozenset[int] | None = None
     ) -> list[str]:
         store = self.module.store(row.table.name)
-        is_free = "" if not assigned else f"{self.module.bind('assigned', assigned)} <= code.free_columns or "
-        return [
-            f"writes, code = {{{key}: {new}}}, database.code[{store}]",
-            f"if not ({is_free}code.holds(writes, {{}})):",
-            "    return None",
-            f"database.publish([({store}, writes)], database.head[1], ())",
-        ]
+        lines = [f"writes = {{{key}: {new}}}"]
+        if not (
+            is_unconstrained(self.module.database.table(row.table.name))
+            if old == "None"
+            else self._is_free(row, assigned)
+        ):
+            lines += [f"holds = database.code[{store}].holds", "if not holds(writes, {}):", "    return None"]
+        return [*lines, f"database.publish([({store}, writes)], database.head[1], ())"]

@@ -121,6 +121,12 @@ def _fitting_classes(slot: Slot) -> set[type]:
     return classes if t.exact is None else classes | {t.exact}
 
 
+def rejects_floats(slot: Slot) -> bool:
+    """Whether every float in this slot needs a typed plan."""
+    t = slot.type
+    return t is not None and t.is_numeric and not t.is_float and slot.mode not in (ASSIGN, COMPARE)
+
+
 def generic_converter(slot: Slot) -> Converter | None:
     """The slot's converter in a generic plan. It raises NeedsTypedPlan for a value that the plan does not serve."""
     convert, t = converter(slot), slot.type
@@ -132,7 +138,7 @@ def generic_converter(slot: Slot) -> Converter | None:
     usual = _fitting_classes(slot)
     unchanged = str if t == TEXT else None
     is_exact_operand = t == NUMERIC and slot.mode == OPERAND
-    unfit = float if t is not None and t.is_numeric and not t.is_float and slot.mode != COMPARE else None
+    unfit = float if rejects_floats(slot) else None
 
     def checked(value: Any) -> Any:
         kind = type(value)
