@@ -7,6 +7,7 @@ position it saw. A standalone database never advances the position.
 
 from abc import abstractmethod
 from collections.abc import Iterable, Sequence
+from typing import Final
 
 from exdbsql.engine.log.redo import Merge, Redo
 from exdbsql.engine.mvcc.catalog import Definitions, table_of
@@ -34,6 +35,8 @@ from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import InterfaceError, NotSupportedError
 from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
+
+_SNAPSHOT_LEVELS: Final = (REPEATABLE_READ, READ_COMMITTED)
 
 
 class EngineState:
@@ -115,7 +118,7 @@ class EngineState:
         """
         if self._closed:
             raise InterfaceError("the database is closed")
-        if isolation == REPEATABLE_READ or isolation == READ_COMMITTED:
+        if isolation in _SNAPSHOT_LEVELS:
             transaction = Transaction(self, read_only, isolation)
         elif isolation == SERIALIZABLE:
             transaction = (Transaction if read_only else SerializableTransaction)(self, read_only, isolation)

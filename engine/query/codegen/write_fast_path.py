@@ -24,7 +24,7 @@ WriteFastPath = Callable[[Any, tuple[Any, ...], Callable[..., Any]], int | None]
 
 
 def compile_write(bound: BoundStatement, catalog: Catalog) -> WriteFastPath | None:
-    """Generate the function, if the statement has one. Its argument `call` supplies the exact decimal context."""
+    """Generate the function, if the statement has one. Its argument `call` supplies the session's context variables."""
     if bound.tables or bound.change is None or not _is_eligible(bound.change):
         return None
     module = Module(catalog)
@@ -41,7 +41,7 @@ def compile_write(bound: BoundStatement, catalog: Catalog) -> WriteFastPath | No
         "        database.prune()",
         f"return {result}",
     ]
-    if module.numeric:
+    if module.numeric or any("without_zone(" in line for line in locked):
         body = ["if call is not None:", "    return call(write, database, p, None)", *body]
     lines = ["def write(database, p, call):", *indented(body)]
     return module.function("write", lines, txn=None, dictionary=catalog.dictionary)
