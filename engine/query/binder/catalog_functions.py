@@ -23,7 +23,7 @@ from exdbsql.engine.query.binder.role_functions import (
 from exdbsql.engine.query.binder.system_relations import catalog_source
 from exdbsql.engine.query.catalog.lookups import Lookups, elementwise
 from exdbsql.engine.query.functions.signatures import Function, resolve
-from exdbsql.engine.query.ir.expressions import Call, Expr
+from exdbsql.engine.query.ir.expressions import Call, Const, Expr
 from exdbsql.engine.query.parser.tokens import MARK
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext, name_of
@@ -39,6 +39,12 @@ _KINDS: Final = ("regclass", "regtype", "regnamespace", "regrole")
 def alias_cast(binder: ExpressionBinder, node: exp.Cast) -> Expr | None:
     """Bind a cast to an object identifier type or to an array of one. Return None for any other cast."""
     kind, brackets, _ = _target(node).partition("[")
+    if kind in ("regconfig", "regdictionary", "tsquery"):
+        return _text_search(binder, node)
+    if kind == "oid" and _called(node.this) == "pg_typeof":
+        return _converted(binder.context, binder.bind(node.this), "regtype", "oid")
+    if kind == "regproc" and node.this.is_string:
+        return Const(TEXT, False, binder.context.literal_value(node.this).removeprefix("pg_catalog."))
     if kind not in _KINDS:
         return None
     arg = binder.bind(node.this)
@@ -80,6 +86,8 @@ def _is_printed(node: exp.Expr, default: bool) -> bool:
     if isinstance(parent, exp.Cast):
         return _target(parent).startswith(("text", "varchar", "name"))
     if isinstance(parent, (exp.EQ, exp.NEQ, exp.In)):
+        if any(_called(one) == "pg_typeof" for one in parent.iter_expressions()):
+            return True
         return default and any(one.is_string or isinstance(one, exp.Parameter) for one in parent.iter_expressions())
     if isinstance(parent, exp.DPipe) or (isinstance(parent, exp.Select) and parent.parent is None):
         return True
@@ -124,13 +132,17 @@ _SIGNATURES: Final[dict[str, tuple[_Overloads, SqlType]]] = {
     "acldefault": (((TEXT, BIGINT),), array_of(TEXT)),
     **{f"pg_{of}_size": (((BIGINT,), (TEXT,)), BIGINT) for of in ("relation", "table", "total_relation", "database")},
     **dict.fromkeys(INQUIRIES, (INQUIRY_ARGUMENTS, BOOLEAN)),
+    "has_column_privilege": (
+        tuple((*a[:2], column, TEXT) for a in INQUIRY_ARGUMENTS for column in (TEXT, INTEGER)),
+        BOOLEAN,
+    ),
 }
 
 
 def _call(binder: ExpressionBinder, node: exp.Anonymous, overloads: _Overloads, result: SqlType) -> Call:
     name = name_of(node.this)
     args = [binder.bind(a) for a in node.expressions]
-    if name in INQUIRIES and len(args) == 2:
+    if name in INQUIRIES and len(args) == len(overloads[0]) - 1:
         args.insert(0, CURRENT_USER)
     slots = ["txn"] * name.endswith("_size") + [f"{{{i}}}" for i in range(len(args))]
     template = f"{name}({', '.join(slots)})"
@@ -144,7 +156,10 @@ def _call(binder: ExpressionBinder, node: exp.Anonymous, overloads: _Overloads, 
 
 def _implementation(context: StatementContext, name: str) -> Any:
     if name in INQUIRIES:
-        return PrivilegeInquiry(INQUIRIES[name], context.names)
+        inquiry = PrivilegeInquiry(INQUIRIES[name], context.names)
+        return lambda role, target, *rest: inquiry(
+            role, target, rest[-1]
+        )  # Columns have the privileges of their table.
     if name == "pg_get_userbyid":
         return partial(role_name, context.dictionary.access)
     return getattr(_lookups(context), name)
@@ -156,4 +171,19 @@ def _information_function(binder: ExpressionBinder, node: exp.Anonymous) -> Expr
     return replace(_call(binder, node, *_SIGNATURES[name]), nullable=True, names=((name, function),))
 
 
-FORMS: Final = dict.fromkeys(_SIGNATURES, _information_function) | {f"to_{kind}": _optional_oid for kind in _KINDS}
+def _text_search(binder: ExpressionBinder, node: exp.Expr) -> Expr:
+    name = _called(node)
+    if name in binder.context.functions:
+        return binder.call(node, name, [binder.bind(argument) for argument in node.expressions])
+    raise binder.context.unsupported(node, "full-text search")
+
+
+_TEXT_SEARCH: Final = (
+    "to_tsvector", "to_tsquery", "plainto_tsquery", "phraseto_tsquery", "websearch_to_tsquery", "ts_rank", "ts_rank_cd",
+    "ts_headline", "setweight",
+)  # fmt: skip
+FORMS: Final[dict[str, Callable[[ExpressionBinder, exp.Anonymous], Expr]]] = {
+    **dict.fromkeys(_SIGNATURES, _information_function),
+    **{f"to_{kind}": _optional_oid for kind in _KINDS},
+    **dict.fromkeys(_TEXT_SEARCH, _text_search),
+}

@@ -35,6 +35,7 @@ class _Printed(NamedTuple):
 def deparse(binder: ExpressionBinder, node: exp.Expr, text: str, *, pretty: bool) -> str:
     """The expression `node`, parsed from `text`. Names of objects remain stored names."""
     try:
+        binder.bind(node)  # pg_get_expr accepts any text.
         return _Printer(binder, text, pretty).print(node).text
     except DatabaseError:
         return text if pretty or not isinstance(node, (exp.Binary, exp.Predicate, exp.Not)) else f"({text})"

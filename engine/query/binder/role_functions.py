@@ -23,7 +23,9 @@ CURRENT_USER: Final = Call(TEXT, False, "current_user", "txn.given_values.curren
 _SESSION_USER: Final = Call(TEXT, False, "session_user", "txn.given_values.session_user", ())
 
 INQUIRIES: Final = {f"has_{kind}_privilege": kind for kind in ("table", "sequence", "schema", "database")} | {
-    "pg_has_role": "role"
+    "pg_has_role": "role",
+    "has_column_privilege": "table",
+    "has_any_column_privilege": "table",
 }
 INQUIRY_ARGUMENTS: Final = tuple(product((TEXT, BIGINT), (TEXT, BIGINT), (TEXT,)))
 

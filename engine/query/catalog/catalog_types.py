@@ -15,7 +15,7 @@ class CatalogType(SqlType):
     def __init__(self, alias: str, oid: int, base: SqlType) -> None:
         super().__init__(base.name, element=base.element)
         vars(self).update(alias=alias, oid=oid, base=base)
-        if is_vector(self):
+        if alias.endswith("vector"):
             object.__setattr__(self, "format", lambda values: " ".join(map(str, values)))
 
     def __eq__(self, other: object) -> bool:
@@ -26,14 +26,22 @@ class CatalogType(SqlType):
 
 
 def is_vector(t: SqlType | None) -> bool:
-    """Whether this is int2vector or oidvector, whose subscripts start at 0."""
-    return isinstance(t, CatalogType) and t.alias.endswith("vector")
+    """Whether this is int2vector, oidvector or an array cast from one. Their subscripts start at 0."""
+    return isinstance(t, CatalogType) and t.is_array and t is not NUMBERED_ELEMENT
 
 
 CHAR: Final = CatalogType('"char"', 18, TEXT)
 NAME: Final = CatalogType("name", 19, TEXT)
 INT2VECTOR: Final = CatalogType("int2vector", 22, array_of(SMALLINT))
 OIDVECTOR: Final = CatalogType("oidvector", 30, array_of(BIGINT))
+INT2_FROM_ZERO: Final = CatalogType("smallint[]", 1005, array_of(SMALLINT))
+OID_FROM_ZERO: Final = CatalogType("bigint[]", 1016, array_of(BIGINT))
 NUMBERED_ELEMENT: Final = CatalogType("record", 1007, array_of(INTEGER))
 """A result of ``_pg_expandarray``. The field x is the element and n is its position."""
-CATALOG_TYPES: Final = {t.oid: t for t in (CHAR, NAME, INT2VECTOR, OIDVECTOR, NUMBERED_ELEMENT)}
+
+
+def cast_result(source: SqlType, target: SqlType) -> SqlType:
+    """The type of a cast between equal types. An array keeps the subscripts of the vector that it is cast from."""
+    if is_vector(source) and not is_vector(target):
+        return INT2_FROM_ZERO if target == INT2VECTOR else OID_FROM_ZERO
+    return target

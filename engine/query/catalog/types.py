@@ -21,6 +21,7 @@ _PROPERTIES: Final = {
     **dict.fromkeys(("int2vector", "oidvector"), (-1, "Aip")),
 }  # fmt: skip
 """The length, then the letters for category, alignment and storage."""
+_VECTOR_ELEMENTS: Final = {"int2vector": 21, "oidvector": 26}
 _OPERATOR_CLASSES: Final = {
     name: 10000 + oid
     for oid, name, _ in (*oids.TYPES.values(), (2277, "array", 0), (3500, "enum", 0))
@@ -47,7 +48,9 @@ def type_rows(source: CatalogSource) -> list[dict[str, Any]]:
     """The rows of pg_type."""
     found = []
     for oid, name, array in oids.ALL_TYPES.values():
-        found += _with_array(oid, name, array, _PROPERTIES.get(name, (-1, "Uix")))
+        found += _with_array(
+            oid, name, array, _PROPERTIES.get(name, (-1, "Uix")), typelem=_VECTOR_ELEMENTS.get(name, 0)
+        )
     for name in source.types:
         key = ObjectKey("type", name)
         oid, array = oids.user_type_oids(name)

@@ -11,6 +11,13 @@ _INTEGERS: Final = array_of(INTEGER)
 _TEXTS: Final = array_of(TEXT)
 FUNCTIONS: Final[list[Function]] = []
 OPERATORS: Final[list[Function]] = []
+FOR_VECTORS: Final = ("array_lower", "array_upper", "array_position", "generate_subscripts")
+"""The functions that return subscripts, which `from_zero` adjusts for the vectors of the catalogs."""
+
+
+def from_zero(result: int | list[tuple[int]] | None) -> int | list[tuple[int]] | None:
+    """A subscript, or rows of subscripts, counted from 0."""
+    return [(n - 1,) for (n,) in result] if isinstance(result, list) else result and result - 1
 
 
 def _call(name: str, args: tuple[Kind, ...], result: Result, function: Any, **more: Any) -> Function:

@@ -1,10 +1,13 @@
 """Operand and result types of arithmetic, comparison, concatenation and casts."""
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Any, Final
 
 from sqlglot import exp
 
+from exdbsql.engine.query.catalog.catalog_types import CatalogType, cast_result, is_vector
+from exdbsql.engine.query.functions.array_functions import FOR_VECTORS, from_zero
 from exdbsql.engine.query.functions.conversions import (
     apply_modifiers,
     can_assign,
@@ -163,6 +166,11 @@ def call_of(context: StatementContext, node: exp.Expr, found: Resolved, args: Se
         converted.append(resolved(context, node, arg, TEXT) if arg.type is None else _for_json(function, arg, target))
     slots = [f"{{{i}}}" for i in range(len(converted))]
     template = function.template
+    if function.name in FOR_VECTORS and is_vector(args[0].type):
+        template, function = (
+            f"from_zero({template})",
+            replace(function, names=(*function.names, ("from_zero", from_zero))),
+        )
     if function.variadic:
         rest = "".join(f"{slot}, " for slot in slots[1:])
         template = template.replace("{all}", ", ".join(slots)).replace("{rest}", rest)
@@ -345,6 +353,8 @@ def cast(context: StatementContext, node: exp.Expr, arg: Expr, target: SqlType) 
             arg = convert(arg, target)
         except TypeError:
             raise context.error(node, f"cannot cast type {arg.type} to {target}", sqlstate.CANNOT_COERCE) from None
+    elif isinstance(arg.type, CatalogType):
+        arg = retyped(arg, cast_result(arg.type, target))
     return apply_modifiers(arg, target, explicit=True)
 
 
