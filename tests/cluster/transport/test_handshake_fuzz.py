@@ -45,9 +45,16 @@ def mutated(random, value):
     return random.choice(VALUES)
 
 
+def encoded(value, compression_level):
+    if isinstance(value, list):  # The compiled encoder accepts only lists.
+        return encode_frame(value, compression_level)
+    body = msgpack.packb(value)
+    return len(body).to_bytes(4, "big") + body
+
+
 def stream(random):
     frames = [mutated(random, frame) for frame in random.choices(FRAMES, k=random.randint(1, 3))]
-    data = bytearray(b"".join(encode_frame(frame, random.randrange(2)) for frame in frames))
+    data = bytearray(b"".join(encoded(frame, random.randrange(2)) for frame in frames))
     for _ in range(random.choice([0, 0, 1, 5])):
         data[random.randrange(len(data))] = random.randrange(256)
     return bytes(data)
