@@ -237,7 +237,7 @@ def _column_info(column: Any) -> ColumnInfo:
     if kind is None:
         return ColumnInfo(column.name, "text")
     name = kind.name if kind.fields is None else f"{kind.name} {kind.fields}"
-    return ColumnInfo(column.name, name, kind.length, kind.precision, kind.scale, kind)
+    return ColumnInfo(column.name, name, kind.length, kind.precision, kind.scale, sql_type=kind)
 
 
 @dataclass(frozen=True, slots=True)
