@@ -25,8 +25,6 @@ class ColumnInfo:
     size: int | None = None
     precision: int | None = None
     scale: int | None = None
-    catalog_type: int = 0
-    """The OID of a type that only the catalogs have, such as ``"char"``. `type_name` is then its base type."""
     sql_type: SqlType | None = field(default=None, compare=False, repr=False)
     """The exact type, if the statement was planned in this process."""
 
