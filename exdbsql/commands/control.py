@@ -34,6 +34,7 @@ from exdbsql.cluster.locks.modes import ACCESS_EXCLUSIVE_LOCK, KEYWORDS
 from exdbsql.commands.cluster_statements import AlterCluster, read_alter_cluster
 from exdbsql.commands.copy.statement import Copy, read_copy
 from exdbsql.commands.declared_cursors import Close, Declare, Fetch, read_close, read_declare, read_fetch, read_move
+from exdbsql.commands.materialized_view_syntax import Materialize, read_create_materialized, read_refresh
 from exdbsql.commands.no_effect import (
     NoEffect,
     read_analyze,
@@ -223,6 +224,7 @@ Control = (
     | RollbackTo
     | Release
     | CreateTableAs
+    | Materialize
     | SetConstraints
     | Truncate
     | LockTables
@@ -449,6 +451,10 @@ def _table(reader: TokenReader) -> str:
     return ".".join(reader.dotted_name("the name of a table"))
 
 
+def _create(reader: TokenReader) -> Control | None:
+    return read_create_materialized(reader) if reader.accept("materialized", "view") else _create_table_as(reader)
+
+
 def _create_table_as(reader: TokenReader) -> Control | None:
     """What follows CREATE, if it is TABLE ... AS; None, whatever was consumed, if it is not."""
     kind = reader.accept_one_of("local", "distributed", "replicated")
@@ -593,7 +599,8 @@ _READERS: dict[str, Callable[[TokenReader], Control | None]] = {
     "move": read_move,
     "close": read_close,
     "show": _show,
-    "create": _create_table_as,
+    "create": _create,
+    "refresh": read_refresh,
     "truncate": _truncate,
     "copy": read_copy,
     "prepare": read_prepare,

@@ -35,6 +35,8 @@ from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.create_table_as import create_table_as
 from exdbsql.commands.declared_cursors import Close, Declare, Fetch, run_cursor
 from exdbsql.commands.lock_table import lock_tables
+from exdbsql.commands.materialized_view_syntax import Materialize
+from exdbsql.commands.materialized_views import materialize
 from exdbsql.commands.no_effect import NoEffect
 from exdbsql.commands.prepared import Deallocate, Execute, Prepare, run_prepared
 from exdbsql.commands.roles import AccessText, has_effect, parse_access, skips_unknown_role
@@ -80,6 +82,10 @@ def run_utility(session: CommandSession, database: CommandDatabase, statement: C
         case CreateTableAs():
             block.check_writable("CREATE TABLE AS")
             return _create_table_as(session, database, statement)
+        case Materialize():
+            database.require_quorum()
+            tag, count = materialize(session, statement)
+            return Shape(tag), None, count, None
         case Truncate():
             block.check_writable("TRUNCATE")
             is_replicated = has_replicated(session.tables, statement)
