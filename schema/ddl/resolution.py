@@ -13,7 +13,7 @@ from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.ddl.parser import read_ddl
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.references import Reference, expression_references, query_references, replaced
-from exdbsql.schema.model.search_path import STORED_PATH, Names
+from exdbsql.schema.model.search_path import STORED_PATH, Names, missing_schema
 from exdbsql.schema.sqlstate import DUPLICATE_DATABASE, INVALID_TABLE_DEFINITION, UNDEFINED_OBJECT
 from exdbsql.schema.types.token_reader import TokenReader
 
@@ -29,6 +29,7 @@ class ResolvingReader(TokenReader):
         words = [token.value for token in tokens[:8] if token.kind is TokenKind.WORD]
         self.kind = next((word for word in words if word in _KINDS), "")
         self._names_types = self.kind in ("type", "domain") and not tokens[0].is_word("grant", "revoke")
+        self._is_lenient = "exists" in words
         self._creates = tokens[0].is_word("create") and self.kind != "index"
         self._is_temporary = bool(self.kind) and not {"temp", "temporary"}.isdisjoint(words[: words.index(self.kind)])
         self._created: dict[tuple[str, ...], str] = {}
@@ -40,6 +41,8 @@ class ResolvingReader(TokenReader):
                 self._created[parts] = self._new(parts)
             if parts[:-1] == (TEMPORARY_SCHEMA,):
                 return super().object_name(parts, start, end)
+            if len(parts) == 2 and not self._is_lenient and parts[0] not in (*self._names.schemas, *SYSTEM_SCHEMAS):
+                raise missing_schema(parts[0])
             resolve = self._names.type if self._names_types else self._names.relation
             stored = self._created.get(parts) or resolve(parts)
         self.note_name(stored, parts, start, end)
@@ -75,6 +78,9 @@ class ResolvingReader(TokenReader):
         names, parts = self._names, reference.parts
         if reference.kind == "qualifier" or (len(parts) > 1 and parts[-2] in (*SYSTEM_SCHEMAS, TEMPORARY_SCHEMA)):
             return
+        if reference.kind == "string" and names.is_relation(names.relation((".".join(parts),))):
+            parts = (".".join(parts),)  # sequence functions also find a name with dots that lacks its quotes
+            reference = reference._replace(parts=parts)
         with self.at(reference.start):
             stored = reference.stored(names)
             if reference.kind == "type" and stored not in names.dictionary.types:

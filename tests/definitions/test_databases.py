@@ -137,3 +137,9 @@ def test_the_shell_changes_the_database_of_a_folder(tmp_path):
         f'CREATE DATABASE shop;\n\\c "shop";\n{OBJECTS};\nCOPY t (id) FROM STDIN;\n5\n\\.\nALTER TABLE t SET SCHEMA s;\n'
     )
     assert "6\tshop" in shell('\\c "shop"\nSELECT sum(id), max(db) FROM s.v;\n')
+
+
+def test_a_computed_sequence_name_stays_in_its_database(db):
+    assert run(db.connect(), "CREATE SEQUENCE t_id_seq START 100") == []
+    script = "CREATE TABLE n (a int DEFAULT nextval('t_id' || '_seq')); INSERT INTO n DEFAULT VALUES RETURNING a"
+    assert run(db.connect("shop"), script) == [(2,)]

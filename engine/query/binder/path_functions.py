@@ -1,10 +1,11 @@
 """Binds the functions that depend on the session's database and search path."""
 
+from collections.abc import Callable
 from dataclasses import replace
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Any, Final
 
-from exdbsql.engine.query.ir.expressions import Call
+from exdbsql.engine.query.ir.expressions import Call, Const
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA
@@ -23,7 +24,11 @@ def under_search_path(context: StatementContext, call: Call) -> Call:
     if call.name == "current_schema":
         return replace(call, nullable=True, template="first_schema(txn)", names=(("first_schema", _current_schema),))
     if names.path.is_stored:
-        return call
+        if call.name not in _TAKE_RELATIONS or (isinstance(call.args[0], Const) and call.name != "table_digest"):
+            return call
+        late = ("late", partial(_in_session, _table if call.name == "table_digest" else _sequence))
+        name = Call(TEXT, call.args[0].nullable, "regclass", "late(txn, {0})", call.args[:1], names=(late,))
+        return replace(call, args=(name, *call.args[1:]))
     if call.name == "current_schemas":
         implicit = () if "pg_catalog" in names.searched else ("pg_catalog",)
         paths = Array.of_elements(names.searched), Array.of_elements((*implicit, *names.searched))
@@ -40,6 +45,10 @@ def under_search_path(context: StatementContext, call: Call) -> Call:
 
 def _current_schema(transaction: Any) -> str | None:
     return next(iter(Names(transaction.below, transaction.given_values.path).searched), None)
+
+
+def _in_session(resolve: Callable[[Names, str], str], transaction: Any, text: str) -> str:
+    return resolve(Names(transaction.dictionary, transaction.given_values.path), text)
 
 
 def _sequence(names: Names, text: str) -> str:
