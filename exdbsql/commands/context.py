@@ -30,6 +30,7 @@ class CommandModes(Protocol):
     """The isolation level and access mode of a session."""
 
     isolation: str
+    isolation_name: str
     read_only: bool
 
     def choose_for_session(self, modes: Modes, *, in_transaction: bool) -> None:

@@ -277,8 +277,7 @@ def _level(reader: TokenReader) -> str:
         reader.expect("read")
         return REPEATABLE_READ
     reader.expect("read")
-    _one_of(reader, "committed", "uncommitted")
-    return READ_COMMITTED
+    return "read " + _one_of(reader, "committed", "uncommitted")
 
 
 def _begin(reader: TokenReader) -> Control:

@@ -193,7 +193,7 @@ def _modes_to_chain(session: CommandSession, what: str) -> Modes:
             f"{what} AND CHAIN can only be used in transaction blocks", sqlstate=states.NO_ACTIVE_SQL_TRANSACTION
         )
     modes = session.block.modes
-    return Modes(modes.isolation, modes.read_only)
+    return Modes(modes.isolation_name, modes.read_only)
 
 
 _DEFAULTS: Final = "default_transaction_"

@@ -31,7 +31,7 @@ from exdbsql.schema.errors import NotSupportedError, ProgrammingError
             Begin(Modes("repeatable read", True), "START TRANSACTION"),
         ),
         ("begin isolation level serializable read write", Begin(Modes("serializable", False))),
-        ("begin isolation level read uncommitted", Begin(Modes("read committed"))),
+        ("begin isolation level read uncommitted", Begin(Modes("read uncommitted"))),
         ("BEGIN READ ONLY, DEFERRABLE", Begin(Modes(None, True))),
         ("set transaction not deferrable", SetModes(Modes(), for_session=False)),
         ("-- now\nCOMMIT /* really */ TRANSACTION ;;", Commit()),
