@@ -30,7 +30,7 @@ def hash_text_extended(text: str, seed: int) -> int:
     a, b, c = a + x, b + y, c + (z << 8)
     for bits in (14, 11, 25, 16, 4, 14, 24):
         a, b, c = b, ((c ^ b) - _rotated(b, bits)) & _MASK, a
-    return _signed(a) << 32 | b
+    return _signed(a) << 32 | int(b)
 
 
 def hash_text(text: str) -> int:
