@@ -61,7 +61,7 @@ _MISSING: Final[dict[str, str | None]] = {
     "varbit": "Use bytea.",
     "macaddr": "Use text.",
     "point": None,
-    "tsvector": None,
+    **dict.fromkeys(("tsvector", "tsquery"), "Full-text search is not supported."),
     "oid": "Use bigint.",
     "name": "Use text.",
 }
