@@ -283,8 +283,10 @@ class QueryBinder:
                     sqlstate.INVALID_COLUMN_REFERENCE,
                 )
             plan = Distinct(plan)
-        if order:
-            plan = Sort(plan, tuple(order))
+        # PostgreSQL also sorts by the DISTINCT ON keys that ORDER BY omits, and applications rely on it.
+        implied = [i for i in dict.fromkeys(distinct_on or ()) if all(key.index != i for key in order)]
+        if order or implied:
+            plan = Sort(plan, (*order, *(OrderColumn(i, False, False, True) for i in implied)))
         if distinct_on is not None:
             if order and {k.index for k in order[: len(set(distinct_on))]} != set(distinct_on[: len(order)]):
                 raise self.context.error(

@@ -21,13 +21,15 @@ from exdbsql.engine.query.semantics.operators import assigned
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.tokens import Token, TokenKind, scan, tokenize
+from exdbsql.schema.ddl.constraints import skip_expression
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import DataError, Error
-from exdbsql.schema.model.ddl_actions import SetType
+from exdbsql.schema.model.ddl_actions import AddColumn, SetType
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.datetime_types import ISO_ONLY_HINT
 from exdbsql.schema.types.sql_types import TEXT, TIME, TIMESTAMPTZ, array_of
+from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values.array import Array
 
@@ -42,7 +44,7 @@ def with_iso_dates(text: str, dictionary: Dictionary) -> str:
         DataError: a literal is not valid under that style. Other errors are left to the execution of the statement.
     """
     if date_style.current.get().zone is not None:
-        text = _converting_in_zone(text, dictionary)
+        text = _adding_in_zone(_converting_in_zone(text, dictionary), dictionary)
     trial: dict[Token, str] = {}
     taken: set[str] = set()
     arrays: dict[Token, Array] = {}
@@ -107,8 +109,30 @@ def _converting_in_zone(text: str, dictionary: Dictionary) -> str:
     return text
 
 
-def _type_clauses(text: str) -> list[list[Token]]:
-    """The tokens of each action of an ALTER TABLE that changes a column's type."""
+def _adding_in_zone(text: str, dictionary: Dictionary) -> str:
+    """Make the session fill each new column whose default depends on its time zone, and then restore the default."""
+    with suppress(Error):
+        match parse_ddl(text, dictionary.types):
+            case [AlterTable(name=name, actions=actions)] if name in dictionary.tables:
+                for action, tokens in reversed(list(zip(actions, _clauses(text), strict=False))):
+                    if not isinstance(action, AddColumn) or (default := action.column.default) is None:
+                        continue
+                    column = action.column
+                    if action.if_not_exists and dictionary.tables[name].has_column(column.name):
+                        continue
+                    context, node, value = new_expression(default, dictionary, None, 1, "DEFAULT")
+                    if depends_on_zone(assigned(context, node, value, column.type.unconstrained, column.name)):
+                        at = next(
+                            i for i, t in enumerate(tokens) if t.is_word("default") and not tokens[i - 1].is_word("set")
+                        )
+                        start, end = skip_expression(TokenReader(text, tokens[at + 1 :]))
+                        last, restore = tokens[-1].end, f"ALTER COLUMN {quote_name(column.name)} SET DEFAULT {default}"
+                        text = f"{text[:start]}({_in_session(default)}){text[end:last]}, {restore}{text[last:]}"
+    return text
+
+
+def _clauses(text: str) -> list[list[Token]]:
+    """The tokens of each action of an ALTER TABLE."""
     clauses: list[list[Token]] = [[]]
     depth = 0
     for token in tokenize(text)[2:]:
@@ -117,9 +141,14 @@ def _type_clauses(text: str) -> list[list[Token]]:
             clauses.append([])
         else:
             clauses[-1].append(token)
+    return clauses
+
+
+def _type_clauses(text: str) -> list[list[Token]]:
+    """The tokens of each action that changes a column's type."""
     return [
         clause
-        for clause in clauses
+        for clause in _clauses(text)
         if _TYPE_CLAUSE.search(" ".join(token.value if token.kind is TokenKind.WORD else "_" for token in clause))
     ]
 
