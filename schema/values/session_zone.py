@@ -78,7 +78,10 @@ def displayed(moment: datetime) -> datetime:
 
 def without_zone(moment: datetime) -> datetime:
     """The local time of a timestamptz."""
-    return in_session_zone(moment).replace(tzinfo=None, fold=0)
+    local = in_session_zone(moment)
+    if type(local) is datetime and not local.fold:
+        return datetime.combine(local, local.time())  # faster than replace
+    return local.replace(tzinfo=None, fold=0)
 
 
 def with_zone(local: datetime) -> datetime:
