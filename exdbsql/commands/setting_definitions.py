@@ -99,7 +99,7 @@ def _one_of(*words: str, **synonyms: str) -> Check:
     return check
 
 
-check_isolation: Final = _one_of(READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE, **{"read uncommitted": READ_COMMITTED})
+check_isolation: Final = _one_of(READ_COMMITTED, REPEATABLE_READ, SERIALIZABLE, "read uncommitted")
 
 _TIMES = {"ms": 1.0, "s": 1000.0, "min": 60_000.0, "h": 3_600_000.0, "d": 86_400_000.0}
 _SIZES = {"kB": 1.0, "MB": 1024.0, "GB": 1024.0**2, "TB": 1024.0**3}

@@ -80,7 +80,7 @@ def _show(database: CommandDatabase, session: CommandSession, statement: Show) -
         case ("all",):
             return _answer(_ALL, session.settings.all())
         case ("transaction", "isolation", "level") | ("transaction_isolation",):
-            return _setting("transaction_isolation", session.block.modes.isolation)
+            return _setting("transaction_isolation", session.block.modes.isolation_name)
         case ("session", "authorization"):
             return _setting("session_authorization", session.settings.session_user)
         case ("time", "zone"):

@@ -31,7 +31,7 @@ class SettingFunctions:
     def get(self, name: str) -> str:
         """The value; ProgrammingError 42704 for an unknown name."""
         if name == "transaction_isolation":
-            return self._modes.isolation
+            return self._modes.isolation_name
         if name == "transaction_read_only":
             return "on" if self._modes.read_only else "off"
         return self._settings.get(name)
