@@ -201,7 +201,7 @@ def test_views_hold_what_they_read(made: Dictionary) -> None:
         ("create view v as select 1 ^with check option", "0A000"),
         ("create view v as select 1 + ^from t", "42601"),
         ("create index on t (a) where ^count(a) > 1", "42803"),
-        ("comment on ^database d is 'x'", "0A000"),
+        ("comment on ^tablespace d is 'x'", "0A000"),
         ("comment on table t is ^x", "42601"),
     ],
 )

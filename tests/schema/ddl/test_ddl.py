@@ -171,7 +171,7 @@ UNSUPPORTED = [
     ("create index i on t using ^hnsw (a)", "index method"),
     ("create unique index i on t using ^gin (a)", "a unique index"),
     ("^create or replace function f()", "CREATE FUNCTION"),
-    ("^create materialized view v", "CREATE MATERIALIZED VIEW"),
+    ("create materialized view v^", "CREATE MATERIALIZED VIEW"),
     ("create schema s ^create table t (a int)", "inside CREATE SCHEMA"),
     ("^truncate t", "TRUNCATE"),
 ]  # fmt: skip
