@@ -17,7 +17,29 @@ from exdbsql.engine.query.runtime.datetimes import date_trunc
 from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.errors import NotSupportedError
 
-ADDED: Final = frozenset({"like_escape", "set_config", "similar_to_escape"}) | {
+_ADDED_TO_OLD_MODULES: Final = (
+    "_pg_expandarray",
+    "getdatabaseencoding",
+    "like_escape",
+    "pg_char_to_encoding",
+    "pg_conversion_is_visible",
+    "pg_get_function_sqlbody",
+    "pg_get_functiondef",
+    "pg_get_keywords",
+    "pg_get_partkeydef",
+    "pg_get_ruledef",
+    "pg_is_other_temp_schema",
+    "pg_operator_is_visible",
+    "pg_opfamily_is_visible",
+    "pg_options_to_table",
+    "pg_size_pretty",
+    "pg_statistics_obj_is_visible",
+    "pg_tablespace_location",
+    "pg_ts_config_is_visible",
+    "set_config",
+    "similar_to_escape",
+)
+ADDED: Final = frozenset(_ADDED_TO_OLD_MODULES) | {
     function.name
     for function in (*network_functions.FUNCTIONS, *session_functions.FUNCTIONS, *coordination_functions.FUNCTIONS)
     if function.name != "pg_backend_pid"
