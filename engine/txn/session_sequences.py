@@ -156,9 +156,10 @@ class Sequences:
             DataError: 2200H, the sequence is at its end.
         """
         sequence = self._find(name)
-        self._check_writable("nextval", sequence)
-        own = self._own(sequence)
-        database = self._database
+        database, transaction = self._database, self._transaction
+        if transaction.is_read_only:
+            self._check_writable("nextval", sequence)
+        own = None if transaction.temporary is None and transaction.catalog is None else self._own(sequence)
         values, log = (database.sequences, database.sequences_through) if own is None else (own, None)
         given = self._transaction.given_values
         if given.current_user != SUPERUSER and not identity:
