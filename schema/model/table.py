@@ -5,7 +5,7 @@ index may be empty. The dictionary then chooses a name as PostgreSQL does.
 """
 
 from collections.abc import Sequence as Names
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import Enum
 from typing import Final
 
@@ -138,12 +138,18 @@ class IndexColumn:
     Attributes:
         name: a column, or "" where the part is the value of `expression`.
         nulls_swapped: NULLs sort at the opposite end from the default.
+        operator_class: one of `PATTERN_CLASSES`, which only the catalogs show, or None.
     """
 
     name: str
     descending: bool = False
     expression: str | None = None
     nulls_swapped: bool = False
+    operator_class: str | None = field(default=None, compare=False)
+
+
+PATTERN_CLASSES: Final = ("text_pattern_ops", "varchar_pattern_ops", "bpchar_pattern_ops")
+"""The operator classes with which PostgreSQL orders an index by code point."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -80,7 +80,9 @@ def table_from_wire(packed: Any, types: Mapping[str, SqlType]) -> Table:
 
 def index_to_wire(index: IndexDef) -> list[Any]:
     """name, table, columns with directions, expressions and ends of NULLs, unique, condition, INCLUDE, NULLS NOT DISTINCT."""
-    columns = [[c.name, c.descending, c.expression, c.nulls_swapped] for c in index.columns]
+    columns = [
+        [c.name, c.descending, c.expression, c.nulls_swapped, *filter(None, [c.operator_class])] for c in index.columns
+    ]
     rest = [list(index.include), index.nulls_not_distinct]
     return [index.name, index.table, columns, index.unique, index.where, *rest]
 
@@ -89,8 +91,8 @@ def index_from_wire(packed: Any) -> IndexDef:
     """The index that `index_to_wire` gave."""
     name, table, columns, unique, where, include, nulls_not_distinct = packed
     parts = tuple(
-        IndexColumn(_text(column), bool(descending), _or_none(text), bool(swapped))
-        for column, descending, text, swapped in columns
+        IndexColumn(_text(column), bool(descending), _or_none(text), bool(swapped), *map(_text, classes))
+        for column, descending, text, swapped, *classes in columns
     )
     included = tuple(map(_text, include))
     return IndexDef(_text(name), _text(table), parts, bool(unique), _or_none(where), included, bool(nulls_not_distinct))

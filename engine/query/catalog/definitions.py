@@ -55,10 +55,16 @@ def index_part_sql(source: CatalogSource, index: IndexDef, part: IndexColumn, pr
     return text if called_function(part.expression) and re.fullmatch(r"\w+\(.*\)", text) else f"({text})"
 
 
+def _operator_class_sql(table: Table, part: IndexColumn) -> str:
+    applies = part.expression is not None or table.column(part.name).type.is_text
+    return f" {part.operator_class}" if part.operator_class and applies else ""
+
+
 def index_sql(source: CatalogSource, index: IndexDef, pretty: bool = False) -> str:
     """The CREATE INDEX statement."""
     parts = [
         index_part_sql(source, index, part, pretty)
+        + _operator_class_sql(source.tables[index.table], part)
         + " DESC" * part.descending
         + (" NULLS LAST" if part.descending else " NULLS FIRST") * part.nulls_swapped
         for part in index.columns

@@ -113,7 +113,7 @@ def _indexes(source: CatalogSource) -> Rows:
             indimmediate=key is None or not key.deferrable, indisvalid=True, indisready=True, indislive=True,
             indkey=_numbers(table, index.column_names + index.include),
             indcollation=array(100 * (t.element or t).is_text for t in types),
-            indclass=array(map(operator_class, types)),
+            indclass=array(map(operator_class, types, [part.operator_class for part in index.columns])),
             indoption=array(part.descending + 2 * (part.descending != part.nulls_swapped) for part in index.columns),
             indexprs=", ".join(part.expression for part in index.columns if part.expression) or None,
             indpred=index.where,

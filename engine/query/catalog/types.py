@@ -7,7 +7,7 @@ from exdbsql.engine.query.catalog.definitions import column_expression
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView, row
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.model.access import ObjectKey
-from exdbsql.schema.model.table import Column
+from exdbsql.schema.model.table import PATTERN_CLASSES, Column
 from exdbsql.schema.types.sql_types import SqlType
 
 _PROPERTIES: Final = {
@@ -100,8 +100,10 @@ def format_type(names: dict[int, str], oid: int | None, modifier: int | None) ->
     return shown + name[len(base) :]
 
 
-def operator_class(t: SqlType) -> int:
-    """The OID of a type's default operator class."""
+def operator_class(t: SqlType, declared: str | None = None) -> int:
+    """The OID of the declared operator class, or of the type's default."""
+    if declared is not None and t.is_text:
+        return oids.oid_of("opclass", declared)
     name = "array" if t.is_array else "enum" if t.is_enum else oids.TYPES[t.name][1]
     return _OPERATOR_CLASSES.get(name, _OPERATOR_CLASSES["text"])
 
@@ -109,6 +111,9 @@ def operator_class(t: SqlType) -> int:
 def _operator_classes(source: CatalogSource) -> Rows:
     for name, oid in _OPERATOR_CLASSES.items():
         yield oid, oids.BTREE, f"{name}_ops", 11, oids.OWNER, 0, oid - 10000, True, 0
+    for name in PATTERN_CLASSES:
+        input_type = _OPERATOR_CLASSES.get(name.partition("_")[0], _OPERATOR_CLASSES["text"]) - 10000
+        yield oids.oid_of("opclass", name), oids.BTREE, name, 11, oids.OWNER, 0, input_type, False, 0
 
 
 def _labels(source: CatalogSource) -> Rows:
