@@ -65,7 +65,7 @@ def _compile_changes_indexes(store: "TableStore") -> Callable[..., bool]:
     lines = [
         "def changes_indexes(former, rows):",
         "    for old, row in zip(former, rows):",
-        f"        if {' or '.join(f'old[{at}] != row[{at}]' for at in positions)}:",
+        f"        if {' or '.join(f'old[{at}] is not row[{at}]' for at in positions)}:",
         "            return True",
         "    return False",
     ]

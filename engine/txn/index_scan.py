@@ -8,6 +8,7 @@ validated as in :mod:`exdbsql.engine.mvcc.table`.
 
 from collections.abc import Iterable, Iterator
 from itertools import chain, filterfalse, islice
+from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.atomic import last_of
@@ -236,7 +237,10 @@ def _fetch(index: Index, entries: list[Any], writes: dict[Key, Any], snapshot: i
         return []
     if writes:
         keys = [key for key in keys if key not in writes]
-    rows = list(map(store.rows.get, keys))
+    try:
+        rows = list(itemgetter(*keys)(store.rows) if len(keys) > 1 else map(store.rows.get, keys))
+    except KeyError:  # a concurrent deletion
+        return []
     if store.changed_at > snapshot:
         return []
     return list(zip(keys, rows, strict=True)) if with_keys else rows
