@@ -22,6 +22,7 @@ from exdbsql.engine.query.binder.role_functions import (
 )
 from exdbsql.engine.query.binder.system_relations import catalog_source
 from exdbsql.engine.query.catalog.lookups import Lookups, elementwise
+from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.functions.signatures import Function, resolve
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr
 from exdbsql.engine.query.parser.tokens import MARK
@@ -41,6 +42,9 @@ def alias_cast(binder: ExpressionBinder, node: exp.Cast) -> Expr | None:
     kind, brackets, _ = _target(node).partition("[")
     if kind in ("regconfig", "regdictionary", "tsquery"):
         return _text_search(binder, node)
+    if kind == "jsonpath" and not brackets:  # Paths are text, and the functions that take them parse them.
+        refuse_under_old_rules("a cast to jsonpath")
+        return operators.cast(binder.context, node, binder.bind(node.this), TEXT)
     if kind == "oid" and _called(node.this) == "pg_typeof":
         return _converted(binder.context, binder.bind(node.this), "regtype", "oid")
     if kind == "regproc" and node.this.is_string:

@@ -12,6 +12,7 @@ from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.set_returning import FunctionsInFrom
 from exdbsql.engine.query.binder.system_relations import system_relation
 from exdbsql.engine.query.functions.conversions import common_type, convert
+from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.functions.session_functions import FUNCTION_VIEWS
 from exdbsql.engine.query.ir.expressions import Coalesce, Expr, conjuncts
 from exdbsql.engine.query.ir.plan import (
@@ -98,7 +99,9 @@ class FromBinder:
             return FunctionsInFrom(self).bind(node)
         if node.args.get("sample") is not None:
             raise self.context.unsupported(node, "TABLESAMPLE")
-        self.context.only(node, ("this", "db", "catalog", "alias", "joins"), "FROM")
+        self.context.only(node, ("this", "db", "catalog", "alias", "joins", "only"), "FROM")
+        if node.args.get("only"):  # ONLY has no effect, because there is no inheritance.
+            refuse_under_old_rules("FROM ONLY")
         name = name_of(node.this)
         alias, names = self.alias(node, bare_name(name))
         rel = self.context.new_rel()
