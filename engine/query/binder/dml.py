@@ -12,6 +12,7 @@ from exdbsql.engine.query.binder.conflict_targets import arbiters
 from exdbsql.engine.query.binder.definitions import bound_check, bound_default, generated_columns
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.from_clause import FromBinder
+from exdbsql.engine.query.binder.jsonb_assignment import assign_member
 from exdbsql.engine.query.binder.query import QueryBinder
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.plan import (
@@ -242,7 +243,7 @@ class ChangeBinder:
         return Delete(row, source, target.rel, self.key(table, target), bool(using), returning)
 
     def _target(self, node: exp.Expr, from_: exp.From | None) -> tuple[Table, Source, Scope, Plan]:
-        self.context.only(node.this, ("this", "db", "alias"), type(node).__name__.upper())
+        self.context.only(node.this, ("this", "db", "alias", "only"), type(node).__name__.upper())
         table = self.context.table(node.this, "UPDATE" if isinstance(node, exp.Update) else "DELETE")
         alias = name_of(node.this.args["alias"].this) if node.this.args.get("alias") else bare_name(table.name)
         scope = Scope(self.context)
@@ -312,12 +313,22 @@ class ChangeBinder:
     def _assign_element(
         self, new: list[Expr], name: exp.Bracket, value: exp.Expr | Expr, table: Table, binder: ExpressionBinder
     ) -> None:
-        """``SET a[i] = value`` and ``SET a[i:j] = values``."""
+        """``SET a[i] = value``, ``SET a[i:j] = values`` and ``SET document[key]... = value``."""
         call = name.expressions[0]
-        if not isinstance(name.this, exp.Column) or isinstance(value, Expr):
-            raise self.context.unsupported(name, "SET of a part of an array other than one element or slice")
-        position = self.position(table, name.this)
+        base, chain = name.this, [call]
+        while isinstance(base, exp.Bracket):
+            base, chain = base.this, [base.expressions[0], *chain]
+        if not isinstance(base, exp.Column) or isinstance(value, Expr):
+            raise self.context.unsupported(name, "this form of SET with a subscript")
+        position = self.position(table, base)
         column = table.columns[position]
+        self.require_writable(name, table, position, inserting=False)
+        if column.type.name == "jsonb":
+            member = operators.assigned(self.context, value, binder.bind(value), column.type, column.name)
+            new[position] = assign_member(binder, new[position], chain, member)
+            return
+        if len(chain) > 1:
+            raise self.context.unsupported(name, "SET of a part of an array other than one element or slice")
         if column.type.element is None:
             raise self.context.unsupported(name, f"SET of a part of the type {column.type}")
         if str(call.this) != SUBSCRIPT:
