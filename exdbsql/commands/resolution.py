@@ -25,6 +25,8 @@ def resolved_statement(statement: Control, sql: str, names: Names) -> Control:
     def relation(name: str) -> str:
         parts = parts_of.get(name, (name,))
         stored = names.relation(parts)
+        if len(parts) > 1 and not names.is_relation(stored) and not names.is_relation(name) and not names.path.database:
+            return name  # the statement reports the name as it was written
         return name if parts[:-1] == (TEMPORARY_SCHEMA,) or names.is_temporary(stored) else stored
 
     match statement:
