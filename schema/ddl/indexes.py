@@ -1,6 +1,6 @@
 """Parses CREATE INDEX: key columns and expressions, sort order, INCLUDE, NULLS NOT DISTINCT and WHERE.
 
-Every index is an ordered index. The index method, operator classes and storage options are read and not stored.
+Every index is an ordered index. The index method, storage options and most operator classes are not stored.
 """
 
 from exdbsql.schema.base.tokens import Token
@@ -9,7 +9,7 @@ from exdbsql.schema.ddl.names import read_column_names, read_if_not_exists, read
 from exdbsql.schema.ddl.storage import accept_parameters, accept_tablespace, read_collation, read_qualified_name
 from exdbsql.schema.model.ddl_statements import CreateIndex
 from exdbsql.schema.model.expressions import check_expression
-from exdbsql.schema.model.table import IndexColumn, IndexDef
+from exdbsql.schema.model.table import PATTERN_CLASSES, IndexColumn, IndexDef
 from exdbsql.schema.model.table_rules import require_key_column
 from exdbsql.schema.types.token_reader import TokenReader
 
@@ -57,9 +57,9 @@ def _read_column(reader: TokenReader, table: str, before: list[IndexColumn]) -> 
             # Whether the column exists is for the dictionary to say; that it comes once is seen here.
             require_key_column(name, (name,), [column.name for column in before])
     read_collation(reader)
-    _accept_operator_class(reader)
+    operator_class = _read_operator_class(reader)
     descending, nulls_swapped = _read_direction(reader)
-    return IndexColumn(name, descending, expression, nulls_swapped)
+    return IndexColumn(name, descending, expression, nulls_swapped, operator_class)
 
 
 def _read_expression(reader: TokenReader, table: str, token: Token) -> str:
@@ -99,16 +99,17 @@ def _read_other_method(reader: TokenReader, *, unique: bool) -> None:
     reader.uses(method)
 
 
-def _accept_operator_class(reader: TokenReader) -> None:
+def _read_operator_class(reader: TokenReader) -> str | None:
     token = reader.peek()
     if token is None or token.is_symbol(",", ")") or token.is_word("asc", "desc", "nulls"):
-        return
+        return None
     name = read_qualified_name(reader, "an operator class")
     if not name.endswith("_ops"):
         raise reader.not_supported(f'operator class "{name}"', at=token)
     reader.uses("an operator class")
     if reader.next_is_symbol("("):
         reader.inside_parentheses()
+    return name if name in PATTERN_CLASSES else None
 
 
 def _read_condition(reader: TokenReader, table: str) -> str | None:
