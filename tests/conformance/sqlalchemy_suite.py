@@ -8,16 +8,19 @@ from pathlib import Path
 from urllib.parse import urlencode
 
 import psycopg
-from psycopg.conninfo import conninfo_to_dict
+from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
 from .suite import Suite
 
 
 def run(source: Path, environment: dict[str, str], tests: Sequence[str]) -> None:
-    dsn = environment["CONFORMANCE_DSN"]
+    """Run in a new database, because the reflection tests expect no other tables."""
+    with psycopg.connect(environment["CONFORMANCE_DSN"], autocommit=True) as connection:
+        connection.execute("CREATE DATABASE test_sqlalchemy")
+    dsn = make_conninfo(environment["CONFORMANCE_DSN"], dbname="test_sqlalchemy")
     with psycopg.connect(dsn, autocommit=True) as connection:
-        connection.execute("CREATE SCHEMA IF NOT EXISTS test_schema")
-        connection.execute("CREATE SCHEMA IF NOT EXISTS test_schema_2")
+        connection.execute("CREATE SCHEMA test_schema")
+        connection.execute("CREATE SCHEMA test_schema_2")
     path = os.pathsep.join(map(str, (source / "lib", Path(__file__).parent / "sqlalchemy_site")))
     log = Path(environment["CONFORMANCE_RESULTS"]).with_suffix(".log")
     print(f"  {log}", flush=True)
