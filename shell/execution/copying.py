@@ -43,6 +43,8 @@ def stream_copy(sql: str) -> Copy | None:
 
 def run_stream_copy(context: Context, copy: Copy, sql: str) -> Result:
     """Run it with the stream that belongs to the statement."""
+    if copy.options.is_binary:
+        raise CommandError("the shell copies binary data only from and to files: use \\copy with a file name")
     if not copy.is_from:
         return copy_to(context, sql, lambda data: context.output.write(data.decode(copy.options.encoding)))
     lines = _lines(context, copy.options.encoding)
