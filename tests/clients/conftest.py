@@ -11,13 +11,13 @@ import loopback
 
 @pytest.fixture(scope="session")
 def ports(tmp_path_factory):
-    """The SQL ports of a cluster from `exdbsql init`. Its reads are linearizable, so tests may switch nodes."""
+    """The SQL ports of a cluster from `exdbsql init`. Commits wait for all nodes, so tests may switch nodes."""
     folder, first = tmp_path_factory.mktemp("clients") / "cluster", loopback.free_ports(6)[0]
     local_cluster.init(folder, 3, first, first + 3)
     with local_cluster.running(folder) as cluster:
         with cluster.connect(0) as connection:
             connection.execute("SET synchronous_commit = 'all'")
-            connection.execute("ALTER ROLE exdb SET read_consistency = linearizable")
+            connection.execute("ALTER ROLE exdb SET synchronous_commit = 'all'")
         yield [first, first + 1, first + 2]
 
 
