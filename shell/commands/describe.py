@@ -42,7 +42,7 @@ _IS_USERS = "nspname NOT IN ('pg_catalog', 'information_schema', 'pg_toast')"
 _PLACES = f"SELECT {_SHOWN}, nspname, relname, relkind FROM {_RELATIONS} WHERE {_IS_USERS}"
 _VIEWS = _Kind(
     "view",
-    f"SELECT {_SHOWN} AS view, pg_get_viewdef(c.oid) AS query FROM {_RELATIONS} "
+    f"SELECT {_SHOWN} AS view, btrim(pg_get_viewdef(c.oid), ' ;') AS query FROM {_RELATIONS} "
     f"WHERE relkind = 'v' AND {_IS_USERS} ORDER BY 1",
 )
 _SEQUENCES = _Kind(
@@ -76,15 +76,16 @@ _PRIVILEGES = _Kind(
 _KINDS = (_TABLES, _VIEWS, _SEQUENCES, _INDEXES)
 
 _COLUMNS_OF = """
-SELECT a.attname, format_type(a.atttypid, a.atttypmod), a.attnotnull, pg_get_expr(d.adbin, d.adrelid), a.attidentity,
+SELECT a.attname, format_type(a.atttypid, a.atttypmod), a.attnotnull, pg_get_expr(d.adbin, d.adrelid, true), a.attidentity,
     a.attgenerated, col_description(a.attrelid, a.attnum)
 FROM pg_attribute a LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum
 WHERE a.attrelid = CAST(:relation AS regclass) AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum"""
 _INDEXES_OF = """
-SELECT i.relname, pg_get_indexdef(x.indexrelid), x.indisunique FROM pg_index x JOIN pg_class i ON i.oid = x.indexrelid
+SELECT i.relname, pg_get_indexdef(x.indexrelid, 0, true), x.indisunique
+FROM pg_index x JOIN pg_class i ON i.oid = x.indexrelid
 WHERE x.indrelid = CAST(:relation AS regclass) ORDER BY i.relname"""
 _CONSTRAINTS_OF = """
-SELECT conname, contype, pg_get_constraintdef(oid) FROM pg_constraint
+SELECT conname, contype, pg_get_constraintdef(oid, true) FROM pg_constraint
 WHERE conrelid = CAST(:relation AS regclass) ORDER BY conname"""
 _REFERENCES_TO = """
 SELECT CAST(CAST(conrelid AS regclass) AS text), conname, pg_get_constraintdef(oid) FROM pg_constraint
@@ -193,7 +194,7 @@ def show_sql(context: Context, argument: str) -> None:
         for n in _matching(context, tables, argument)
     ]
     for name in _matching(context, views, argument):
-        query = str(_ask(context, _QUERY_OF, name)[0][0]).rstrip(";")
+        query = str(_ask(context, _QUERY_OF, name)[0][0]).strip(" ;")
         texts.append(f"CREATE VIEW {_sql_name(context, name)} AS {query};")
     if not texts:
         raise CommandError(_not_found(argument, [*tables, *views]))
@@ -284,12 +285,12 @@ def _describe_relation(context: Context, kind: _Kind, name: str, listed: Result)
 def _default(expression: str | None, identity: str, generated: str) -> str:
     if identity:
         return f"generated {'always' if identity == 'a' else 'by default'} as identity"
-    return f"generated always as {expression} stored" if generated else expression or ""
+    return f"generated always as ({expression}) stored" if generated else expression or ""
 
 
 def _below_view(context: Context, name: str) -> list[str]:
     ((query,),) = _ask(context, _QUERY_OF, name)
-    return ["Query:", *(f"    {line}" for line in str(query).split("\n"))]
+    return ["Query:", *(f"    {line}" for line in str(query).strip(" ;").split("\n"))]
 
 
 def _below_table(context: Context, name: str) -> list[str]:
