@@ -51,6 +51,8 @@ def alias_cast(binder: ExpressionBinder, node: exp.Cast) -> Expr | None:
         return Const(TEXT, False, binder.context.literal_value(node.this).removeprefix("pg_catalog."))
     if kind not in _KINDS:
         return None
+    if brackets or kind == "regrole":
+        refuse_under_old_rules(f"a cast to {_target(node)}")
     arg = binder.bind(node.this)
     if arg.type is None:
         arg = operators.resolved(binder.context, node, arg, array_of(TEXT) if brackets else TEXT)
@@ -60,7 +62,7 @@ def alias_cast(binder: ExpressionBinder, node: exp.Cast) -> Expr | None:
     if given.is_text and _called(_consumer(node)) in ("nextval", "currval", "setval"):
         return arg
     oid = _converted(binder.context, arg, kind, "oid") if given.is_text else arg
-    return _converted(binder.context, oid, kind, "name") if _is_printed(node, given.is_integer) else oid
+    return _converted(binder.context, oid, kind, "name") if _is_printed(binder.context, node, given.is_integer) else oid
 
 
 def _optional_oid(binder: ExpressionBinder, node: exp.Anonymous) -> Expr:
@@ -68,7 +70,7 @@ def _optional_oid(binder: ExpressionBinder, node: exp.Anonymous) -> Expr:
     kind = name_of(node.this).removeprefix("to_")
     (arg,) = _call(binder, node, ((TEXT,),), BIGINT).args
     oid = replace(_converted(binder.context, arg, kind, "optional_oid"), nullable=True)
-    return _converted(binder.context, oid, kind, "name") if _is_printed(node, False) else oid
+    return _converted(binder.context, oid, kind, "name") if _is_printed(binder.context, node, False) else oid
 
 
 def _target(node: exp.Cast) -> str:
@@ -84,7 +86,7 @@ def _consumer(node: exp.Expr) -> exp.Expr | None:
     return _consumer(parent) if isinstance(parent, (exp.Paren, exp.Alias)) else parent
 
 
-def _is_printed(node: exp.Expr, default: bool) -> bool:
+def _is_printed(context: StatementContext, node: exp.Expr, default: bool) -> bool:
     """Whether the place of an object identifier calls for the name instead of the OID."""
     parent = _consumer(node)
     if isinstance(parent, exp.Cast):
@@ -94,7 +96,7 @@ def _is_printed(node: exp.Expr, default: bool) -> bool:
             return True
         return default and any(one.is_string or isinstance(one, exp.Parameter) for one in parent.iter_expressions())
     if isinstance(parent, exp.DPipe) or (isinstance(parent, exp.Select) and parent.parent is None):
-        return True
+        return default or not context.names.path.is_stored  # Stored definitions keep the types that they had.
     return default and _called(parent) not in FORMS
 
 
@@ -118,6 +120,8 @@ def _lookups(context: StatementContext) -> Any:
     return _once(context, "lookups", lambda: Lookups(catalog_source(context)))
 
 
+_ADDED_AT_LEVEL_1: Final = ("_size", "_column_privilege", "acldefault", "temp_schema", "regrole", "regnamespace")
+"""The endings of function names that logged DDL of the first release cannot use."""
 _Overloads = tuple[tuple[SqlType, ...], ...]
 _SIGNATURES: Final[dict[str, tuple[_Overloads, SqlType]]] = {
     "format_type": (((BIGINT, INTEGER),), TEXT),
@@ -145,6 +149,8 @@ _SIGNATURES: Final[dict[str, tuple[_Overloads, SqlType]]] = {
 
 def _call(binder: ExpressionBinder, node: exp.Anonymous, overloads: _Overloads, result: SqlType) -> Call:
     name = name_of(node.this)
+    if name.endswith(_ADDED_AT_LEVEL_1):
+        refuse_under_old_rules(f"the function {name}")
     args = [binder.bind(a) for a in node.expressions]
     if name in INQUIRIES and len(args) == len(overloads[0]) - 1:
         args.insert(0, CURRENT_USER)

@@ -9,11 +9,14 @@ from typing import Final, NamedTuple
 from sqlglot import exp
 
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.structures import array_quantifier
 from exdbsql.engine.query.functions.scalar import NODE_FUNCTIONS
 from exdbsql.engine.query.semantics.context import name_of
 from exdbsql.schema.base.identifiers import quote_name, quote_text
 from exdbsql.schema.errors import DatabaseError, NotSupportedError
+from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import DOUBLE, INTEGER, NUMERIC, TEXT, VARCHAR, SqlType
+from exdbsql.schema.types.type_names import parse_declared_type
 
 _OR, _AND, _NOT, _OPERATOR, _SUM, _PRODUCT, _ATOM = range(7)
 _OPERATORS: Final[dict[type[exp.Expr], tuple[str, int]]] = {
@@ -61,7 +64,7 @@ class _Printer:
                 return _Printed("true" if node.this else "false")
             case exp.Neg() if isinstance(node.this, exp.Literal) and not node.this.is_string:
                 return _Printed(f"'-{node.this.this}'::{self._type(node)}")
-            case exp.Cast():
+            case exp.Cast() if not self._has_special_type(node):
                 return self._cast(node.this, self._binder.type_of(node.args["to"], node))
             case exp.And() | exp.Or():
                 operands = [node.this, node.expression]
@@ -79,10 +82,21 @@ class _Printer:
                 return self._logical(_AND, [self._binary(node.this, op, bound) for op, bound in bounds])
             case exp.In():
                 return self._in_list(node, negated)
+            case exp.Array() if node.expressions:
+                return _Printed(f"ARRAY[{', '.join(self.print(item).text for item in node.expressions)}]")
+            case exp.EQ() | exp.NEQ() if (quantified := array_quantifier(node.expression)) is not None:
+                left, op = self._operand(self.print(node.this)), _OPERATORS[type(node)][0]
+                values, is_all = quantified
+                return self._compound(f"{left} {op} {'ALL' if is_all else 'ANY'} ({self.print(values).text})", _OR - 1)
             case _ if type(node) in _OPERATORS:
                 op, precedence = _OPERATORS[type(node)]
                 return self._binary(node.this, "!" * negated + op, node.expression, precedence)
         return self._call(node)
+
+    def _has_special_type(self, node: exp.Cast) -> bool:
+        """Whether the target is a domain, which the binder replaces with its base type. A catalog type raises."""
+        written = node.args["to"].sql("postgres")
+        return isinstance(parse_declared_type(written, self._binder.context.dictionary.types), Domain)
 
     def _type(self, node: exp.Expr) -> SqlType | None:
         found = self._binder.bind(node).type

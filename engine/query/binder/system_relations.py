@@ -12,6 +12,7 @@ from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.relations import SEQUENCE_COLUMNS, is_required
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.catalog.system_views import find_system_view
+from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr
 from exdbsql.engine.query.ir.plan import Derived, FunctionScan, OutputColumn, Plan, Project
 from exdbsql.engine.query.semantics.context import StatementContext, name_of
@@ -110,6 +111,7 @@ def table_oid(scope: Scope, node: exp.Column) -> Expr:
 
 
 def _table_oid(context: StatementContext, source: Source, node: exp.Column) -> Expr | None:
+    refuse_under_old_rules("tableoid")
     table = source.table
     if table is None:
         return context.made.get(f"tableoid {source.rel}")

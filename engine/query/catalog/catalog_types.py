@@ -32,10 +32,11 @@ def is_vector(t: SqlType | None) -> bool:
 
 CHAR: Final = CatalogType('"char"', 18, TEXT)
 NAME: Final = CatalogType("name", 19, TEXT)
+OID: Final = CatalogType("oid", 26, BIGINT)
 INT2VECTOR: Final = CatalogType("int2vector", 22, array_of(SMALLINT))
-OIDVECTOR: Final = CatalogType("oidvector", 30, array_of(BIGINT))
+OIDVECTOR: Final = CatalogType("oidvector", 30, array_of(OID))
 INT2_FROM_ZERO: Final = CatalogType("smallint[]", 1005, array_of(SMALLINT))
-OID_FROM_ZERO: Final = CatalogType("bigint[]", 1016, array_of(BIGINT))
+OID_FROM_ZERO: Final = CatalogType("oid[]", 1028, array_of(OID))
 NUMBERED_ELEMENT: Final = CatalogType("record", 1007, array_of(INTEGER))
 """A result of ``_pg_expandarray``. The field x is the element and n is its position."""
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Final
 from zlib import crc32
 
+from exdbsql.engine.query.catalog.catalog_types import OID
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.interval_fields import FIELDS
@@ -115,6 +116,8 @@ def user_type_oids(name: str) -> tuple[int, int]:
 def type_oid(t: SqlType) -> int:
     """The number of a type."""
     element = t.element
+    if (element or t) is OID:
+        return OID.oid if element is None else ALL_TYPES["oid"][2]
     if element is not None:
         return TYPES[element.name][2] if element.name in TYPES else oid_of("type", f"_{element.name}")
     return TYPES[t.name][0] if t.name in TYPES else oid_of("type", t.name)

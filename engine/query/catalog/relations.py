@@ -61,13 +61,14 @@ def is_required(table: Table | None, column: Column) -> bool:
 
 def _index_columns(source: CatalogSource, index: IndexDef) -> list[Column]:
     table = source.tables[index.table]
+    plain = {c.name: Column(c.name, c.type, domain=c.domain, collation=c.collation) for c in table.columns}
     keys = [
-        Column(part.name, table.column(part.name).type)
+        plain[part.name]
         if part.expression is None
         else Column(called_function(part.expression) or "expr", source.expression_type(part.expression, table))
         for part in index.columns
     ]
-    return keys + [Column(name, table.column(name).type) for name in index.include]
+    return keys + [plain[name] for name in index.include]
 
 
 def _columns(source: CatalogSource, name: str) -> Iterable[Column]:
@@ -244,7 +245,7 @@ RELATIONS: Final = {
         _classes,
     ),
     "pg_attribute": SystemView(
-        "attrelid:o attname:n atttypid:o attstattarget:i attlen:s attnum:s attndims:i attcacheoff:i atttypmod:i "
+        "attrelid:o attname:n atttypid:d attstattarget:i attlen:s attnum:s attndims:i attcacheoff:i atttypmod:i "
         "attbyval:b attalign:c attstorage:c attcompression:c attnotnull:b atthasdef:b atthasmissing:b attidentity:c "
         "attgenerated:c attisdropped:b attislocal:b attinhcount:i attcollation:o attacl:T attoptions:T "
         "attfdwoptions:T attmissingval:T",

@@ -6,7 +6,7 @@ from functools import cache, cached_property
 from typing import Any, Final, NamedTuple, TypeVar
 
 from exdbsql.engine.query.catalog import oids
-from exdbsql.engine.query.catalog.catalog_types import CHAR, INT2VECTOR, NAME, OIDVECTOR
+from exdbsql.engine.query.catalog.catalog_types import CHAR, INT2VECTOR, NAME, OID, OIDVECTOR
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name, split_name
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import Column, ForeignKey, IndexColumn, IndexDef, Table
@@ -30,7 +30,7 @@ Row = tuple[Any, ...] | dict[str, Any]
 Rows = Iterable[Row]
 _KINDS: Final = {
     "": TEXT, "n": NAME, "c": CHAR, "o": BIGINT, "i": INTEGER, "s": SMALLINT, "b": BOOLEAN, "f": REAL, "t": TIMESTAMPTZ,
-    "S": array_of(SMALLINT), "O": array_of(BIGINT), "T": array_of(TEXT), "v": INT2VECTOR, "V": OIDVECTOR,
+    "S": array_of(SMALLINT), "O": array_of(BIGINT), "T": array_of(TEXT), "v": INT2VECTOR, "V": OIDVECTOR, "d": OID,
 }  # fmt: skip
 
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 from decimal import Decimal
 from typing import Any, Final
 
-from exdbsql.engine.query.catalog.catalog_types import CHAR, INT2VECTOR, NAME, NUMBERED_ELEMENT, OIDVECTOR
+from exdbsql.engine.query.catalog.catalog_types import CHAR, INT2VECTOR, NAME, NUMBERED_ELEMENT, OID, OIDVECTOR
 from exdbsql.engine.query.catalog.relations import SETTINGS
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.query.ir.expressions import Call, Expr
@@ -163,7 +163,7 @@ def _functions() -> list[Function]:
 FUNCTIONS: Final = _functions()
 TYPE_ALIASES: Final = {
     "OID": BIGINT,
-    "OID[]": array_of(BIGINT),
+    "OID[]": array_of(OID),
     "NAME": NAME,
     "NAME[]": array_of(TEXT),
     '"CHAR"': CHAR,

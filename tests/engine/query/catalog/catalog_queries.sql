@@ -42,7 +42,7 @@ FROM pg_catalog.pg_class LEFT OUTER JOIN pg_catalog.pg_attribute ON pg_catalog.p
 WHERE pg_catalog.pg_class.relkind = ANY (ARRAY['r', 'p', 'f', 'v', 'm']) AND pg_catalog.pg_table_is_visible(pg_catalog.pg_class.oid) AND pg_catalog.pg_namespace.nspname != 'pg_catalog' AND pg_catalog.pg_class.relname IN ('p') ORDER BY pg_catalog.pg_class.relname, pg_catalog.pg_attribute.attnum
 -- PostgreSQL adds a cast to the default.
 -- = ('id', 'integer', None, True, 'p', None, '', None, None)
--- = ('name', 'character varying(20)', "'x'", True, 'p', 'the name', '', None, None)
+-- = ('name', 'character varying(20)', "'x'::character varying", True, 'p', 'the name', '', None, None)
 -- = ('n', 'numeric(8,2)', None, False, 'p', None, '', None, None)
 -- = ('f', 'mood', None, False, 'p', None, '', None, None)
 ;
@@ -79,6 +79,9 @@ SELECT pg_catalog.pg_opclass.oid, pg_catalog.pg_opclass.opcname
 FROM pg_catalog.pg_opclass
 WHERE NOT pg_catalog.pg_opclass.opcdefault
 -- PostgreSQL lists its operator classes.
+-- = (822281785, 'text_pattern_ops')
+-- = (961206382, 'varchar_pattern_ops')
+-- = (1033490294, 'bpchar_pattern_ops')
 ;
 SELECT pg_catalog.pg_index.indrelid, pg_catalog.pg_class.relname, pg_catalog.pg_index.indisunique, pg_catalog.pg_index.indisvalid, pg_catalog.pg_constraint.conrelid IS NOT NULL AS has_constraint, pg_catalog.pg_index.indoption, pg_catalog.pg_class.reloptions, pg_catalog.pg_class.relam, CASE WHEN (pg_catalog.pg_index.indpred IS NOT NULL) THEN pg_catalog.pg_get_expr(pg_catalog.pg_index.indpred, pg_catalog.pg_index.indrelid) END AS filter_definition, pg_catalog.pg_index.indnkeyatts, pg_catalog.pg_index.indnullsnotdistinct, idx_cols.elements, idx_cols.elements_is_expr, idx_cols.elements_opclass
 FROM pg_catalog.pg_index JOIN pg_catalog.pg_class ON pg_catalog.pg_index.indexrelid = pg_catalog.pg_class.oid LEFT OUTER JOIN (SELECT idx_attr.indexrelid AS indexrelid, min(idx_attr.indrelid) AS min_1, array_agg(idx_attr.element ORDER BY idx_attr.ord) AS elements, array_agg(idx_attr.is_expr ORDER BY idx_attr.ord) AS elements_is_expr, array_agg(idx_attr.att_opclass ORDER BY idx_attr.ord) AS elements_opclass
@@ -89,7 +92,7 @@ WHERE NOT pg_catalog.pg_index.indisprimary AND pg_catalog.pg_index.indrelid IN (
 WHERE idx.indrelid IN ({p})) AS idx_attr GROUP BY idx_attr.indexrelid) AS idx_cols ON pg_catalog.pg_index.indexrelid = idx_cols.indexrelid LEFT OUTER JOIN pg_catalog.pg_constraint ON pg_catalog.pg_index.indrelid = pg_catalog.pg_constraint.conrelid AND pg_catalog.pg_index.indexrelid = pg_catalog.pg_constraint.conindid AND pg_catalog.pg_constraint.contype = ANY (ARRAY['p', 'u', 'x'])
 WHERE pg_catalog.pg_index.indrelid IN ({p}) AND NOT pg_catalog.pg_index.indisprimary ORDER BY pg_catalog.pg_index.indrelid, pg_catalog.pg_class.relname
 -- PostgreSQL gives the OID of the operator class.
--- = ({p}, 'p_name_key', True, True, True, Array([0]), None, 403, None, 1, False, Array(['name']), Array([False]), Array([0]))
+-- = ({p}, 'p_name_key', True, True, True, Array([0]), None, 403, None, 1, False, Array(['name']), Array([False]), Array([10025]))
 ;
 SELECT attr.conrelid, array_agg(CAST(attr.attname AS TEXT) ORDER BY attr.ord) AS cols, attr.conname, min(attr.description) AS description, min(attr.indnkeyatts) AS indnkeyatts, bool_and(attr.indnullsnotdistinct) AS indnullsnotdistinct
 FROM (SELECT con.conrelid AS conrelid, con.conname AS conname, con.description AS description, con.ord AS ord, con.indnkeyatts AS indnkeyatts, con.indnullsnotdistinct AS indnullsnotdistinct, pg_catalog.pg_attribute.attname AS attname
@@ -103,7 +106,7 @@ SELECT pg_catalog.pg_class.relname, pg_catalog.pg_constraint.conname, CASE WHEN 
 FROM pg_catalog.pg_class LEFT OUTER JOIN pg_catalog.pg_constraint ON pg_catalog.pg_class.oid = pg_catalog.pg_constraint.conrelid AND pg_catalog.pg_constraint.contype = 'c' LEFT OUTER JOIN pg_catalog.pg_description ON pg_catalog.pg_description.objoid = pg_catalog.pg_constraint.oid AND pg_catalog.pg_description.classoid = CAST('pg_catalog.pg_constraint' AS REGCLASS) JOIN pg_catalog.pg_namespace ON pg_catalog.pg_namespace.oid = pg_catalog.pg_class.relnamespace
 WHERE pg_catalog.pg_class.relkind = ANY (ARRAY['r', 'p', 'f', 'v', 'm']) AND pg_catalog.pg_table_is_visible(pg_catalog.pg_class.oid) AND pg_catalog.pg_namespace.nspname != 'pg_catalog' AND pg_catalog.pg_class.relname IN ('p') ORDER BY pg_catalog.pg_class.relname, pg_catalog.pg_constraint.conname
 -- PostgreSQL adds a cast to the constant.
--- = ('p', 'p_n_check', 'CHECK (n > 0)', None)
+-- = ('p', 'p_n_check', 'CHECK (n > 0::numeric)', None)
 ;
 SELECT pg_catalog.pg_class.relname, pg_catalog.pg_description.description
 FROM pg_catalog.pg_class LEFT OUTER JOIN pg_catalog.pg_description ON pg_catalog.pg_class.oid = pg_catalog.pg_description.objoid AND pg_catalog.pg_description.objsubid = 0 AND pg_catalog.pg_description.classoid = CAST('pg_catalog.pg_class' AS REGCLASS) JOIN pg_catalog.pg_namespace ON pg_catalog.pg_namespace.oid = pg_catalog.pg_class.relnamespace
@@ -114,7 +117,7 @@ SELECT pg_catalog.pg_get_viewdef(pg_catalog.pg_class.oid) AS pg_get_viewdef_1
 FROM pg_catalog.pg_class JOIN pg_catalog.pg_namespace ON pg_catalog.pg_namespace.oid = pg_catalog.pg_class.relnamespace
 WHERE pg_catalog.pg_class.relname = 'v' AND pg_catalog.pg_class.relkind = ANY (ARRAY['v', 'm']) AND pg_catalog.pg_table_is_visible(pg_catalog.pg_class.oid) AND pg_catalog.pg_namespace.nspname != 'pg_catalog'
 -- PostgreSQL qualifies the columns.
--- = ('SELECT id, name FROM p',)
+-- = (' SELECT id, name FROM p;',)
 ;
 SELECT pg_catalog.pg_type.typname AS name, pg_catalog.pg_type_is_visible(pg_catalog.pg_type.oid) AS visible, pg_catalog.pg_namespace.nspname AS schema, lbl_agg.labels AS labels
 FROM pg_catalog.pg_type JOIN pg_catalog.pg_namespace ON pg_catalog.pg_namespace.oid = pg_catalog.pg_type.typnamespace LEFT OUTER JOIN (SELECT pg_catalog.pg_enum.enumtypid AS enumtypid, array_agg(CAST(pg_catalog.pg_enum.enumlabel AS TEXT) ORDER BY pg_catalog.pg_enum.enumsortorder) AS labels
@@ -159,7 +162,7 @@ FROM pg_catalog.pg_class c
 LEFT JOIN pg_catalog.pg_am am ON (c.relam = am.oid)
 WHERE c.oid = '{q}'
 -- PostgreSQL sets relhastriggers for a table with a foreign key.
--- = (0, 'r', True, False, False, False, False, False, False, '', 0, '', 'p', 'd', 'heap')
+-- = (0, 'r', True, False, True, False, False, False, False, '', 0, '', 'p', 'd', 'heap')
 ;
 SELECT a.attname,
   pg_catalog.format_type(a.atttypid, a.atttypmod),
@@ -177,7 +180,7 @@ ORDER BY a.attnum
 -- PostgreSQL omits the parentheses.
 -- = ('id', 'bigint', None, True, None, 'a', '')
 -- = ('p_id', 'integer', None, False, None, '', '')
--- = ('g', 'integer', '(p_id * 2)', False, None, '', 's')
+-- = ('g', 'integer', 'p_id * 2', False, None, '', 's')
 -- = ('tags', 'text[]', None, False, None, '', '')
 ;
 SELECT c2.relname, i.indisprimary, i.indisunique, i.indisclustered, i.indisvalid, pg_catalog.pg_get_indexdef(i.indexrelid, 0, true),
@@ -187,8 +190,8 @@ FROM pg_catalog.pg_class c, pg_catalog.pg_class c2, pg_catalog.pg_index i
 WHERE c.oid = '{q}' AND c.oid = i.indrelid AND i.indexrelid = c2.oid
 ORDER BY i.indisprimary DESC, c2.relname
 -- PostgreSQL omits the schema.
--- = ('q_pkey', True, True, False, True, 'CREATE UNIQUE INDEX q_pkey ON public.q USING btree (id)', 'PRIMARY KEY (id)', 'p', False, False, False, 0)
--- = ('q_p', False, False, False, True, 'CREATE INDEX q_p ON public.q USING btree (p_id DESC) WHERE p_id > 0', None, None, None, None, False, 0)
+-- = ('q_pkey', True, True, False, True, 'CREATE UNIQUE INDEX q_pkey ON q USING btree (id)', 'PRIMARY KEY (id)', 'p', False, False, False, 0)
+-- = ('q_p', False, False, False, True, 'CREATE INDEX q_p ON q USING btree (p_id DESC) WHERE p_id > 0', None, None, None, None, False, 0)
 ;
 SELECT true as sametable, conname,
   pg_catalog.pg_get_constraintdef(r.oid, true) as condef,
