@@ -5,11 +5,12 @@ import struct
 from collections.abc import Callable
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
-from functools import lru_cache, partial
+from functools import partial
 from struct import Struct
 from typing import Any, Final, NamedTuple
 from uuid import UUID
 
+from exdbsql.engine.query.catalog.catalog_types import OID
 from exdbsql.engine.query.catalog.oids import type_oid
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, ProgrammingError
@@ -64,7 +65,6 @@ def decode_text(data: bytes, encoding: str) -> str:
     raise DataError(f'invalid byte sequence for encoding "{name}": 0x{byte:02x}', sqlstate="22021")
 
 
-@lru_cache(512)
 def binary_codec(kind: SqlType, encoding: str = "utf-8") -> Codec:
     """The codec of a type. Its `decode` returns a stored value, or raises DataError."""
     encode, read = _codec(kind, encoding)
@@ -85,6 +85,8 @@ def _codec(kind: SqlType, encoding: str) -> Codec:
     if kind.element is not None:
         element, oid = binary_codec(kind.element, encoding), type_oid(kind.element)
         return Codec(partial(_encode_array, element, oid), partial(_decode_array, element, oid))
+    if kind is OID:
+        return Codec(lambda value: struct.pack("!I", value % 2**32), lambda data: struct.unpack("!I", data)[0])
     if kind.is_text or kind.is_enum or kind.name == "json":
         return Codec(lambda value: str(value).encode(encoding), partial(decode_text, encoding=encoding))
     if (layout := _FIXED_WIDTH.get(kind.name)) is not None:

@@ -19,6 +19,7 @@ from exdbsql.commands.show import exchange_answer
 from exdbsql.commands.statement_cache import PlannedStatement
 from exdbsql.common.binary_values import binary_codec, decode_text
 from exdbsql.common.result import Shape
+from exdbsql.engine.query.catalog.catalog_types import OID
 from exdbsql.engine.query.catalog.oids import TYPES, type_oid
 from exdbsql.pgwire.frontend import binary_flags
 from exdbsql.schema import sqlstate as states
@@ -26,7 +27,7 @@ from exdbsql.schema.base.statements import first_keywords, split_statements
 from exdbsql.schema.base.tokens import Token, scan
 from exdbsql.schema.ddl.parser import is_ddl
 from exdbsql.schema.errors import Error, ProgrammingError, ProtocolError
-from exdbsql.schema.types.sql_types import BIGINT, REAL, TEXT, SqlType, array_of
+from exdbsql.schema.types.sql_types import REAL, TEXT, SqlType, array_of
 from exdbsql.session.session import Session
 
 Decoder = Callable[[bytes], Any]
@@ -228,7 +229,7 @@ def _single_token_columns(tokens: Sequence[Token]) -> Iterator[int]:
 @cache
 def _built_in_types() -> dict[int, SqlType]:
     """By OID. Catalog types that columns cannot have map to their nearest equivalents."""
-    types = {18: TEXT, 19: TEXT, 26: BIGINT, 1003: array_of(TEXT), 1028: array_of(BIGINT)}
+    types = {18: TEXT, 19: TEXT, 26: OID, 1003: array_of(TEXT), 1028: array_of(OID)}
     for name, (oid, _, array_oid) in TYPES.items():
         with suppress(Error):
             types |= {oid: SqlType(name), array_oid: array_of(SqlType(name))}
