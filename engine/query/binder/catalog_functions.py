@@ -41,7 +41,7 @@ def alias_cast(binder: ExpressionBinder, node: exp.Cast) -> Expr | None:
     """Bind a cast to an object identifier type or to an array of one. Return None for any other cast."""
     kind, brackets, _ = _target(node).partition("[")
     if kind in ("regconfig", "regdictionary", "tsquery"):
-        return _text_search(binder, node)
+        raise binder.context.unsupported(node, "full-text search")
     if kind == "jsonpath" and not brackets:  # Paths are text, and the functions that take them parse them.
         refuse_under_old_rules("a cast to jsonpath")
         return operators.cast(binder.context, node, binder.bind(node.this), TEXT)
@@ -181,19 +181,11 @@ def _information_function(binder: ExpressionBinder, node: exp.Anonymous) -> Expr
     return replace(_call(binder, node, *_SIGNATURES[name]), nullable=True, names=((name, function),))
 
 
-def _text_search(binder: ExpressionBinder, node: exp.Expr) -> Expr:
-    name = _called(node)
-    if name in binder.context.functions:
-        return binder.call(node, name, [binder.bind(argument) for argument in node.expressions])
-    raise binder.context.unsupported(node, "full-text search")
-
-
-_TEXT_SEARCH: Final = (
+TEXT_SEARCH_FUNCTIONS: Final = (
     "to_tsvector", "to_tsquery", "plainto_tsquery", "phraseto_tsquery", "websearch_to_tsquery", "ts_rank", "ts_rank_cd",
     "ts_headline", "setweight",
 )  # fmt: skip
 FORMS: Final[dict[str, Callable[[ExpressionBinder, exp.Anonymous], Expr]]] = {
     **dict.fromkeys(_SIGNATURES, _information_function),
     **{f"to_{kind}": _optional_oid for kind in _KINDS},
-    **dict.fromkeys(_TEXT_SEARCH, _text_search),
 }

@@ -477,6 +477,8 @@ class ExpressionBinder:
     def overloads(self, node: exp.Expr, name: str) -> Sequence[Function]:
         """The overloads of a function, including user-defined ones."""
         found = [*self.context.functions.get(name, ()), *FUNCTIONS.get(name, ())]
+        if not found and name in catalog.TEXT_SEARCH_FUNCTIONS:
+            raise self.context.unsupported(node, "full-text search")
         if not found:
             hint = did_you_mean(name, {*FUNCTIONS, *AGGREGATE_NAMES, *self.context.functions, "exists"})
             raise self.context.error(node, f"function {name} does not exist", sqlstate.UNDEFINED_FUNCTION, hint)
