@@ -35,14 +35,16 @@ def write(name, outcome):
 
 class Result(unittest.TextTestResult):
     outcome = None
+    running = False
 
     def startTest(self, test):
         super().startTest(test)
-        self.outcome = None
+        self.outcome, self.running = None, True
         faulthandler.dump_traceback_later(TEST_TIMEOUT_S, exit=True, file=2)
 
     def stopTest(self, test):
         super().stopTest(test)
+        self.running = False
         write(test.id(), self.outcome or {"status": "skipped"})
 
     def addSuccess(self, test):
@@ -53,8 +55,10 @@ class Result(unittest.TextTestResult):
         super().addError(test, err)
         if not isinstance(test, unittest.TestCase):  # The ID has the form "setUpClass (module.Class)".
             write(test.id().partition("(")[2].rstrip(")"), describe(err[1]))
-        elif self.outcome is None:
-            self.outcome = describe(err[1])
+        elif self.running:
+            self.outcome = self.outcome or describe(err[1])
+        else:  # Django loads fixtures before startTest and flushes the tables after stopTest.
+            write(test.id(), describe(err[1]))
 
     def addFailure(self, test, err):
         super().addFailure(test, err)
