@@ -145,6 +145,8 @@ class IntegrityError(DatabaseError):
     default_sqlstate = "23000"
     column: str | None = None
     """The column of a not-null violation. A remote connection does not receive it."""
+    schema: str | None = None
+    """The schema of `table`. A remote connection does not receive it."""
 
     def __init__(
         self,

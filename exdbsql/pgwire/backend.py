@@ -86,7 +86,7 @@ def error_response(error: Error, severity: str = "ERROR", encoding: str = "utf-8
         "H": error.hint,
         "P": None if error.position is None else str(error.position + 1),
         "W": error.context,
-        "s": table and schema,
+        "s": getattr(error, "schema", None) or (table and schema),
         "t": table,
         "c": getattr(error, "column", None),
         "n": bare_name(getattr(error, "constraint", None) or ""),

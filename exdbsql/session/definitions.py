@@ -25,7 +25,7 @@ from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.txn.catalogs import SessionCatalog
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.base.stored_names import bare_name, split_name
 from exdbsql.schema.changes.ownership import authorize_ddl
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import DataError, Error, IntegrityError, NoQuorumError, NotSupportedError, ProgrammingError
@@ -127,6 +127,7 @@ class SessionDefinitions(SessionCommits):
             hide_passwords(error)
         redact_values(error, self.dictionary, self.settings.current_user)
         if isinstance(error, IntegrityError):
+            error.schema = error.schema or (error.table and split_name(error.table)[1])
             error.table, error.constraint = (name and bare_name(name) for name in (error.table, error.constraint))
 
     def _follow_identity(self) -> None:
