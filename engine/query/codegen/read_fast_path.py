@@ -48,7 +48,7 @@ def compile_read(
     """
     limit = None
     if isinstance(plan, Limit) and plan.offset is None and not plan.locks:
-        plan, limit = plan.child, plan.limit
+        limit, plan = plan.limit, plan.child
         if isinstance(limit, Call) and limit.template == "{0}":  # the conversion to bigint
             limit = limit.args[0]
     if not isinstance(plan, Project) or plan.visible != len(plan.exprs) or placeholders.style == "named":

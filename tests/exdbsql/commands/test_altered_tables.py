@@ -26,10 +26,10 @@ def when_it_begins(con: Connection, once: Callable[[], object]) -> None:
     engine = con._session.engine  # type: ignore[attr-defined]  # a session of this process
     begin = engine.begin
 
-    def patched(**modes: object) -> object:
+    def patched(*modes: object) -> object:
         engine.begin = begin
         once()
-        return begin(**modes)
+        return begin(*modes)
 
     engine.begin = patched
 
@@ -52,10 +52,10 @@ def test_the_statement_is_planned_again(database: exdb.Database, level: str, aut
         con.commit()
         when_it_begins(con, alter)
         assert con.execute(QUERY).fetchall() == [(12,)]
-        assert con.execute("SELECT * FROM t ORDER BY id").fetchall() == [(1, 10, 5), (2, 2, 5)]
+        assert con.execute("SELECT * FROM t ORDER BY -id DESC").fetchall() == [(1, 10, 5), (2, 2, 5)]
         con.commit()
         when_it_begins(con, lambda: other.execute("ALTER TABLE t DROP COLUMN w"))
-        assert con.execute("SELECT * FROM t ORDER BY id").fetchall() == [(1, 10), (2, 2)]
+        assert con.execute("SELECT * FROM t ORDER BY -id DESC").fetchall() == [(1, 10), (2, 2)]
 
 
 @pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ"])

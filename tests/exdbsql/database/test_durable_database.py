@@ -430,6 +430,7 @@ def test_a_commit_whose_session_is_ended_before_it_begins_is_refused(
     monkeypatch.setattr(session, "_check_not_running", checked)
     con.autocommit = False
     con.execute("INSERT INTO loose VALUES (1), (2)")
+    monkeypatch.setattr("exdbsql.cluster.threads.callbacks.inside", [0])  # otherwise commit() omits the call
     with pytest.raises(exdbsql.InterfaceError, match="is closed"):
         con.commit()
     assert not database.engine.table("loose").rows
