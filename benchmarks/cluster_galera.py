@@ -70,7 +70,9 @@ class Galera:
         if node:
             until(lambda: self._first_must_have(node))
         self._write_position(int(self._status("last_committed", self.first)) if node else 0)
-        self.server = child([*self._command(ports), *options, *([] if node else ["--wsrep-new-cluster"])], self.folder / "log")
+        self.server = child(
+            [*self._command(ports), *options, *([] if node else ["--wsrep-new-cluster"])], self.folder / "log"
+        )
         try:
             until(self._is_member, is_hopeless=lambda: self.server.poll() is not None)
             if node == 0:

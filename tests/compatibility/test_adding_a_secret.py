@@ -1,7 +1,8 @@
 """A cluster of released nodes gets a secret during a rolling upgrade."""
 
-import loopback
 from released import MixedCluster
+
+import loopback
 
 
 def test_a_secret_is_introduced_beside_released_nodes(tmp_path):

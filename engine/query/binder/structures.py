@@ -225,7 +225,11 @@ def slice_bounds(binder: ExpressionBinder, call: exp.Anonymous) -> tuple[Expr, E
 
 def _index(binder: ExpressionBinder, node: exp.Expr, of: Expr | None = None) -> Expr:
     index = operators.assigned(binder.context, node, binder.bind(node), INTEGER, "array subscript")
-    return Call(INTEGER, index.nullable, "subscript", "({0} + 1)", (index,)) if of is not None and is_vector(of.type) else index
+    return (
+        Call(INTEGER, index.nullable, "subscript", "({0} + 1)", (index,))
+        if of is not None and is_vector(of.type)
+        else index
+    )
 
 
 def field(binder: ExpressionBinder, node: exp.Dot) -> Expr:
