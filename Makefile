@@ -11,12 +11,13 @@ PIP_INSTALL := $(BIN)/python -W 'ignore:Editable installation' -m pip install --
 export PYTHONDONTWRITEBYTECODE :=
 export PYTHONPYCACHEPREFIX := $(abspath $(VENV))/pycache
 
-.PHONY: demo check test lint types layers unit test-matrix test-threads test-clients conformance compiled test-compiled soak bench bench-cluster clean help
+.PHONY: demo check test lint types layers unit test-slow test-matrix test-threads test-clients conformance compiled test-compiled soak bench bench-cluster clean help
 
 help:
 	@echo "make demo           start three nodes and show SQL, replication, SCATTER and GATHER"
 	@echo "make check          run lint, type checks, import contracts and a subset of the tests"
-	@echo "make test           run lint, type checks, import contracts and all tests except the soak tests"
+	@echo "make test           run lint, type checks, import contracts and all tests except the slow and soak tests"
+	@echo "make test-slow      run the tests that are too slow for make test; CI runs them too"
 	@echo "make test-matrix    compare all operators and type pairs with the PostgreSQL in EXDBSQL_POSTGRESQL"
 	@echo "make test-threads   run the threading and cancellation tests; PYTHON and VENV select the interpreter"
 	@echo "make test-clients   run PostgreSQL's clients against three nodes; needs psql, pgbench, npm, Java and JDBC"
@@ -71,7 +72,10 @@ layers: $(INSTALLED)
 
 unit: $(INSTALLED)
 	@test -n "$$EXDBSQL_POSTGRESQL" || echo "EXDBSQL_POSTGRESQL is not set: tests that need that server are skipped"
-	$(BIN)/python -m pytest -q -n 2 --dist worksteal
+	$(BIN)/python -m pytest -q -n 2 --dist worksteal -m "not slow"
+
+test-slow: $(INSTALLED)
+	$(BIN)/python -m pytest -q -n 2 --dist worksteal -m slow
 
 test-matrix: $(INSTALLED)
 	@test -n "$$EXDBSQL_POSTGRESQL" || { echo "set EXDBSQL_POSTGRESQL to the connection string of a PostgreSQL server"; exit 1; }
@@ -112,7 +116,7 @@ test-compiled: $(COMPILED)/.built
 	$(WITH_COMPILED) $(BIN)/pytest -q -n 2 --dist worksteal -m "not patches" tests/test_compiled.py tests/engine/txn/test_certification.py tests/cluster tests/e2e tests/histories $(INTERLEAVED)
 
 soak: $(INSTALLED)
-	$(BIN)/python -m pytest -q -n 2 --dist worksteal -m soak
+	$(BIN)/python -m pytest -q -n 2 --dist worksteal -m "slow or soak"
 	$(BIN)/python -m tests.soak
 
 bench: $(INSTALLED)

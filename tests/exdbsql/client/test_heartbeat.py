@@ -316,6 +316,7 @@ def test_ctrl_c_reaches_a_statement_that_was_asked_after(
 
     monkeypatch.setattr(WireSocket, "send", interrupted)
     con = Connection(connect_remote(f"exdb://{service.address}/?heartbeat=0.02&heartbeat_timeout=20"))
+    con.execute("BEGIN")  # The cancellation may arrive during planning, before an implicit transaction begins.
     monkeypatch.setattr(RequestHandler, "reply", late)
     series = "generate_series(1, 100000) AS a(x), generate_series(1, 100000) AS b(y)"
     with pytest.raises(KeyboardInterrupt):
