@@ -57,6 +57,7 @@ class SchemaOwner(Protocol):
     sequences: SequenceValues
     rebuilt_at: int
     origin: int
+    on_database_removed: Callable[[str], None]
 
 
 @dataclass(slots=True)
@@ -320,6 +321,9 @@ def _replace(database: SchemaOwner, schema_change: SchemaChange, *, advances: bo
     database.sequences.follow(database.dictionary, made)
     for sequence_id, upcoming in schema_change.restarted.items():
         database.sequences.set(sequence_id, upcoming)
+    for name in database.dictionary.databases:
+        if name not in made.databases:
+            database.on_database_removed(name)
     database.dictionary = made
 
 

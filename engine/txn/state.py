@@ -6,7 +6,7 @@ position it saw. A standalone database never advances the position.
 """
 
 from abc import abstractmethod
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 from exdbsql.engine.log.redo import Merge, Redo
@@ -65,6 +65,7 @@ class EngineState:
         recent: the changes committed while a SERIALIZABLE transaction was open.
         pending_reads: prepared SERIALIZABLE commits that read LOCAL or DISTRIBUTED tables.
         redo: logs changes before they are published; None if the database is not durable.
+        on_database_removed: called under the commit lock with the name of a dropped or renamed database.
     """
 
     def __init__(self, dictionary: Dictionary, node_id: int, memory_limit: int | None, debug: bool) -> None:
@@ -94,6 +95,7 @@ class EngineState:
         self.is_debug = debug
         self.prune_wanted = False
         self.redo: Redo | None = None
+        self.on_database_removed: Callable[[str], None] = lambda name: None
         self._closed = False
         self.origin = node_id
 

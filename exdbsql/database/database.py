@@ -31,6 +31,7 @@ from exdbsql.schema.errors import IntegrityError, InterfaceError
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import SearchPath
+from exdbsql.session.databases import end_sessions
 from exdbsql.session.lock_manager import LockManager
 from exdbsql.session.session import Session
 from exdbsql.session.watchdog import Watchdog
@@ -70,6 +71,7 @@ class Database:
         self.replication = replication
         self.storage = storage
         self._sessions: set[Session] = set()
+        engine.on_database_removed = partial(end_sessions, self._sessions)
         self._lock = new_reentrant_lock()  # a forgotten connection may be collected, and forgets its session, inside it
         self._closed = False
         close_in_children(self)

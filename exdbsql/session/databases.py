@@ -1,5 +1,6 @@
 """Chooses the database of a session, and checks the statements on databases that depend on open sessions."""
 
+from threading import Thread
 from time import monotonic, sleep
 from typing import TYPE_CHECKING, Final
 
@@ -11,6 +12,7 @@ from exdbsql.session.owner import SessionOwner
 
 if TYPE_CHECKING:
     from exdbsql.session.definitions import SessionDefinitions
+    from exdbsql.session.session import Session
 
 CLOSE_WAIT_S = 5.0
 """How long a statement waits for other sessions to end. A client's close does not wait for the server."""
@@ -53,6 +55,17 @@ def check_database_statement(
     session.permanent_dictionary.with_ddl(statement)  # checks the privileges before any session is ended
     owner.require_quorum()
     _require_unused(owner, statement.name, force=isinstance(statement, DropDatabase) and statement.force)
+
+
+def end_sessions(sessions: set["Session"], name: str) -> None:
+    """End the sessions in a database that another node dropped or renamed.
+
+    They refuse statements at once. Other threads close them, because the caller holds the commit lock.
+    """
+    for session in list(sessions):
+        if session.path.database == name:
+            session.begin_shutdown()
+            Thread(target=session.end, args=(CLOSE_WAIT_S,), name="exdbsql end session", daemon=True).start()
 
 
 def _require_unused(owner: SessionOwner, name: str, *, force: bool) -> None:
