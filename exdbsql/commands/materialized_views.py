@@ -93,7 +93,7 @@ def _refresh(session: CommandSession, transaction: Transaction, name: str, with_
 
 
 def _query_rows(session: CommandSession, transaction: Transaction, view: Table) -> list[tuple[Any, ...]]:
-    """Run the query with the privileges of the view's owner."""
+    """Run the query with the privileges of the view's owner. Its calls of set_config have no lasting effect."""
     qualifying = Names(transaction.below, session.names.path._replace(schemas=()))
     query = _plan(session, shown_text(view.query or "", qualifying, query=True))
     access, values = transaction.below.access, transaction.given_values
@@ -103,9 +103,12 @@ def _query_rows(session: CommandSession, transaction: Transaction, view: Table) 
     positions = column_positions([column.name for column in query.statement.columns or ()], view.column_names)
     transaction.check_tables(query.tables)
     user, values.current_user = values.current_user, owner
+    settings = session.settings
+    saved, settings.is_restricted = settings.values, True
     try:
         rows = session.run_cancellable(query.statement.call, transaction, query.bind(None))
     finally:
-        values.current_user = user
+        values.current_user, settings.is_restricted = user, False
+        settings.go_back(saved)
     columns = list(zip(positions, view.column_types, strict=True))
     return [tuple(t.coerce(row[at]) for at, t in columns) for row in rows]

@@ -17,7 +17,7 @@ from exdbsql.commands.setting_definitions import (
 )
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.model.access import SUPERUSER
+from exdbsql.schema.model.access import SUPERUSER, denied
 from exdbsql.schema.values.date_style import DateStyle, parse_date_style
 from exdbsql.schema.values.session_zone import parse_zone
 
@@ -44,6 +44,7 @@ class Settings:
         current_user, session_user: the roles that the settings "role" and "session_authorization" select.
         check_identity: called with the name and value before one of those two is set.
         identity_changed: called when one of those roles has changed.
+        is_restricted: whether a query runs on behalf of another role, which forbids changing those roles.
         is_superuser: whether a role is a superuser.
     """
 
@@ -55,6 +56,7 @@ class Settings:
         "check_identity",
         "current_user",
         "identity_changed",
+        "is_restricted",
         "is_superuser",
         "session_user",
         "values",
@@ -69,6 +71,7 @@ class Settings:
         self.current_user = self.session_user = SUPERUSER
         self.check_identity: Callable[[str, str], None] = lambda name, value: None
         self.identity_changed: Callable[[], None] = lambda: None
+        self.is_restricted = False
         self.is_superuser: Callable[[str], bool] = lambda role: role == SUPERUSER
 
     def set_defaults(self, defaults: Mapping[str, str]) -> None:
@@ -144,6 +147,8 @@ class Settings:
                 (55000).
         """
         setting = self._find(name)
+        if self.is_restricted and name in _IDENTITY:
+            raise denied(f'cannot set parameter "{name}" within security-restricted operation')
         if setting.check is None:
             raise ProgrammingError(
                 f'parameter "{name}" cannot be changed', sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE
