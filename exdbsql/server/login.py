@@ -18,6 +18,7 @@ from exdbsql.pgwire import backend, frontend, startup
 from exdbsql.protocol import login_messages, messages
 from exdbsql.protocol.wire_socket import notice_vanished
 from exdbsql.schema.errors import Error, ProtocolError
+from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.server.client_connection import ClientConnection
 from exdbsql.session.session import Session
 
@@ -42,7 +43,7 @@ class Login(asyncio.Protocol):
         self.service = service
         self.buffer = bytearray()
         self._authenticator = service.authenticator
-        self._is_postgresql = False
+        self._is_postgresql = self._is_provisional = False
         self._refusal: Error | None = None
         self._steps = self._log_in()
 
@@ -118,6 +119,12 @@ class Login(asyncio.Protocol):
         if self._refusal is not None:
             raise self._refusal
         self._authenticator.check_encryption(self.peer, user, is_encrypted=isinstance(self.transport, TlsTransport))
+        database = self.service.database
+        self._is_provisional = (
+            database.is_joining
+            and database.engine.dictionary.access.roles[SUPERUSER].verifier is None
+            and not self._authenticator.trusts(self.peer)
+        )
         return self._authenticator.trusted_role(self.peer, user, has_password=has_password)
 
     def open_session(self, database: str | None, role: str) -> Session:
@@ -125,7 +132,10 @@ class Login(asyncio.Protocol):
         self._unregister()
         if (refusal := self.service.refusal(self.transport.get_extra_info("socket"))) is not None:
             raise refusal
-        return self.service.open_session(database, role)
+        session = self.service.open_session(database, role)
+        if self._is_provisional and role == SUPERUSER:
+            session.mark_provisional()
+        return session
 
     def admit(self, connection: asyncio.Protocol) -> None:
         """Pass on the transport and the unread data."""

@@ -7,8 +7,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.common.interface import FAILED, OPEN
-from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.base.passwords import redact
 
 if TYPE_CHECKING:
     from exdbsql.session.session import Session
@@ -37,7 +36,7 @@ class Activity:
         public: dict[str, object] = {
             "datname": other.database_name,
             "pid": other.activity.pid,
-            "usename": other.block.given_values.session_user,
+            "usename": other.login_name or None,
             "application_name": other.settings.get("application_name"),
         }
         if not self._has_role_of(other):
@@ -58,20 +57,15 @@ class Activity:
         if other is None:
             self._session.notice(f"WARNING: PID {pid} is not a session of this node")
             return False
-        is_superuser = self._session.dictionary.access.is_superuser
-        user, target = self._session.block.given_values.current_user, other.block.given_values.session_user
-        if not self._has_role_of(other) or (is_superuser(target) and not is_superuser(user)):
-            raise ProgrammingError(
-                f'permission denied to cancel a statement of role "{target}"', sqlstate=states.INSUFFICIENT_PRIVILEGE
-            )
+        self._session.require_signal(other, "cancel a statement")
         other.cancel()
         return True
 
     def _has_role_of(self, other: "Session") -> bool:
-        user, target = self._session.block.given_values.current_user, other.block.given_values.session_user
+        user, target = self._session.block.given_values.current_user, other.login_name
         return self._session.dictionary.access.is_member(user, target, inherited=True)
 
 
 def _valid_text(query: object) -> str:
-    """A rejected statement may contain characters that a text value cannot."""
-    return str(query)[:_QUERY_LENGTH].encode(errors="replace").decode().replace("\0", "?")
+    """The statement without passwords, and without the characters that a text value cannot contain."""
+    return redact(str(query)[:_QUERY_LENGTH]).encode(errors="replace").decode().replace("\0", "?")

@@ -36,6 +36,27 @@ class Authorization:
             return None
         return self._login.id, settings.session_user, settings.current_user
 
+    def login_name(self) -> str:
+        """The current name of the role that logged in, or "" if it was dropped."""
+        roles = self._engine.dictionary.access.roles.values()
+        return next((role.name for role in roles if role.id == self._login.id), "")
+
+    def check_initial_password(self) -> None:
+        """Raise 28000 if a stored password has replaced the superuser's initial one."""
+        if self._engine.dictionary.access.roles[SUPERUSER].verifier is not None:
+            raise OperationalError(
+                f'the session logged in with the initial password of "{SUPERUSER}", which the cluster has replaced',
+                sqlstate=states.INVALID_AUTHORIZATION,
+                hint="Connect again with the current password.",
+            )
+
+    def may_signal(self, target: str) -> bool:
+        """Whether the current role may cancel or end a session that logged in as `target`."""
+        access, user = self._engine.dictionary.access, self._block.given_values.current_user
+        return access.is_superuser(user) or (
+            access.is_member(user, target, inherited=True) and not access.is_superuser(target)
+        )
+
     def log_in(self, name: str, database: str = "") -> None:
         """Adopt an authenticated role and its settings."""
         dictionary = self._engine.dictionary

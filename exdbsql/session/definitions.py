@@ -12,7 +12,7 @@ from typing import Any, Final
 from exdbsql.commands.control import Control, Truncate
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.resolution import WITH_NAMES, resolved_statement
-from exdbsql.commands.roles import hide_passwords
+from exdbsql.commands.roles import AccessText, hide_passwords
 from exdbsql.commands.statement_cache import DdlText, PlannedStatement, StatementCache
 from exdbsql.commands.truncate import named_table
 from exdbsql.common.interface import SessionInterface
@@ -63,6 +63,7 @@ class SessionDefinitions(SessionCommits):
         self._statements = database.statements
         self._planned = database.statements.planned
         self.path = SearchPath(default_database=database.name)
+        self._is_provisional = False
         super().__init__(database)
         self.block.definitions_changed = self._choose_catalog
         self.block.dictionary = lambda: self.dictionary
@@ -80,6 +81,33 @@ class SessionDefinitions(SessionCommits):
         self._authorization.log_in(name, chosen)
         self.coordination.database_name = chosen
         self._use_path(self.path._replace(database=chosen))
+
+    def mark_provisional(self) -> None:
+        """Note that the login used the initial password before the node had the cluster's roles."""
+        self._is_provisional = True
+        self._choose_catalog()
+
+    def _confirm_login(self, *, wait: bool) -> None:
+        """Check a provisional login against the cluster's roles. `wait` is for work that would wait for them later."""
+        if not self._is_provisional:
+            return
+        if wait:
+            self._database.wait_ready()
+        has_joined = not self._database.is_joining
+        self._authorization.check_initial_password()
+        if has_joined:
+            self._is_provisional = False
+            self._choose_catalog()
+
+    @property
+    def login_name(self) -> str:
+        """The role that logged in, regardless of SET SESSION AUTHORIZATION, or "" if it was dropped."""
+        return self._authorization.login_name()
+
+    def require_signal(self, other: "SessionDefinitions", what: str) -> None:
+        """Raise 42501 unless the current role may interrupt `other`. `what` completes "permission denied to"."""
+        if not self._authorization.may_signal(other.login_name):
+            raise denied(f'permission denied to {what} of role "{other.login_name}"')
 
     def open_sibling(self, database: str) -> SessionInterface:
         """Open a superuser's session in another database of the same embedded engine."""
@@ -106,12 +134,14 @@ class SessionDefinitions(SessionCommits):
 
     def require_superuser(self, what: str) -> None:
         """Raise 42501 unless the current role is a superuser. `what` completes "must be superuser to"."""
+        self._confirm_login(wait=False)
         if not self._authorization.access().is_superuser(self.settings.current_user):
             raise denied(f"must be superuser to {what}")
 
     def require_privilege(self, table: Table, *privileges: str) -> None:
         """Raise 42501 unless the current role has one of the privileges."""
         if not table.is_temporary:
+            self._confirm_login(wait=True)
             key = ObjectKey("table", table.name)
             self._authorization.access().require_use(self.settings.current_user, key, *privileges)
 
@@ -340,7 +370,7 @@ class SessionDefinitions(SessionCommits):
         # Fast paths run outside `run_guarded`, where only the default DateStyle is in force.
         # A private catalog does not follow a concurrent REVOKE, so each of its statements is authorized anew.
         identity = self._authorization.identity
-        if self.date_style is not DEFAULT or (identity is not None and private is not None):
+        if self._is_provisional or self.date_style is not DEFAULT or (identity is not None and private is not None):
             self._planned = {}
         else:
             self._planned = self._statements.planned if identity is None else self._statements.authorized(identity)
@@ -379,6 +409,10 @@ class SessionDefinitions(SessionCommits):
 
     def _look_up_authorized(self, sql: str, parameters: Any) -> PlannedStatement | Control | DdlText:
         found = self._look_up(sql, parameters)
+        if self._is_provisional:
+            self._confirm_login(wait=isinstance(found, (DdlText, AccessText)))
+            found = self._look_up(sql, parameters)  # the catalog may have changed
+            self._confirm_login(wait=False)
         identity = self._authorization.identity
         if identity is not None and isinstance(found, PlannedStatement):
             self.block.check_not_failed()

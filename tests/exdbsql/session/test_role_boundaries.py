@@ -1,0 +1,67 @@
+"""One role cannot observe, end or reconfigure the session of another."""
+
+import pytest
+
+from exdbsql.database.database import Database
+from exdbsql.engine.database import Database as Engine
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.dictionary import Dictionary
+
+
+@pytest.fixture
+def log_in():
+    with Database("test", Engine(Dictionary())) as database:
+
+        def log_in(role, name=None):
+            connection = database.open_session()
+            connection.log_in(role, name)
+            connection.autocommit = True
+            return connection
+
+        admin = log_in("exdb")
+        admin.run("CREATE USER ann CREATEDB")
+        admin.run("GRANT CREATE ON SCHEMA public TO ann")
+        yield log_in
+
+
+def activity(observer, other):
+    return observer.run(f"SELECT usename, query FROM pg_stat_activity WHERE pid = {other.activity.pid}")[1][0]
+
+
+def test_activity_hides_passwords(log_in):
+    ann = log_in("ann")
+    ann.run("ALTER ROLE ann PASSWORD 'sesame'")
+    _, query = activity(log_in("ann"), ann)
+    assert query.startswith("ALTER ROLE ann") and "sesame" not in query
+
+
+def test_a_session_belongs_to_its_login_role(log_in):
+    admin, ann = log_in("exdb"), log_in("ann")
+    admin.run("SET SESSION AUTHORIZATION ann")
+    assert activity(ann, admin) == ("exdb", "<insufficient privilege>")
+    with pytest.raises(ProgrammingError, match="permission denied"):
+        ann.run(f"SELECT pg_cancel_backend({admin.activity.pid})")
+
+
+def test_activity_lists_the_session_of_a_dropped_role(log_in):
+    admin = log_in("exdb")
+    admin.run("CREATE USER bob")
+    bob = log_in("bob")
+    admin.run("DROP USER bob")
+    assert activity(log_in("ann"), bob) == (None, "<insufficient privilege>")
+
+
+@pytest.mark.parametrize("arguments", ["'role', 'ann'", "'ROLE', NULL", "'session_authorization', 'ann'"])
+def test_a_refresh_cannot_change_the_role(log_in, arguments):
+    log_in("ann").run(f"CREATE MATERIALIZED VIEW m AS SELECT set_config({arguments}, false) WITH NO DATA")
+    admin = log_in("exdb")
+    with pytest.raises(ProgrammingError, match="security-restricted"):
+        admin.run("REFRESH MATERIALIZED VIEW m")
+    admin.run("SET ROLE ann")
+
+
+def test_a_refresh_leaves_the_settings_unchanged(log_in):
+    log_in("ann").run("CREATE MATERIALIZED VIEW m AS SELECT set_config('search_path', 'x', false) WITH NO DATA")
+    admin = log_in("exdb")
+    admin.run("REFRESH MATERIALIZED VIEW m")
+    assert admin.run("SELECT *, current_schema FROM m")[1] == [("x", "public")]
