@@ -54,7 +54,13 @@ def check_database_statement(
         raise OperationalError(f"cannot {verb} the currently open database", sqlstate=states.OBJECT_IN_USE)
     session.permanent_dictionary.with_ddl(statement)  # checks the privileges before any session is ended
     owner.require_quorum()
-    _require_unused(owner, statement.name, force=isinstance(statement, DropDatabase) and statement.force)
+    if isinstance(statement, DropDatabase) and statement.force:
+        others = owner.sessions_in(statement.name)
+        for other in others:
+            session.require_signal(other, "end a session")
+        for other in others:
+            other.end(CLOSE_WAIT_S)
+    _require_unused(owner, statement.name)
 
 
 def end_sessions(sessions: set["Session"], name: str) -> None:
@@ -68,9 +74,7 @@ def end_sessions(sessions: set["Session"], name: str) -> None:
             Thread(target=session.end, args=(CLOSE_WAIT_S,), name="exdbsql end session", daemon=True).start()
 
 
-def _require_unused(owner: SessionOwner, name: str, *, force: bool) -> None:
-    for other in owner.sessions_in(name) if force else ():
-        other.end(CLOSE_WAIT_S)
+def _require_unused(owner: SessionOwner, name: str) -> None:
     deadline = monotonic() + CLOSE_WAIT_S
     while owner.sessions_in(name):
         if monotonic() >= deadline:

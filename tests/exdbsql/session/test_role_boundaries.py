@@ -51,6 +51,18 @@ def test_activity_lists_the_session_of_a_dropped_role(log_in):
     assert activity(log_in("ann"), bob) == (None, "<insufficient privilege>")
 
 
+def test_force_ends_only_sessions_of_the_role(log_in):
+    ann = log_in("ann")
+    ann.run("CREATE DATABASE d")
+    own, admin = log_in("ann", "d"), log_in("exdb", "d")
+    with pytest.raises(ProgrammingError, match="permission denied"):
+        ann.run("DROP DATABASE d WITH (FORCE)")
+    assert own.transaction_state == admin.transaction_state == "idle"
+    admin.close()
+    ann.run("DROP DATABASE d WITH (FORCE)")
+    assert own.transaction_state == "disconnected"
+
+
 @pytest.mark.parametrize("arguments", ["'role', 'ann'", "'ROLE', NULL", "'session_authorization', 'ann'"])
 def test_a_refresh_cannot_change_the_role(log_in, arguments):
     log_in("ann").run(f"CREATE MATERIALIZED VIEW m AS SELECT set_config({arguments}, false) WITH NO DATA")
