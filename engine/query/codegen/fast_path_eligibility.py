@@ -38,7 +38,7 @@ _CONVERSION: Final = re.compile(
     r"(coerce_numeric\w*|numeric|float|numeric_to_float|float_to_numeric|Decimal|without_zone)\(\{0\}\)|\{0\}"
 )
 _KNOWN: Final[dict[type, frozenset[str]]] = {
-    Table: frozenset(("id", "name", "kind", "columns", "primary_key", "uniques", "checks")),
+    Table: frozenset(("id", "name", "kind", "columns", "primary_key", "uniques", "checks", "is_populated")),
     TableColumn: frozenset(("name", "type", "not_null", "default")),
     CheckedRow: frozenset(("table", "row_rel", "checks")),
     Insert: frozenset(("row", "source")),
