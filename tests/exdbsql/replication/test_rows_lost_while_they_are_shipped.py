@@ -43,7 +43,7 @@ class Node:
 
     def lose_all(self) -> None:
         store = self.engine.tables["t"]
-        store.rows.clear()
+        self.engine.publish([(store, dict.fromkeys(store.rows))], self.engine.head[1], ())
         store.distributed = Dots()
 
     @property

@@ -120,7 +120,6 @@ def test_misspelt_names_get_a_hint() -> None:
 def test_definitions_that_did_not_come_from_text_are_checked_too() -> None:
     column = Column("a", INTEGER)
     wrong = [
-        CreateTable(Table(0, "t", TableKind.LOCAL, ())),
         CreateTable(Table(0, "", TableKind.LOCAL, (column,))),
         CreateTable(Table(0, "t", TableKind.LOCAL, (column, column))),
         CreateTable(Table(0, "t", TableKind.LOCAL, (column,), UniqueKey("", ("b",)))),
@@ -133,6 +132,7 @@ def test_definitions_that_did_not_come_from_text_are_checked_too() -> None:
             after("create table if not exists u (a int)").with_ddl(stmt)
     good = Dictionary().with_ddl(CreateTable(Table(0, "t", TableKind.LOCAL, (column,), UniqueKey("", ("a",)))))
     assert good.tables["t"].columns[0].not_null
+    assert Dictionary().with_ddl(CreateTable(Table(0, "t", TableKind.LOCAL, ()))).tables["t"].columns == ()
 
 
 def test_helpers_of_a_table() -> None:

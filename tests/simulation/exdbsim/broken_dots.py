@@ -112,8 +112,8 @@ def deleted_without_a_trace() -> AbstractContextManager[object]:
     """A deleted row leaves no dot."""
     publish = Database.publish
 
-    def untold(self: Database, changes: Any, position: int, dots: Any = None) -> None:
-        publish(self, changes, position, dots)
+    def untold(self: Database, changes: Any, *others: Any, **options: Any) -> None:
+        publish(self, changes, *others, **options)
         for store, writes in changes:
             if store.distributed is not None:
                 store.distributed.forget([key for key, row in writes.items() if row is None])
