@@ -53,6 +53,7 @@ for options in ([], [], ["--hypothesis-profile=soak"], ["--hypothesis-profile=so
 """
 
 
+@pytest.mark.slow
 def test_two_runs_draw_the_same_and_two_of_a_soak_do_not(tmp_path: Path) -> None:
     (tmp_path / "conftest.py").write_text((Path(__file__).parent / "conftest.py").read_text())
     (tmp_path / "test_draws.py").write_text(DRAWS)

@@ -1,10 +1,12 @@
 """A cluster of released nodes gets a secret during a rolling upgrade."""
 
+import pytest
 from released import MixedCluster
 
 import loopback
 
 
+@pytest.mark.slow
 def test_a_secret_is_introduced_beside_released_nodes(tmp_path):
     cluster = MixedCluster(tmp_path)
     cluster.initialize(loopback.free_ports(6).start, "CREATE TABLE t (node integer);", is_disk=True)

@@ -9,6 +9,7 @@ import loopback
 INCREMENT = "UPDATE c SET n = n + 1 WHERE id = 1 RETURNING n"
 
 
+@pytest.mark.slow
 def test_row_locks_during_a_rolling_upgrade(tmp_path):
     cluster = released.MixedCluster(tmp_path)
     cluster.initialize(loopback.free_ports(6).start, "CREATE TABLE c (id integer PRIMARY KEY, n integer);", False)

@@ -51,6 +51,7 @@ print(json.dumps(values))
 
 
 @pytest.mark.parametrize("source", ["log", "checkpoint"])
+@pytest.mark.slow
 def test_stored_definitions_open_and_work(tmp_path, source):
     values = json.loads(released.run(STORE, tmp_path, source, *EXPRESSIONS))
     with exdbsql.connect(str(tmp_path)) as connection:

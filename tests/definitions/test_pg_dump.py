@@ -60,6 +60,7 @@ def as_text(connection, query):
         pytest.param("--column-inserts --quote-all-identifiers", marks=pytest.mark.soak),
     ],
 )
+@pytest.mark.slow
 def test_round_trip(postgresql, tmp_path, options):
     reference, target = postgresql
     dump, folder = tmp_path / "dump.sql", tmp_path / "database"

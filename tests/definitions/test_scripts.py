@@ -57,6 +57,7 @@ def test_across_nodes(file: Path) -> None:
 
 
 @every_script
+@pytest.mark.slow
 def test_across_nodes_that_lag(file: Path) -> None:
     """Answers may be older here, but every node reaches the same verdicts (the model's log compares them) and ends alike."""
     log = model.ModelLog(lags=True)

@@ -55,6 +55,7 @@ def test_away_from_a_terminal_it_ends_by_itself(tmp_path: Path) -> None:
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.slow
 def test_on_a_terminal_it_leaves_the_user_in_a_shell(tmp_path: Path) -> None:
     leader, follower = pty.openpty()
     process = subprocess.Popen(demo(), cwd=tmp_path, stdin=follower, stdout=follower, stderr=follower, close_fds=True)

@@ -168,6 +168,7 @@ def expect_refusal(machines, reason):
 
 
 @pytest.mark.timeout(400)
+@pytest.mark.slow
 def test_the_deployment_guide(tmp_path):
     if not namespaces.available():
         pytest.skip("network namespaces need root and iproute2")

@@ -132,6 +132,7 @@ def commit_without_the_others(cluster: LocalCluster, node: int) -> str:
 
 
 @pytest.mark.parametrize("is_taken_off", [False, True], ids=["back", "taken off"])
+@pytest.mark.slow
 def test_what_the_killed_node_had_under_way_is_known_on_the_others(cluster: LocalCluster, is_taken_off: bool) -> None:
     name = commit_without_the_others(cluster, 2)
     assert name.startswith("2-")

@@ -57,6 +57,7 @@ def assert_all_nodes_have(cluster, expected):
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.slow
 def test_every_node_has_the_values_of_postgresql(cluster_folder, postgresql):
     northwind, chinook = cluster_folder / "schema.sql", cluster_folder / "chinook.sql"
     shutil.copyfile(SAMPLES / "northwind.sql", northwind)

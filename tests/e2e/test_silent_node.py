@@ -18,6 +18,7 @@ def target(cluster: LocalCluster, *nodes: int) -> str:
     return f"exdb://{','.join(cluster.address(node) for node in nodes)}/?{OPTIONS}"
 
 
+@pytest.mark.slow
 def test_whoever_waits_for_a_paused_node_is_told(cluster: LocalCluster) -> None:
     con = exdbsql.connect(target(cluster, 2))
     con.execute("INSERT INTO sites VALUES (1, 'one', 'XX')")

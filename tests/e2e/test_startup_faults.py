@@ -130,6 +130,7 @@ def test_detached_in_memory_nodes_wait_for_the_cluster_that_they_left(tmp_path):
 
 
 @pytest.mark.parametrize("forced", [False, True])
+@pytest.mark.slow
 def test_a_member_that_starts_from_an_older_copy_recovers(durable, tmp_path, forced):
     execute(durable, 1, "INSERT INTO t VALUES (0)")
     execute(durable, 1, "INSERT INTO l VALUES (7)")

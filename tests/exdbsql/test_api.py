@@ -141,6 +141,7 @@ def test_cluster_parameters_must_be_such(tmp_path: Path) -> None:
         exdb.open_database("x", exdb.load_dictionary(SCHEMA), clusterParams=wrong, state_dir=tmp_path)
 
 
+@pytest.mark.slow
 def test_a_schema_that_is_too_long_to_tell_other_nodes_is_refused_at_once(tmp_path: Path) -> None:
     exdb.init_runtime(cluster=True)
     params = exdb.ClusterParams(0, "TCP", [exdb.ClusterNodeParams("127.0.0.1:1")])

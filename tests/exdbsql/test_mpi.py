@@ -70,6 +70,7 @@ def test_a_cluster_over_mpi_does_what_one_over_tcp_does(tmp_path: Path) -> None:
     assert set(again) == {"again [(0,)] 3"}
 
 
+@pytest.mark.slow
 def test_a_node_that_is_paused_comes_back_and_the_death_of_one_stops_nobody(tmp_path: Path) -> None:
     version = subprocess.run([MPIEXEC, "--version"], check=True, capture_output=True, text=True).stdout
     if "HYDRA" not in version:

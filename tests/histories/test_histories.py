@@ -121,6 +121,7 @@ def short_run(
         pytest.param(*LEVELS[2], id="read-committed"),
     ],
 )
+@pytest.mark.slow
 def test_killed_and_paused_nodes(tmp_path: Path, sql_level: str, level: Level) -> None:
     with loopback_cluster(tmp_path / "cluster") as cluster:
         short_run(cluster, ["kill", "pause", "kill", "pause", "kill"], sql_level, level, seed=11)
@@ -134,6 +135,7 @@ def test_waiting_locks_beside_optimistic_clients(tmp_path: Path) -> None:
 
 @pytest.mark.timeout(400)
 @pytest.mark.skipif(not CAN_CUT, reason="network namespaces need root and iproute2")
+@pytest.mark.slow
 def test_nodes_that_are_cut_off(tmp_path: Path) -> None:
     with namespaces.namespace_cluster(tmp_path / "cluster") as cluster:
         short_run(cluster, ["cut_both_ways", "cut_one_way"] * 2, "REPEATABLE READ", "snapshot", seed=5)

@@ -83,6 +83,7 @@ class Wanderlust(Faults):
 
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("block", range(BLOCKS))
+@pytest.mark.slow
 def test_nodes_that_wander_off_and_come_back_hold_every_promise(block: int) -> None:
     wandered = came_back = 0
     for seed in range(block * SEEDS_PER_BLOCK, (block + 1) * SEEDS_PER_BLOCK):

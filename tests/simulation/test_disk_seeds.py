@@ -38,5 +38,6 @@ def test_the_database_comes_back_from_its_disks() -> None:
     ],
     ids=lambda value: getattr(value, "__name__", None),
 )
+@pytest.mark.slow
 def test_a_broken_rule_is_found(breaker: Breaker, says: str) -> None:
     assert first_failure(range(200), breaker, ranks=(1, 1, 1), says=says, disks=True) is not None

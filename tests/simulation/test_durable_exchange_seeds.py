@@ -39,5 +39,6 @@ def test_nodes_come_back_with_what_they_had_promised() -> None:
         ("shipped-before-it-is-synced", 43, "has two dots"),
     ],
 )
+@pytest.mark.slow
 def test_a_broken_rule_is_found(broken: str, first: int, says: str) -> None:
     assert first_broken(range(first, first + SPAN), broken, says, "durable") is not None

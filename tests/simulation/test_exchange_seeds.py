@@ -39,6 +39,7 @@ def test_operations_are_atomic_and_tables_converge(block: int) -> None:
         ("takes-what-comes-late", 73, "still set aside"),
     ],
 )
+@pytest.mark.slow
 def test_a_broken_rule_is_found(broken: str, first: int, says: str) -> None:
     """R11. What is rare begins near a seed that finds it."""
     assert first_broken(range(first, first + SPAN), broken, says) is not None
@@ -59,6 +60,7 @@ def test_a_broken_rule_is_found(broken: str, first: int, says: str) -> None:
         ("deleted-without-a-trace", 0, "gave that no dot"),
     ],
 )
+@pytest.mark.slow
 def test_a_dot_that_is_used_twice_or_lost_is_found(broken: str, first: int, says: str) -> None:
     """R10: a dot names one change, and a vector has no gap."""
     failure = first_broken(range(first, first + SPAN), broken, says)

@@ -22,7 +22,7 @@ DEFINITION_BLOCKS = 2
 
 
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("block", range(BLOCKS))
+@pytest.mark.parametrize("block", [*range(4), *(pytest.param(n, marks=pytest.mark.slow) for n in range(4, BLOCKS))])
 def test_seeds_hold(block: int) -> None:
     """Safety at every step of every seed; for the gentle ones, everything done and everyone equal at the end."""
     for seed in range(block * SEEDS_PER_BLOCK, (block + 1) * SEEDS_PER_BLOCK):
@@ -55,6 +55,7 @@ def test_reads_of_what_a_node_has_are_found() -> None:
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.slow
 def test_changes_of_members_that_are_taken_back_hold() -> None:
     assert sum(run_seed(seed, kind=Regrets).withdrawn for seed in range(120)) > 1000
     says = "lacks the committed entry"

@@ -33,6 +33,7 @@ def test_there_are_files() -> None:
 @pytest.mark.skipif(not PUBLIC_FILES, reason="the public SQL logic tests are not here")
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("path", PUBLIC_FILES, ids=lambda p: p.stem)
+@pytest.mark.slow
 def test_public_file(path: Path) -> None:
     is_long = path.stat().st_size > LONG_BYTES and not os.environ.get("EXDBSQL_SLT_ALL")
     outcome = run_file(path, limit=RECORDS_OF_LONG if is_long else None)

@@ -73,6 +73,7 @@ def test_a_killed_node_loses_nothing_that_was_acknowledged(tmp_path: Path, victi
         assert "returned" in made.same_values()
 
 
+@pytest.mark.slow
 def test_each_node_in_turn_is_killed_and_comes_back(tmp_path: Path) -> None:
     with processes(tmp_path) as made:
         for turn, doomed in enumerate((0, 1, 2, 0)):

@@ -62,6 +62,7 @@ def test_generated_columns_give_what_a_query_gives(part: int) -> None:
 
 
 @pytest.mark.parametrize("part", range(PARTS))
+@pytest.mark.slow
 def test_checks_and_indexes_take_every_expression(part: int) -> None:
     expressions = EXPRESSIONS[part::PARTS]
     with fresh() as database:

@@ -86,6 +86,7 @@ def test_passwords_stay_out_of_the_history():
     assert not any(map(holds_secret, ["\\c exdb://ann@h:1/", "SELECT password_hash FROM t", "SELECT a::jsonb @> b"]))
 
 
+@pytest.mark.slow
 def test_the_released_client(serve):
     code = """
 for address in sys.argv[1:]:

@@ -258,6 +258,7 @@ def test_without_a_quorum_a_lost_commit_stays_unknown(two: Two) -> None:
         ("SAVEPOINT s", "INSERT INTO t (id) VALUES (1)", "ROLLBACK TO s", "INSERT INTO l VALUES (1)"),
     ],
 )
+@pytest.mark.slow
 def test_a_commit_that_needs_no_log_is_not_said_to_be_void(two: Two, statements: tuple[str, ...]) -> None:
     """It may have taken effect where nobody else sees it, and travelled since."""
     name = lost_commit(two, *statements)

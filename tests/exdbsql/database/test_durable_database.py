@@ -109,6 +109,7 @@ WORK = {
     "ignore::pytest.PytestUnraisableExceptionWarning"
 )  # interrupts hit what the collector ends, too
 @pytest.mark.parametrize("work", WORK)
+@pytest.mark.slow
 def test_what_was_interrupted_is_on_the_disk_as_it_is_in_memory(
     database: Database, con: Connection, folder: Path, work: str
 ) -> None:

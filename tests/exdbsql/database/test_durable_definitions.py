@@ -42,6 +42,7 @@ AFTER = {
 
 @pytest.mark.parametrize("name", ROWS)
 @pytest.mark.parametrize("ends", ["afterwards", "within", "within, and is away for long"])
+@pytest.mark.slow
 def test_definitions_and_own_rows_of_one_transaction(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, name: str, ends: str
 ) -> None:

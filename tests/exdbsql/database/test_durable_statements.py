@@ -297,6 +297,7 @@ def folders(tmp_path_factory: pytest.TempPathFactory) -> Any:
 
 @settings(max_examples=60)
 @given(life=steps())
+@pytest.mark.slow
 def test_a_start_finds_what_was_committed(folders: Any, life: list[Step]) -> None:
     one = Life(folders())
     try:
@@ -309,6 +310,7 @@ def test_a_start_finds_what_was_committed(folders: Any, life: list[Step]) -> Non
         shutil.rmtree(one.folder.parent)
 
 
+@pytest.mark.slow
 def test_every_statement_can_succeed(folders: Any) -> None:
     """Else the test above would say nothing of it."""
     one, random = Life(folders()), Random(1)

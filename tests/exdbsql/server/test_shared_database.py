@@ -152,6 +152,7 @@ for _ in range(50):
 """
 
 
+@pytest.mark.slow
 def test_a_name_has_one_database_at_a_time(tmp_path: Path, others: Callable[[], OtherProcess]) -> None:
     """Processes open and close it without pause; whoever is attached when it ends is told."""
     processes = [others() for _ in range(3)]

@@ -43,6 +43,7 @@ def test_an_outer_level_can_catch_an_exception_and_continue():
         count(2 * MAX_LEVELS, 1)
 
 
+@pytest.mark.slow
 def test_deep_definitions_are_stored_and_used_within_the_recursion_limit(tmp_path, monkeypatch):
     monkeypatch.delattr(sys, "setrecursionlimit")
     con = exdbsql.connect(tmp_path / "data")

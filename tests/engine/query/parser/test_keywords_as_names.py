@@ -84,6 +84,7 @@ def tree(statement: str, word: str) -> str:
 
 
 @pytest.mark.parametrize("part", range(PARTS))
+@pytest.mark.slow
 def test_a_statement_is_read_with_any_word_as_with_a_plain_name(part: int) -> None:
     plain = [tree(statement, PLAIN) for statement in statements(USED, PLAIN)]
     wrong = []
@@ -98,6 +99,7 @@ def test_a_statement_is_read_with_any_word_as_with_a_plain_name(part: int) -> No
 
 
 @pytest.mark.parametrize("part", range(PARTS))
+@pytest.mark.slow
 def test_any_word_names_tables_and_columns_of_definitions(part: int) -> None:
     script = [s for word in NAMES[part::PARTS] for s in statements(CREATED, word)]
     assert set(answers(script)) == {0}

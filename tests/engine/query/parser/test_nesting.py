@@ -26,6 +26,7 @@ def one(con: exdbsql.Connection, sql: str) -> object:
     return value
 
 
+@pytest.mark.slow
 def test_long_chains(con: exdbsql.Connection) -> None:
     assert one(con, "SELECT " + " + ".join(["1"] * CHAIN)) == CHAIN
     assert one(con, "SELECT " + " || ".join(["'a'"] * CHAIN)) == "a" * CHAIN
@@ -63,6 +64,7 @@ def test_a_chain_keeps_nulls_overflow_and_order_of_evaluation(con: exdbsql.Conne
         ("(SELECT ", "1", ")", 1),
     ],
 )
+@pytest.mark.slow
 def test_deep_nesting(con: exdbsql.Connection, begin: str, inner: str, end: str, value: object) -> None:
     assert one(con, f"SELECT {begin * DEEP}{inner}{end * DEEP}") == value
     assert one(con, f"SELECT {begin * DEEP}{inner}{end * DEEP} FROM t WHERE a = 1") == value
