@@ -119,7 +119,8 @@ def main() -> None:
     parser.add_argument("--rows", type=int, default=300_000)
     parser.add_argument("--output", type=Path)
     options = parser.parse_args()
-    lines = ["| Nodes | Workload | Result |\n|---|---|---|"]
+    method = f"`python benchmarks/contention.py`: one run of {options.seconds:g} s with network clients on loopback."
+    lines = [f"# Contention\n\n{method}\n\n| Nodes | Workload | Result |\n|---|---|---|"]
     print(lines[0])
     for nodes in (1, 3):
         with tempfile.TemporaryDirectory() as folder:
