@@ -60,6 +60,7 @@ def test_values_return_unchanged(pg, placeholder):
     "value",
     [
         *("0.00000001 * n", "1e20 * n", "0.0 * -n", "'NaN'::numeric", "NULL::int", "repeat('é', n * 20)"),
+        *("(n > 9)::int", "-n", "chr(n * 9)", "repeat('x', 1000 + n)"),
         *("date '0099-01-01' + n", "date 'infinity'", "timestamp '2020-01-01' + n * interval '0.5 s'"),
     ],
 )
