@@ -11,7 +11,7 @@ PIP_INSTALL := $(BIN)/python -W 'ignore:Editable installation' -m pip install --
 export PYTHONDONTWRITEBYTECODE :=
 export PYTHONPYCACHEPREFIX := $(abspath $(VENV))/pycache
 
-.PHONY: demo check test lint types layers unit test-slow test-matrix test-threads test-clients conformance compiled test-compiled soak bench bench-cluster clean help
+.PHONY: demo check test lint types layers unit test-slow test-matrix test-threads test-clients test-integrations conformance compiled test-compiled soak bench bench-cluster clean help
 
 help:
 	@echo "make demo           start three nodes and show SQL, replication, SCATTER and GATHER"
@@ -21,6 +21,7 @@ help:
 	@echo "make test-matrix    compare all operators and type pairs with the PostgreSQL in EXDBSQL_POSTGRESQL"
 	@echo "make test-threads   run the threading and cancellation tests; PYTHON and VENV select the interpreter"
 	@echo "make test-clients   run PostgreSQL's clients against three nodes; needs psql, pgbench, npm, Java and JDBC"
+	@echo "make test-integrations  test Dask, Arrow, pandas, polars and the status page; needs Chromium"
 	@echo "make conformance    run the suites of Django and SQLAlchemy on PostgreSQL and exdbsql (docs/conformance.md)"
 	@echo "make soak           run the soak tests, then randomized tests with new seeds until Ctrl-C"
 	@echo "make bench          compare the embedded engine with sqlite3, and with DuckDB and PostgreSQL if installed"
@@ -93,6 +94,10 @@ $(CLIENTS)/.installed: $(INSTALLED)
 
 test-clients: $(CLIENTS)/.installed
 	PATH="$(abspath $(BIN)):$$PATH" NODE_PATH=$(CLIENTS)/node_modules $(BIN)/python -m pytest -q tests/clients
+
+test-integrations: $(INSTALLED)
+	@$(PIP_INSTALL) --editable '.[arrow,dask,test-integrations]'
+	$(BIN)/python -m pytest -q -n 2 --dist loadfile tests/integrations
 
 conformance: $(INSTALLED)
 	$(BIN)/python -m tests.conformance

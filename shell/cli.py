@@ -1,4 +1,4 @@
-"""The command line: ``exdbsql init``, ``certs``, ``serve``, ``shell``, ``discover``.
+"""The command line of the ``exdbsql`` program.
 
 Each command calls its implementation and reports errors on standard error. The exit code is 1 for an invalid request
 and 2 if no node answered. Imports are deferred so that ``exdbsql --version`` does not load the engine.
@@ -7,17 +7,15 @@ and 2 if no node answered. Imports are deferred so that ``exdbsql --version`` do
 import codecs
 import io
 import sys
-from collections.abc import Callable
 from importlib.metadata import version
 from importlib.util import find_spec
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 
 from exdbsql.shell.render.settings import FORMATS
-
-T = TypeVar("T")
+from exdbsql.shell.subcommands.exits import or_exit
 
 _BUILD = " (compiled)" if find_spec("exdbsql__mypyc") else ""
 """See docs/compiled.md."""
@@ -59,7 +57,7 @@ def init(folder: Path, hosts: str | None, nodes: int, sql_port: int, cluster_por
     from exdbsql.daemon.initialize import InitPlan, write_cluster
 
     plan = InitPlan(nodes=nodes, sql_port=sql_port, cluster_port=cluster_port, name=name)
-    written = _or_exit(lambda: write_cluster(folder, plan))
+    written = or_exit(lambda: write_cluster(folder, plan))
     for path in written:
         click.echo(f"wrote {path}")
     click.echo(f"Start each node in a terminal of its own:  exdbsql serve -c {folder / 'node0.toml'}")
@@ -72,7 +70,7 @@ def _init_hosts(folder: Path, hosts: list[str], name: str, sql_port: int, cluste
     from exdbsql.common.address import Address
     from exdbsql.daemon.deployment import write_deployment
 
-    written = _or_exit(lambda: write_deployment(folder, hosts, name, sql_port, cluster_port))
+    written = or_exit(lambda: write_deployment(folder, hosts, name, sql_port, cluster_port))
     for path in written:
         click.echo(f"wrote {path}")
     options = f"sslmode=verify-full&sslrootcert={quote(str(folder / 'ca.crt'))}"
@@ -99,10 +97,10 @@ def certs(folder: Path, add: str | None, host: str | None, alt_names: tuple[str,
     if add is not None and host is not None:
         raise click.UsageError("--add and --host cannot be combined")
     if add is not None:
-        click.echo(f"wrote {_or_exit(lambda: add_host(folder, add, alt_names, days))}")
+        click.echo(f"wrote {or_exit(lambda: add_host(folder, add, alt_names, days))}")
         click.echo("Copy the folder to its host, and run in it:  exdbsql serve -c node.toml")
         return
-    for path, expiry in _or_exit(lambda: renew(folder, host, alt_names, days)).items():
+    for path, expiry in or_exit(lambda: renew(folder, host, alt_names, days)).items():
         click.echo(f"wrote {path}, valid until {expiry:%Y-%m-%d}" if expiry else f"wrote {path}")
     click.echo("Copy each file to its host. The nodes need no restart.")
 
@@ -116,7 +114,7 @@ def serve(config: Path) -> None:
     from exdbsql.daemon.config import load_config
     from exdbsql.daemon.serve import serve as run_node
 
-    _or_exit(lambda: run_node(load_config(config)))
+    or_exit(lambda: run_node(load_config(config)))
 
 
 @main.command(cls=_OrderedCommand)
@@ -192,8 +190,8 @@ def discover(address: str, timeout: int, config: Path | None) -> None:
     import exdbsql
     from exdbsql.shell.render.discovery import lines_for
 
-    credentials = {} if config is None else _or_exit(lambda: _peer_credentials(config))
-    members = _or_exit(lambda: exdbsql.discover(address, timeout=timeout, **credentials), code=2)
+    credentials = {} if config is None else or_exit(lambda: _peer_credentials(config))
+    members = or_exit(lambda: exdbsql.discover(address, timeout=timeout, **credentials), code=2)
     for line in lines_for(members, people=sys.stdout.isatty()):
         click.echo(line)
 
@@ -206,19 +204,6 @@ def _peer_credentials(path: Path) -> dict[str, Any]:
         raise click.UsageError(f"{path} has no [cluster] section")
     params = config.cluster.parameters(resolve=config.resolve)
     return {"ssl_params": (params.nwparams or {}).get("ssl_params"), "secret": params.secret}
-
-
-def _or_exit(work: Callable[[], T], code: int = 1) -> T:
-    """Do `work`; an error of ours becomes its message on standard error and the exit code."""
-    from exdbsql.schema.errors import Error
-
-    try:
-        return work()
-    except Error as error:
-        click.echo(f"exdbsql: {error}", err=True)
-    except OSError as error:
-        click.echo(f"exdbsql: {error.filename or 'error'}: {error.strerror or error}", err=True)
-    sys.exit(code)
 
 
 if __name__ == "__main__":

@@ -19,7 +19,7 @@ sys.path += [str(HERE), str(HERE.parent / "examples")]
 import loopback
 
 # These tests need other programs, and run only if the command line names them.
-collect_ignore = ["clients"]
+collect_ignore = ["clients", "integrations"]
 
 # A shell has its background jobs ignore Ctrl-C, and the programs that they start inherit that; the tests press it.
 signal.signal(signal.SIGINT, signal.default_int_handler)

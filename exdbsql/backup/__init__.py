@@ -1,0 +1,1 @@
+"""Online backups: the file format, its writer, verification and restore."""
