@@ -93,8 +93,12 @@ class ExchangeStore(Protocol):
         """
         ...
 
-    def distributed_tables(self) -> list[str]:
-        """Names of all DISTRIBUTED tables, in order of creation."""
+    def distributed_tables(self) -> dict[str, int]:
+        """The ids of all DISTRIBUTED tables by name, in order of creation. Any thread may call."""
+        ...
+
+    def count_unknown_to(self, table: str, vector: Vector) -> int:
+        """The number of rows and tombstones that `vector` does not cover. Any thread may call."""
         ...
 
     def changes_unknown_to(self, table: str, vector: Vector) -> TableShipment:

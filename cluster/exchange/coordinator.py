@@ -37,6 +37,7 @@ from typing import Any, ClassVar, Protocol
 
 from exdbsql.cluster.exchange import frames
 from exdbsql.cluster.exchange.operations import Done, Gather, Operation, Scatter, Sweep, changes_behind, check_complete
+from exdbsql.cluster.exchange.peer_vectors import SURVEY, PeerVectors
 from exdbsql.cluster.exchange.replies import Replies
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.state_machine import ExchangeStore, Vector
@@ -115,6 +116,7 @@ class ExchangeCoordinator:
         self._name = f"{node_id}-{incarnation:x}"
         self._store = store
         self._host = host
+        self.peers = PeerVectors(store, host)
         self._count = 0
         self._own: dict[str, Operation] = {}
         self._incoming: dict[tuple[int, str], frames.ShipmentReader] = {}
@@ -153,7 +155,7 @@ class ExchangeCoordinator:
         keep: str | None = None,
     ) -> None:
         try:
-            names = list(dict.fromkeys(tables)) if tables is not None else self._store.distributed_tables()
+            names = list(self._store.distributed_tables() if tables is None else dict.fromkeys(tables))
             others = self._others(nodes)
             vectors = self._store.vectors(names)
         except Error as error:
@@ -174,6 +176,8 @@ class ExchangeCoordinator:
         if isinstance(result, CommitOutcomeUnknownError):  # its targets wait, and see no reason to ask
             self._in_doubt.add(operation.name)
             self._orphans.add(operation.name)
+        elif isinstance(result, ExchangeReport) and result.travelled:
+            self.peers.has_news = True
         operation.asker(result)
 
     def cancel(self, done: Done) -> None:
@@ -221,6 +225,9 @@ class ExchangeCoordinator:
             raise ProtocolError("an exchange frame is malformed")
         step, name, fields = frame[1], frames.text(frame[2]), frame[3:]
         if step in _TO_ORIGIN:
+            if step == frames.VECTORS and fields:
+                self.peers.learn(sender, frames.vectors_from_wire(fields[0]))
+            self.peers.answered(sender, name)
             operation = self._own.get(name)
             if operation is not None and step == frames.LOST:
                 if sender in operation.nodes:
@@ -292,6 +299,7 @@ class ExchangeCoordinator:
             except Error as error:  # the others have the rows: this node gets them when it starts again
                 self._host.finish(error)
                 return
+            self.peers.has_news = True
             self._answers.send(prepared.origin, name, frames.frame(frames.FINISHED, name, commit))
         operation = self._own.get(name)
         if operation is not None:
@@ -306,6 +314,7 @@ class ExchangeCoordinator:
         for operation in list(self._own.values()):
             operation.stop()
         self._own.clear()
+        self.peers.close()
         for name in self._prepared.keys() - (() if leaves else self._store.kept().keys()):
             self._store.finish(name, False)
         self._prepared.clear()
@@ -326,6 +335,9 @@ class ExchangeCoordinator:
     # ---- the other side of an operation ----
 
     def _give_vectors(self, sender: int, name: str, fields: Sequence[Any]) -> None:
+        if name.startswith(SURVEY):
+            self.peers.send(sender, name)
+            return
         tables = frames.tables_from_wire(fields[0])
         try:
             vectors = self._store.vectors(tables)

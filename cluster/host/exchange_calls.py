@@ -11,6 +11,9 @@ from exdbsql.cluster.threads.request_queue import Request
 from exdbsql.cluster.threads.waits import Wait
 from exdbsql.schema.errors import ClusterError, Error
 
+SURVEY_S: Final = 5.0
+"""The longest wait for the listener to run a survey of version vectors."""
+
 DEFINED_S: Final = 1.0
 """For how long an exchange waits, in s, until the other active nodes know the tables that this one knows: a commit is on a quorum when
 it returns, and a CREATE TABLE just before the exchange may not be everywhere."""
@@ -56,6 +59,23 @@ class ExchangeCalls:
     ) -> ExchangeReport:
         """Pull from these nodes (None: all connected) what this one lacks; all or nothing. Otherwise as `scatter`."""
         return self._exchange("gather()", tables, nodes, timeout, keep, wait or Wait())
+
+    def unshipped(self, *, refresh: bool = False) -> dict[tuple[str, int], int]:
+        """Count the changed rows that each other member lacks, by (table, node id).
+
+        With `refresh`, the connected nodes are asked first, for up to a second. Otherwise the call uses the last known
+        state without waiting, and the nodes are asked in the background.
+        """
+        runtime = self._listener.runtime
+        peers = runtime.coordinator.peers
+        if refresh and runtime.status.ready and not runtime.ready_loop.ended:
+            with suppress(ClusterError):
+                self._listener.call(
+                    "SHOW UNSHIPPED", lambda request: peers.survey(runtime.connected(), request.settle), SURVEY_S
+                )
+        else:
+            peers.is_wanted = True
+        return peers.unshipped(one.node_id for one in runtime.status.members if one.node_id != runtime.node_id)
 
     def _exchange(
         self,

@@ -387,6 +387,7 @@ class Runtime:
             self._refresh()
             self.ready_loop.is_far = self._transport is not None and self._transport.round_trip_s() > FAR_S
             self.coordinator.settle_orphans()
+            self.coordinator.peers.tick(self.connected())
             self.apply_wait.ask_again()
             self.locks.service.tick()
             self.departure.stop_without_quorum()

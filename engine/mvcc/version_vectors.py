@@ -5,8 +5,9 @@ above, because a diskless node loses its rows when it restarts. A row carries th
 leaves a *tombstone*, a dot without a row. The *version vector* gives, for each origin, the counter up to which all
 changes are present.
 
-A log per origin holds the dots in counter order, so one search finds the changes that a vector does not cover. The log
-is compacted when half of it is superseded. An origin with no current dot has no log.
+A log per origin maps the current counters to their keys, in blocks of consecutive counters. The changes that a vector
+does not cover are thus found and counted block by block. Readers share the blocks, and a writer copies a shared block
+before it changes it. An origin with no current dot has no log.
 
 A vector permanently retains every origin that changed the table. Measured cost per origin: 93 bytes of memory, and 16
 bytes in each frame with a vector (the target's reply and every thousand rows sent). With 10,000 origins, that is 0.9 MB
@@ -16,12 +17,12 @@ Pruning is unsafe unless incarnations are numbered by consensus. They are unorde
 unknown one. A node that missed the pruning would restore deleted rows or report false conflicts.
 """
 
-from bisect import bisect_right, insort
-from collections import Counter, defaultdict
-from collections.abc import Iterable, Mapping
+from bisect import bisect_left
+from collections.abc import Iterable, Mapping, Sequence
 from operator import itemgetter
 from typing import TYPE_CHECKING, Final, TypeAlias
 
+from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.versions import Key, Row
 
 if TYPE_CHECKING:
@@ -30,13 +31,17 @@ if TYPE_CHECKING:
 Dot: TypeAlias = tuple[int, int]
 KeyDots: TypeAlias = list[tuple[Key, Dot]]
 StoreDots: TypeAlias = "tuple[TableStore, KeyDots]"
+Block: TypeAlias = dict[int, Key]
+"""Keys by counter."""
 
-COMPACT_ABOVE: Final = 64
+BLOCK_BITS: Final = 10
+COMPACT_AT: Final = frozenset({4, 32, 256})
+"""A block is copied when it shrinks to one of these sizes, because a dict keeps its largest allocation."""
 BULK: Final = 64
 """More dots at once than this are recorded as one."""
 
-_counter: Final = itemgetter(0)
-"""Of an entry of a log."""
+_origin: Final = itemgetter(0)
+_counter: Final = itemgetter(1)
 NODE_BITS: Final = 16
 
 
@@ -77,101 +82,136 @@ class Dots:
         floor: tombstones that this vector covers may be gone.
     """
 
-    __slots__ = ("_live", "_logs", "by_key", "floor", "vector")
+    __slots__ = ("_logs", "_shared", "by_key", "floor", "vector")
 
     def __init__(self) -> None:
         self.vector: dict[int, int] = {}
         self.by_key: dict[Key, Dot] = {}
         self.floor: dict[int, int] = {}
-        self._logs: dict[int, list[tuple[int, Key]]] = {}
-        self._live: dict[int, int] = {}
+        self._logs: dict[int, dict[int, Block]] = {}
+        self._shared: set[int] = set()  # the ids of the blocks that a reader may hold
 
     def record(self, made: KeyDots) -> None:
-        """Record the new dots of changed rows."""
+        """Record the new dots of changed rows, and advance the vector."""
         if len(made) > BULK:
             self._record_many(made)
             return
-        for key, (origin, counter) in made:
-            self._discard(key)
-            self.by_key[key] = (origin, counter)
-            self._live[origin] = self._live.get(origin, 0) + 1
-            log = self._logs.setdefault(origin, [])
-            if log and log[-1][0] >= counter:
-                insort(log, (counter, key), key=_counter)
-            else:
-                log.append((counter, key))
-            if counter > self.vector.get(origin, 0):
-                self.vector[origin] = counter
-            if len(log) > COMPACT_ABOVE and len(log) > 2 * self._live[origin]:
-                self._compact(origin)
+        for key, dot in made:
+            self._assign_one(key, dot)
+            if dot[1] > self.vector.get(dot[0], 0):
+                self.vector[dot[0]] = dot[1]
 
     def _record_many(self, made: KeyDots) -> None:
-        """The same for many, in steps that the interpreter does quickly: whoever exchanges a million rows holds up
-        all commits.
-        """
-        replaced = Counter(dot[0] for key, _ in made if (dot := self.by_key.get(key)) is not None)
-        self.by_key.update(made)
-        for origin, count in replaced.items():
-            self._take_from_log(origin, count)
-        fresh: defaultdict[int, list[tuple[int, Key]]] = defaultdict(list)
-        for key, (origin, counter) in made:
-            fresh[origin].append((counter, key))
-        for origin, entries in fresh.items():
-            entries.sort(key=_counter)
-            log = self._logs.setdefault(origin, [])
-            follows = not log or log[-1][0] < entries[0][0]
-            log += entries
-            if not follows:
-                log.sort(key=_counter)
-            self._live[origin] = self._live.get(origin, 0) + len(entries)
-            self.vector[origin] = max(self.vector.get(origin, 0), log[-1][0])
-            if len(log) > 2 * self._live[origin]:
-                self._compact(origin)
+        dots = list(map(itemgetter(1), made))
+        self.assign(list(map(itemgetter(0), made)), dots)
+        self.vector = merged(self.vector, dict(sorted(dots, key=_counter)))
+
+    def assign(self, keys: Sequence[Key], dots: Sequence[Dot]) -> None:
+        """Set the dots of distinct keys without advancing the vector."""
+        counters = list(map(_counter, dots))
+        if len(set(map(_origin, dots))) != 1 or counters != sorted(counters):
+            for key, dot in zip(keys, dots, strict=True):
+                self._assign_one(key, dot)
+        else:
+            self._unlog(filter(None, map(self.by_key.get, keys)))
+            start = 0
+            while start < len(counters):
+                number = counters[start] >> BLOCK_BITS
+                stop = bisect_left(counters, (number + 1) << BLOCK_BITS, start)
+                self._writable(dots[0][0], number).update(zip(counters[start:stop], keys[start:stop], strict=True))
+                start = stop
+            self.by_key.update(zip(keys, dots, strict=True))
+        untrack(self.by_key)
+
+    def _assign_one(self, key: Key, dot: Dot) -> None:
+        self._writable(dot[0], dot[1] >> BLOCK_BITS)[dot[1]] = key
+        former = self.by_key.get(key)
+        if former is not None and former != dot:
+            self._unlog((former,))
+        untrack(dot)  # otherwise the next collections would visit all of `by_key`
+        if type(key) is tuple:
+            untrack(key)
+        self.by_key[key] = dot
+
+    def _writable(self, origin: int, number: int) -> Block:
+        log = self._logs.get(origin)
+        if log is None:
+            log = self._logs[origin] = {}
+        block = log.get(number)
+        if block is None:
+            block = log[number] = {}
+        elif id(block) in self._shared:
+            log[number] = block.copy()
+            self._shared.discard(id(block))
+            return log[number]
+        return block
+
+    def _unlog(self, dots: Iterable[Dot]) -> None:
+        for origin, counter in dots:
+            number = counter >> BLOCK_BITS
+            block = self._writable(origin, number)
+            block.pop(counter, None)
+            if not block:
+                del self._logs[origin][number]
+                if not self._logs[origin]:
+                    del self._logs[origin]
+            elif len(block) in COMPACT_AT and number != self.vector.get(origin, 0) >> BLOCK_BITS:
+                self._compact(origin, number)
+
+    def _compact(self, origin: int, number: int) -> None:
+        log = self._logs[origin]
+        log[number] = dict(log[number].items())
 
     def rebuild(self, made: KeyDots) -> None:
         """As `record`, where an earlier `record` of the same dots was interrupted."""
         self.by_key.update(made)
-        kept, self.by_key = self.by_key, {}
-        self._logs, self._live = {}, {}
-        self.record(sorted(kept.items(), key=lambda keyed: keyed[1]))
-
-    def _discard(self, key: Key) -> None:
-        former = self.by_key.pop(key, None)
-        if former is not None:
-            self._take_from_log(former[0], 1)
-
-    def _take_from_log(self, origin: int, count: int) -> None:
-        """So many dots of an origin no longer stand."""
-        self._live[origin] -= count
-        if not self._live[
-            origin
-        ]:  # often the last trace of an ended incarnation: nothing of it is looked through again
-            del self._live[origin], self._logs[origin]
+        self._logs = {}
+        for key, (origin, counter) in self.by_key.items():
+            self._writable(origin, counter >> BLOCK_BITS)[counter] = key
+        self.vector = merged(self.vector, dict(sorted(dot for _, dot in made)))
 
     def forget(self, keys: Iterable[Key]) -> None:
         """Remove the dots of rows without leaving tombstones."""
-        for key in keys:
-            self._discard(key)
+        self._unlog([self.by_key.pop(key) for key in keys if key in self.by_key])
 
-    def _compact(self, origin: int) -> None:
-        log = self._logs[origin]
-        self._logs[origin] = [entry for entry in log if self.by_key.get(entry[1]) == (origin, entry[0])]
+    def _blocks_after(self, vector: Mapping[int, int]) -> list[tuple[int, Block]]:
+        found = []
+        for origin, log in sorted(self._logs.items()):
+            known = vector.get(origin, 0)
+            if known >= self.vector.get(origin, 0):
+                continue
+            first = known >> BLOCK_BITS
+            if rest := {counter: key for counter, key in log.get(first, {}).items() if counter > known}:
+                found.append((origin, rest))
+            found += [(origin, log[number]) for number in sorted(filter(first.__lt__, log))]
+        return found
+
+    def blocks_unknown_to(self, vector: Mapping[int, int]) -> list[tuple[int, Block]]:
+        """The dots that `vector` does not cover, as (origin, block). Later changes do not affect the result."""
+        found = self._blocks_after(vector)
+        self._shared.update(
+            id(block) for origin, block in found if block is self._logs[origin][next(iter(block)) >> BLOCK_BITS]
+        )
+        return found
+
+    def count_unknown_to(self, vector: Mapping[int, int]) -> int:
+        """The number of rows and tombstones that `vector` does not cover."""
+        return sum(len(block) for _, block in self._blocks_after(vector))
 
     def unknown_to(self, vector: Mapping[int, int]) -> KeyDots:
         """Keys whose last change `vector` does not cover, with their dots, by origin and counter."""
-        found: KeyDots = []
-        dot_of = self.by_key.get
-        for origin, log in sorted(self._logs.items()):
-            behind = log[bisect_right(log, vector.get(origin, 0), key=_counter) :]
-            found += [(key, dot) for counter, key in behind if (dot := dot_of(key)) == (origin, counter)]
-        return found
+        blocks = self._blocks_after(vector)
+        return [(block[counter], (origin, counter)) for origin, block in blocks for counter in sorted(block)]
 
-    def forget_tombstones(self, rows: Mapping[Key, Row], known_to_all: Mapping[int, int]) -> int:
-        """Drop tombstones that `known_to_all` covers; how many there were."""
-        gone = [key for key, dot in self.by_key.items() if key not in rows and covers(known_to_all, dot)]
-        for key in gone:
-            dot = self.by_key[key]
-            self.floor[dot[0]] = max(self.floor.get(dot[0], 0), dot[1])
+    def forget_tombstones(
+        self, rows: Mapping[Key, Row], known_to_all: Mapping[int, int], among: Iterable[Key] | None = None
+    ) -> int:
+        """Drop the tombstones that `known_to_all` covers, optionally only among some keys. Return their number."""
+        by_key = self.by_key
+        keys = by_key if among is None else among
+        gone = [key for key in keys if key not in rows and key in by_key and covers(known_to_all, by_key[key])]
+        for origin, counter in map(by_key.__getitem__, gone):
+            self.floor[origin] = max(self.floor.get(origin, 0), counter)
         self.forget(gone)
         return len(gone)
 

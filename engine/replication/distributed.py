@@ -99,10 +99,16 @@ class Exchange:
         self._database = database
         self._pending: dict[str, PreparedExchange] = {}
 
-    def distributed_tables(self) -> list[str]:
-        """Names of all DISTRIBUTED tables, in order of creation."""
-        stores = [store for store in self._database.tables.values() if store.distributed is not None]
-        return [store.name for store in sorted(stores, key=lambda store: store.definition.id)]
+    def distributed_tables(self) -> dict[str, int]:
+        """The ids of all DISTRIBUTED tables by name, in order of creation."""
+        stores = sorted(self._database.tables_by_id.items())
+        return {store.name: table_id for table_id, store in stores if store.distributed is not None}
+
+    def count_unknown_to(self, table: str, vector: Mapping[int, int]) -> int:
+        """The number of rows and tombstones that `vector` does not cover; 0 if the table is gone."""
+        with self._database.commit_lock:
+            store = self._database.tables.get(table)
+            return 0 if store is None or store.distributed is None else store.distributed.count_unknown_to(vector)
 
     def vectors(self, tables: Sequence[str]) -> dict[str, dict[int, int]]:
         """The version vector of each table.

@@ -9,6 +9,7 @@ These are statements so that embedded and remote clients get the same results::
     SHOW CLUSTER                      property, value: state, term, leader, log, quorum, members, counters
     SHOW NODES                        node, address, rank, state, role
     SHOW QUORUM                       why can or can't I write: by node and rank
+    SHOW UNSHIPPED                    table, node, rows: the DISTRIBUTED rows that each other member lacks
     SHOW TRANSACTION STATUS 'id'      what became of a transaction: committed, void or unknown
     SHOW ALL | name | TRANSACTION ISOLATION LEVEL
 """
@@ -75,6 +76,8 @@ def _show(database: CommandDatabase, session: CommandSession, statement: Show) -
             return _nodes(session)
         case ("quorum",):
             return _quorum(session)
+        case ("unshipped",):
+            return _with_shown_names(session, _unshipped(session))
         case ("transaction", "status", transaction_id):
             return _setting("transaction_status", session.cluster.transaction_status(transaction_id))
         case ("all",):
@@ -95,7 +98,7 @@ def _show(database: CommandDatabase, session: CommandSession, statement: Show) -
 
 
 _FORMS: Final = (
-    "SHOW TABLES, COLUMNS FROM t, INDEXES [FROM t], CREATE TABLE t, CLUSTER, NODES, QUORUM, ALL or a setting"
+    "SHOW TABLES, COLUMNS FROM t, INDEXES [FROM t], CREATE TABLE t, CLUSTER, NODES, QUORUM, UNSHIPPED, ALL or a setting"
 )
 
 
@@ -108,7 +111,8 @@ def _value_of(session: CommandSession, name: str) -> str:
     try:
         return session.settings.get(name.lower())
     except ProgrammingError as error:
-        close = difflib.get_close_matches(name, ("tables", "indexes", "cluster", "nodes", "quorum"), n=1, cutoff=0.75)
+        forms = ("tables", "indexes", "cluster", "nodes", "quorum", "unshipped")
+        close = difflib.get_close_matches(name, forms, n=1, cutoff=0.75)
         if close:
             error.hint = f"did you mean SHOW {close[0].upper()}?"
         elif error.hint is None or not error.hint.startswith("did you mean"):
@@ -313,6 +317,17 @@ def _may_write(calls: NodeCalls, state: str, *, has_quorum: bool) -> str:
     if state in ("detached", "stopped") and calls.replication.is_detached:  # else the others have taken it off the list
         return "on this node alone"
     return "yes" if has_quorum and state == "ready" else "no"
+
+
+def _unshipped(session: CommandSession) -> Answer:
+    counts = session.cluster.replication.node.exchange.unshipped(refresh=True)
+    access, user = session.dictionary.access, session.settings.current_user
+    rows = [
+        (table, node, count if access.allows(user, ObjectKey("table", table), "SELECT") else None)
+        for (table, node), count in sorted(counts.items())
+        if session.names.in_database(table)
+    ]
+    return _answer(_shape("SHOW", "table", "node:integer", "rows:bigint"), rows)
 
 
 _EXCHANGE_COLUMNS: Final = ("table", "from node:integer", "to node:integer", "rows travelled:integer")

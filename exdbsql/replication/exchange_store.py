@@ -21,6 +21,7 @@ class ClusterExchangeStore:
         self.vectors = exchange.vectors
         self.distributed_tables = exchange.distributed_tables
         self.forget_tombstones = exchange.forget_tombstones
+        self.count_unknown_to = exchange.count_unknown_to
         self.kept = exchange.kept
         self._exchange = exchange
         self._sync = sync

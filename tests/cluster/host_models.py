@@ -87,8 +87,8 @@ class ModelStore:
                 raise ProgrammingError(f"table {table} is not DISTRIBUTED")
         return {table: dict(self.vector[table]) for table in tables}
 
-    def distributed_tables(self) -> list[str]:
-        return list(self.rows)
+    def distributed_tables(self) -> dict[str, int]:
+        return {table: number for number, table in enumerate(self.rows)}
 
     def changes_unknown_to(self, table: str, vector: Mapping[int, int]) -> TableShipment:
         changes: list[Change] = [

@@ -181,7 +181,7 @@ def test_a_transaction_that_runs_meanwhile_meets_the_change_as_a_conflict() -> N
 
 def test_tables_of_other_kinds_are_refused_by_name() -> None:
     (a,) = nodes(1)
-    assert a.exchange.distributed_tables() == ["x", "y", "u", "keyless"]
+    assert list(a.exchange.distributed_tables()) == ["x", "y", "u", "keyless"]
     with pytest.raises(ProgrammingError, match="r is REPLICATED"):
         a.exchange.vectors(["r"])
     with pytest.raises(ProgrammingError, match="nope"):
@@ -246,7 +246,7 @@ def test_finding_what_is_unknown_looks_at_nothing_else() -> None:
 
     dots.by_key = Counted(dots.by_key)
     assert dots.unknown_to({0: 4990}) == [(key, (0, key + 1)) for key in range(4990, 5000)]
-    assert Counted.looks == 10
+    assert Counted.looks == 0
 
 
 @given(st.lists(st.lists(st.tuples(st.integers(0, 9), st.integers(0, 2)), max_size=12), max_size=12))
@@ -271,7 +271,7 @@ def test_replaced_dots_leave_the_log() -> None:
     dots = Dots()
     for counter in range(1, 5001):
         dots.record([(counter % 7, (0, counter))])
-    assert len(dots._logs[0]) < 200
+    assert list(map(len, dots._logs[0].values())) == [7]
     assert sorted(counter for _, (_, counter) in dots.unknown_to({})) == list(range(4994, 5001))
 
 
@@ -280,7 +280,7 @@ def test_lives_without_a_standing_dot_leave_no_log() -> None:
     dots = Dots()
     for life in range(1, 1001):
         dots.record([(key, (life << 16, key + 1)) for key in range(3)])
-    assert list(dots._logs) == list(dots._live) == [1000 << 16]
+    assert list(dots._logs) == [1000 << 16]
     assert [dot for _, dot in dots.unknown_to({})] == [(1000 << 16, n) for n in (1, 2, 3)]
     assert len(dots.vector) == 1000
 

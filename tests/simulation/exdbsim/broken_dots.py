@@ -101,9 +101,10 @@ def compacted_too_far() -> AbstractContextManager[object]:
     """When a log of dots is compacted its oldest standing one goes as well."""
     compact = Dots._compact
 
-    def hasty(self: Dots, origin: int) -> None:
-        compact(self, origin)
-        del self._logs[origin][:1]
+    def hasty(self: Dots, origin: int, number: int) -> None:
+        compact(self, origin, number)
+        block = self._logs[origin][number]
+        del block[min(block)]
 
     return patch.object(Dots, "_compact", hasty)
 

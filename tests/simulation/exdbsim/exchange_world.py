@@ -285,7 +285,7 @@ class ExchangeWorld(World):
         """Everything is small, so that much happens: shipments of several frames, logs of dots that are compacted, sweeps."""
         with (
             patch.object(frames, "ROWS_PER_FRAME", 2),
-            patch.object(version_vectors, "COMPACT_ABOVE", 3),
+            patch.multiple(version_vectors, BLOCK_BITS=2, COMPACT_AT={2}),
             patch("exdbsql.cluster.exchange.coordinator.SWEEP_EVERY", 6),
         ):
             super().run()
