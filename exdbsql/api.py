@@ -352,7 +352,7 @@ def join_cluster(
     return replication
 
 
-def connect(target: str | Path | None = None) -> Connection:
+def connect(target: str | Path | None = None, *, plain_values: bool = False) -> Connection:
     """Open a connection.
 
     Args:
@@ -360,12 +360,20 @@ def connect(target: str | Path | None = None) -> Connection:
             to a server, and ``exdb://h1:p1,h2:p2/`` to the first that responds; :mod:`exdbsql.client.options` lists the
             URL options. ``exdb:///NAME`` connects to a database opened with ``is_shm=True``. A directory path opens a
             durable database (:mod:`exdbsql.database.folders`).
+        plain_values: return dict, list, str and timedelta in place of the database's own classes.
 
     Raises:
         InterfaceError: the target is invalid.
         OperationalError: no node responds (08001), or the directory is in use (55006), damaged (XX001) or inaccessible
             (58030).
     """
+    _check_bool("plain_values", plain_values)
+    connection = _connect(target)
+    connection.plain_values = plain_values
+    return connection
+
+
+def _connect(target: str | Path | None) -> Connection:
     if target is None or target == "":
         return _PrivateDatabase("memory", Engine(Dictionary())).connect()
     if isinstance(target, Path) or (isinstance(target, str) and not is_remote_target(target)):
@@ -375,9 +383,9 @@ def connect(target: str | Path | None = None) -> Connection:
     return Connection(connect_remote(target))
 
 
-async def connect_async(target: str | Path | None = None) -> AsyncConnection:
+async def connect_async(target: str | Path | None = None, *, plain_values: bool = False) -> AsyncConnection:
     """A connection for the tasks of the running event loop; arguments and errors are those of :func:`connect`."""
-    return AsyncConnection(await asyncio.to_thread(connect, target))
+    return AsyncConnection(await asyncio.to_thread(connect, target, plain_values=plain_values))
 
 
 class _PrivateDatabase(Database):

@@ -36,6 +36,7 @@ from exdbsql.schema.base.identifiers import quote_name, quote_text
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import (
     CommitOutcomeUnknownError,
+    DataError,
     Error,
     InterfaceError,
     InternalError,
@@ -399,6 +400,9 @@ class RemoteSession:
         except InternalError as error:  # from the codec, before anything was sent
             self._fail_unsent(operation)
             raise no_sql_value(error) from error
+        except DataError:  # also from the codec
+            self._fail_unsent(operation)
+            raise
         except ProtocolError:
             self._disconnect()
             raise

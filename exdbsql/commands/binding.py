@@ -13,6 +13,7 @@ from exdbsql.engine.query.prepare import Bound
 from exdbsql.engine.query.semantics.parameters import Converter, bind_values
 from exdbsql.schema.errors import Error
 from exdbsql.schema.types.sql_types import GUARD_NAMES
+from exdbsql.schema.values.adaptation import adapt
 
 Binder = Callable[..., tuple[Any, ...]]
 """``bind(parameters[, call])``. Conversions go through `call`, which may supply their context variables."""
@@ -30,11 +31,11 @@ def fast_binder(bound: Bound, converters: Sequence[Converter | None]) -> Binder:
     if len(converters) > _MOST_PARAMETERS:
         return lambda parameters, call=call: literals + call(general, parameters)
     guards = tuple(
-        "True" if convert is None else slot.type and slot.type.guard(f"p{number}")
+        f"type(p{number}) in NATIVE_CLASSES" if convert is None else slot.type and slot.type.guard(f"p{number}")
         for number, (slot, convert) in enumerate(zip(bound.statement.slots, converters, strict=True))
     )
     return _factory(guards, placeholders.style == "named", bool(literals))(
-        literals, converters, placeholders.names, general
+        literals, [convert or adapt for convert in converters], placeholders.names, general
     )
 
 
@@ -51,7 +52,8 @@ def _factory(guards: tuple[str | None, ...], is_named: bool, has_literals: bool)
     for number, guard in enumerate(guards):
         body += [
             f"if not ({guard or False}) and p{number} is not None:",
-            f"    p{number} = call(converters[{number}], p{number})",
+            f"    if type(p{number}) in NATIVE_CLASSES or (p{number} := adapt(p{number})) is not None:",
+            f"        p{number} = call(converters[{number}], p{number})",
         ]
     lines = [
         "def make(literals, converters, names, general):",

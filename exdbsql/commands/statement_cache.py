@@ -45,6 +45,7 @@ from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.ddl_statements import DdlStatement, command_tag
 from exdbsql.schema.model.dictionary import Dictionary, TableKind
 from exdbsql.schema.model.search_path import DEFAULT_PATH, Names, SearchPath
+from exdbsql.schema.values.adaptation import adapt
 
 LIMIT: Final = 1000
 """Texts that are kept. At the limit the cache starts anew: simple, and no slower on average for programs below it."""
@@ -312,6 +313,7 @@ class StatementCache:
             return _read_ddl(sql, self._catalog.dictionary, self.path)
         if self._catalog.dictionary is not self._dictionary:
             self.forget()
+        parameters = adapt(parameters)  # an array has no truth value
         if parameters and sql in self._only_typed:
             return self._typed_plan(sql, self._only_typed[sql], parameters)
         try:

@@ -4,6 +4,7 @@ from typing import Any
 
 from exdbsql.engine.query.semantics.parameters import no_sequence
 from exdbsql.schema.errors import InterfaceError
+from exdbsql.schema.values.adaptation import adapt
 
 
 def check_text(sql: object) -> None:
@@ -18,4 +19,5 @@ def sendable(parameters: Any) -> Any:
         return parameters
     if isinstance(parameters, (str, bytes, set, frozenset)) or not hasattr(parameters, "__len__"):
         raise no_sequence(parameters)
+    parameters = adapt(parameters)  # a Series has keys, but is a sequence
     return dict(parameters) if hasattr(parameters, "keys") else list(parameters)

@@ -86,21 +86,21 @@ class Database:
         """The node's id in its cluster, or None."""
         return None if self.replication is None else self.replication.node_id
 
-    def connect(self, database: str | None = None) -> Connection:
+    def connect(self, database: str | None = None, *, plain_values: bool = False) -> Connection:
         """Open a connection for use by one thread at a time. `database` is one that CREATE DATABASE made.
 
         Raises:
             InterfaceError: the database is closed.
         """
-        return Connection(self.open_session(database))
+        return Connection(self.open_session(database), plain_values=plain_values)
 
-    def connect_async(self, database: str | None = None) -> AsyncConnection:
+    def connect_async(self, database: str | None = None, *, plain_values: bool = False) -> AsyncConnection:
         """Open a connection for this thread's event loop. This method is not a coroutine.
 
         Raises:
             InterfaceError: the database is closed, or no event loop is running.
         """
-        return AsyncConnection(self.connect(database))
+        return AsyncConnection(self.connect(database, plain_values=plain_values))
 
     def open_session(self, database: str | None = None) -> Session:
         """Open a session for a connection.

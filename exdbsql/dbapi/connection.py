@@ -32,6 +32,7 @@ from exdbsql.common.result import Parameters
 from exdbsql.dbapi.cursor import Cursor
 from exdbsql.dbapi.factory_cursor import FactoryCursor
 from exdbsql.dbapi.notifies import Notifies
+from exdbsql.dbapi.plain_cursor import JsonLoads, PlainCursor
 from exdbsql.dbapi.retry import check_arguments, pauses, run_transaction
 from exdbsql.dbapi.row_factories import RowFactory, tuple_row
 from exdbsql.schema import errors
@@ -47,6 +48,8 @@ class Connection:
         session: the underlying session, for tools. ``session.execute(sql)`` returns a complete result.
         row_factory: the row factory of new cursors: `tuple_row` (default), `dict_row`, `namedtuple_row` or a custom
             one.
+        plain_values: whether new cursors return dict, list, str and timedelta in place of the database's own classes.
+        json_loads: with `plain_values`, a replacement for `json.loads`.
     """
 
     Warning = errors.Warning
@@ -60,11 +63,13 @@ class Connection:
     ProgrammingError = errors.ProgrammingError
     NotSupportedError = errors.NotSupportedError
 
-    def __init__(self, session: SessionInterface) -> None:
+    def __init__(self, session: SessionInterface, *, plain_values: bool = False) -> None:
         self._closed = False
         self._session = session
         self._unread: deque[Notification] = deque()
         self.row_factory: RowFactory = tuple_row
+        self.plain_values = plain_values
+        self.json_loads: JsonLoads | None = None
 
     @property
     def session(self) -> SessionInterface:
@@ -90,6 +95,8 @@ class Connection:
         if self._closed:
             self._check_open()
         factory = row_factory or self.row_factory
+        if self.plain_values:
+            return PlainCursor(self, factory)
         return Cursor(self) if factory is tuple_row else FactoryCursor(self, factory)
 
     def execute(self, sql: str, parameters: Parameters = None) -> Cursor:

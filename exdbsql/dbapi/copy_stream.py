@@ -25,6 +25,7 @@ from exdbsql.common.interface import CopyInput, CopyOutput
 from exdbsql.schema.errors import InterfaceError
 from exdbsql.schema.types.sql_types import TEXT
 from exdbsql.schema.types.type_names import parse_type
+from exdbsql.schema.values.adaptation import adapt_all
 
 if TYPE_CHECKING:
     from exdbsql.dbapi.cursor import Cursor
@@ -70,7 +71,7 @@ class Copy:
         Raises:
             DataError, ProgrammingError: a value is invalid. Rows are buffered, so a later call may raise the error.
         """
-        self._rows.append(tuple(row))
+        self._rows.append(adapt_all(tuple(row)))
         if len(self._rows) == _ROWS_AT_ONCE:
             self._send_rows()
 

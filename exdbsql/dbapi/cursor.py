@@ -16,6 +16,7 @@ from exdbsql.dbapi.copy_stream import Copy
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.errors import InterfaceError, ProgrammingError
 from exdbsql.schema.sqlstate import SYNTAX_ERROR
+from exdbsql.schema.values.adaptation import adapt
 
 if TYPE_CHECKING:
     from exdbsql.dbapi.connection import Connection
@@ -83,7 +84,7 @@ class Cursor:
         """
         self._check_open()
         self._forget()
-        rows = parameters if isinstance(parameters, (list, tuple)) else list(parameters)
+        rows = parameters if isinstance(parameters, (list, tuple)) else list(adapt(parameters))
         self._answer = self.connection._session.run_many(sql, rows)
         return self
 

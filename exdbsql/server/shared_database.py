@@ -140,7 +140,7 @@ class SharedDatabase:
         finally:
             session.close()
 
-    def connect(self) -> Connection:
+    def connect(self, *, plain_values: bool = False) -> Connection:
         """A new connection; one thread uses it at a time.
 
         In an attached process it is like one over the network: `listen`, `create_function` and `create_aggregate` are for the process that has
@@ -152,16 +152,16 @@ class SharedDatabase:
         """
         self._check_open()
         if self._service is not None:
-            return self._service.database.connect()
-        return Connection(self._attached_session())
+            return self._service.database.connect(plain_values=plain_values)
+        return Connection(self._attached_session(), plain_values=plain_values)
 
-    def connect_async(self) -> AsyncConnection:
+    def connect_async(self, *, plain_values: bool = False) -> AsyncConnection:
         """A new connection for the tasks of the event loop that runs in this thread; not awaited. Errors as `connect`.
 
         Raises:
             InterfaceError: no loop runs here.
         """
-        return AsyncConnection(self.connect())
+        return AsyncConnection(self.connect(plain_values=plain_values))
 
     def _attached_session(self) -> RemoteSession:
         session = _session_with(SharedName(self.name))

@@ -36,6 +36,7 @@ import msgpack
 
 from exdbsql.schema.base.packers import Packers
 from exdbsql.schema.errors import DataError, InternalError, ProtocolError
+from exdbsql.schema.values.adaptation import NATIVE_CLASSES, adapt
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.enum_value import EnumValue
 from exdbsql.schema.values.inet import ADDRESS_CLASSES, Inet
@@ -72,6 +73,7 @@ _MICROSECOND: Final = timedelta(microseconds=1)
 _BIG_INTEGER_MAX_BYTES: Final = 65_536
 _NAN_BYTES: Final = b"\xcb\x7f\xf8\0\0\0\0\0\0"
 """NaN as msgpack writes it."""
+_PACKABLE_INTEGERS: Final = range(-(2**63), 2**64)
 _ONLY_TUPLES: Final = frozenset({tuple})
 _unpackb: Final = msgpack.unpackb
 _new_tuple: Final[Any] = tuple.__new__
@@ -158,6 +160,11 @@ def _extend(value: object) -> Any:
     """What msgpack calls for a value that it does not know."""
     if isinstance(value, Decimal):
         return _extension(DECIMAL, str(value).encode("ascii"))
+    if type(value) not in NATIVE_CLASSES and (adapted := adapt(value)) is not value:
+        is_packable = adapted is None or isinstance(adapted, (float, str, bytes, list, tuple, dict))
+        if is_packable or (isinstance(adapted, int) and adapted in _PACKABLE_INTEGERS):
+            return adapted
+        return _extend(adapted)
     if isinstance(value, Infinite):
         kind = TIMESTAMPTZ if getattr(value, "tzinfo", None) else TIMESTAMP if hasattr(value, "hour") else DATE
         return _extension(INFINITE, _infinite.pack(b"infinity", kind, value.sign))

@@ -49,6 +49,7 @@ from exdbsql.schema.types import (
     number_types,
     text_types,
 )
+from exdbsql.schema.values.adaptation import NATIVE_CLASSES, adapt
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.conversion import Conversions
 from exdbsql.schema.values.enum_value import EnumValue
@@ -67,6 +68,8 @@ GUARD_NAMES: Final[dict[str, object]] = {
     "Jsonb": Jsonb,
     "Array": Array,
     "EnumValue": EnumValue,
+    "NATIVE_CLASSES": NATIVE_CLASSES,
+    "adapt": adapt,
 }
 """What the source that :meth:`SqlType.guard` gives refers to: merge it into the globals of generated code."""
 

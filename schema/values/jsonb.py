@@ -18,6 +18,7 @@ from typing import Any
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DatabaseError, DataError
+from exdbsql.schema.values.adaptation import adapt
 from exdbsql.schema.values.conversion import mismatch
 from exdbsql.schema.values.json_text import (
     MAX_DEPTH,
@@ -192,10 +193,12 @@ def _normal(value: object, depth: int) -> Any:
     if isinstance(value, int):
         return int(value) if value.bit_length() <= _MAX_INT_BITS else integer_to_numeric(value)
     if isinstance(value, (float, Decimal)):
-        text = format_double(value) if isinstance(value, float) else str(value)
+        text = format_double(float(value)) if isinstance(value, float) else str(value)
         if not Decimal(text).is_finite():
             raise DataError(f"{text} is not a valid JSON number", sqlstate=sqlstate.INVALID_TEXT_REPRESENTATION)
         return number_of(text)
+    if not isinstance(value, (dict, list, tuple)) and (adapted := adapt(value)) is not value:
+        return _normal(adapted, depth)
     if depth == 0:
         raise too_deep()
     if isinstance(value, (list, tuple)):
@@ -208,6 +211,8 @@ def _normal(value: object, depth: int) -> Any:
 def _key(key: object) -> str:
     if isinstance(key, str):
         return check_text(str.__str__(key))
+    if isinstance(adapted := adapt(key), str):
+        return check_text(adapted)
     problem = mismatch("jsonb", key)
     problem.hint = "The keys of a JSON object must be strings."
     raise problem

@@ -27,7 +27,7 @@ from exdbsql.engine.query.ir.plan import Values, walk
 from exdbsql.engine.query.ir.statements import Change, Insert
 from exdbsql.engine.query.parser.parse import Placeholders
 from exdbsql.engine.query.semantics.context import ASSIGN, Slot
-from exdbsql.engine.query.semantics.parameters import converter
+from exdbsql.engine.query.semantics.parameters import adapted, converter
 from exdbsql.engine.txn.transaction import Transaction
 
 BulkRows = Callable[[tuple[Any, ...], Sequence[Any]], Sequence[tuple[Any, ...]] | None]
@@ -175,7 +175,8 @@ class _Writer:
                 return None
             name = self.module.bind(f"convert_{variable}", convert)
             guard = guard_of(slot, variable)
-            codes.append(f"{variable} if {guard} else {name}({variable})" if guard else f"{name}({variable})")
+            call = f"{name}({adapted(variable)})"
+            codes.append(f"{variable} if {guard} else {call}" if guard else call)
         return f"({', '.join(codes)},)"
 
     def _tested(self, rows: str) -> list[str]:

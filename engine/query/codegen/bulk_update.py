@@ -28,7 +28,7 @@ from exdbsql.engine.query.ir.plan import PointAccess, Scan
 from exdbsql.engine.query.ir.statements import Update
 from exdbsql.engine.query.parser.parse import Placeholders
 from exdbsql.engine.query.semantics.context import ASSIGN, Slot
-from exdbsql.engine.query.semantics.parameters import converter
+from exdbsql.engine.query.semantics.parameters import adapted, converter
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.model.dictionary import Dictionary
 
@@ -180,7 +180,7 @@ class _Writer:
             if guard == "":
                 continue
             if slot.mode == ASSIGN and convert is not None:
-                call = f"{self.module.bind(f'convert_{variable}', convert)}({variable})"
+                call = f"{self.module.bind(f'convert_{variable}', convert)}({adapted(variable)})"
                 converted[-1] = f"{variable} if {guard} else {call}" if guard else call
                 may.append(f"({variable} is None or {guard})" if guard else f"{variable} is None")
             elif guard is None:

@@ -10,6 +10,7 @@ import re
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from itertools import pairwise
 from threading import get_ident
 from typing import Final, Literal, NoReturn
 
@@ -111,6 +112,7 @@ _CANNOT_FOLLOW_A_COMMA: Final = frozenset(
     }
 )
 _BEFORE_KEYS: Final = frozenset({TokenType.ORDER_BY, TokenType.GROUP_BY, TokenType.PARTITION_BY})
+_FORMAT_PLACEHOLDER: Final = re.compile(r"%(?:\((\w+)\))?[sbdt]\b")
 _NUMBER_AND_MORE: Final = re.compile(r"(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?(\w*)")
 _MAX_TEXT_LENGTH: Final = 16 * 1024 * 1024
 
@@ -170,9 +172,12 @@ def parse_statement(
         with _quietly():
             trees = parse_tokens(tokens, text)
     except ParseError as error:
+        _refuse_format_placeholders(tokens, text)
         _raise_syntax_error(text, tokens, error)
     if len(trees) != 1 or trees[0] is None:
         raise syntax_error(text, 0, "one statement is expected")
+    if "%" in text and trees[0].find(exp.Placeholder):
+        _refuse_format_placeholders(tokens, text)
     if isinstance(trees[0], (exp.Condition, exp.Alias, exp.Tuple)) and not isinstance(trees[0], exp.Query):
         near = text[tokens[0].start : tokens[0].end + 1]
         raise syntax_error(
@@ -287,6 +292,15 @@ def _refuse_what_only_sqlglot_takes(tokens: list[Token], text: str) -> None:
         previous = kind
     if previous == TokenType.COMMA:
         raise syntax_error(text, tokens[-1].start, "syntax error at end of statement", "remove the comma before it")
+
+
+def _refuse_format_placeholders(tokens: list[Token], text: str) -> None:
+    """``%s`` after an operand is the remainder operator and a column. Elsewhere it is another driver's placeholder."""
+    for previous, token in pairwise(tokens):
+        found = token.token_type == TokenType.MOD and _FORMAT_PLACEHOLDER.match(text, token.start)
+        if found and not is_operand_end(previous, text):
+            hint = f"write the placeholder as {f':{found[1]}' if found[1] else '?'} instead of {found[0]}"
+            raise syntax_error(text, token.start, 'syntax error at or near "%"', hint)
 
 
 def _refuse_junk_after_number(token: Token, text: str) -> None:

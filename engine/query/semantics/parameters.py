@@ -12,6 +12,7 @@ from exdbsql.engine.query.semantics.context import ASSIGN, COMPARE, Slot
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, Error, ProgrammingError
 from exdbsql.schema.types.sql_types import DOUBLE, NUMERIC, SqlType
+from exdbsql.schema.values.adaptation import adapt_all
 from exdbsql.schema.values.special_numbers import special
 
 Parameters: TypeAlias = Sequence[Any] | Mapping[str, Any]
@@ -28,6 +29,11 @@ def converter(slot: Slot) -> Converter | None:
     if t.is_numeric:
         return _comparable_number(t) if slot.mode == COMPARE else _exact_number(t)
     return t.coerce
+
+
+def adapted(variable: str) -> str:
+    """Python source for the value of a parameter in the form that a converter accepts."""
+    return f"{variable} if type({variable}) in NATIVE_CLASSES else adapt({variable})"
 
 
 def _comparable_number(t: SqlType) -> Converter:
@@ -98,18 +104,18 @@ def in_order(placeholders: Placeholders, given: Parameters | None) -> Sequence[A
         missing = [name for name in placeholders.names if name not in given]
         if missing:
             raise _wrong(f"no value for the parameter :{missing[0]}")
-        return [given[name] for name in placeholders.names]
+        return adapt_all([given[name] for name in placeholders.names])
     values = () if given is None else given
     if isinstance(values, (str, bytes, set, frozenset)) or not hasattr(values, "__len__"):
         raise no_sequence(values)
-    if placeholders.style == "named" and values:
+    if placeholders.style == "named" and len(values):
         raise _wrong("the statement has named placeholders: give a mapping", "e.g. {'name': value}")
     if len(values) != placeholders.count:
         raise _wrong(
             f"the statement has {_counted(placeholders.count, 'placeholder')}, "
             f"but {_counted(len(values), 'value')} {'was' if len(values) == 1 else 'were'} given"
         )
-    return values
+    return adapt_all(values)
 
 
 def no_sequence(values: object) -> ProgrammingError:
