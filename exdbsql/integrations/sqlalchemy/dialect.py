@@ -1,0 +1,180 @@
+"""SQLAlchemy's PostgreSQL dialect on the native driver.
+
+The dialect's name stays "postgresql". Alembic, type variants and compiler extensions select their SQL by that name.
+"""
+
+import asyncio
+import threading
+from collections.abc import Callable
+from typing import Any
+
+from sqlalchemy import URL, Table, exc, pool
+from sqlalchemy.dialects.postgresql.base import PGDialect, PGExecutionContext
+from sqlalchemy.engine import ObjectKind, ObjectScope
+from sqlalchemy.util import await_only
+
+import exdbsql
+from exdbsql.api import open_in_memory
+from exdbsql.integrations.sqlalchemy.async_adapter import AsyncAdapter
+from exdbsql.integrations.sqlalchemy.column_types import COLUMN_TYPES
+from exdbsql.integrations.sqlalchemy.table_kinds import DdlCompiler, reflect_kinds
+from exdbsql.integrations.sqlalchemy.targets import target_of, url_arguments
+
+
+class _ExecutionContext(PGExecutionContext):
+    def create_server_side_cursor(self) -> Any:
+        """An ordinary cursor of the driver already fetches a remote result by page."""
+        connection = self._dbapi_connection
+        return connection.cursor(streaming=True) if self.dialect.is_async else connection.cursor()
+
+
+class Dialect(PGDialect):
+    """The dialect of `create_engine`. Each engine has its own instance, which owns the in-memory database."""
+
+    driver = "exdbsql"
+    supports_statement_cache = True
+    supports_native_decimal = True
+    supports_server_side_cursors = True
+    ddl_compiler = DdlCompiler
+    execution_ctx_cls = _ExecutionContext
+    colspecs = dict(PGDialect.colspecs) | COLUMN_TYPES
+    construct_arguments: Any = ((Table, {"kind": None}),)
+
+    def __init__(self, paramstyle: str | None = None, **options: Any) -> None:
+        # With numbered placeholders, a parameter that is repeated in GROUP BY is the same expression.
+        super().__init__(paramstyle=paramstyle or "numeric_dollar", **options)
+        if self._native_inet_types:
+            raise exc.ArgumentError("native_inet_types is not supported: exdbsql returns addresses as strings")
+        self._memory: exdbsql.Database | None = None
+        self._memory_lock = threading.Lock()
+
+    @classmethod
+    def import_dbapi(cls) -> Any:
+        return exdbsql
+
+    @classmethod
+    def get_async_dialect_cls(cls, url: URL) -> type["AsyncDialect"]:
+        return AsyncDialect
+
+    # --- connections -------------------------------------------------------------------------------------------------
+
+    def create_connect_args(self, url: URL) -> tuple[list[Any], dict[str, Any]]:
+        return [], url_arguments(url)
+
+    def connect(self, *arguments: Any, **options: Any) -> Any:
+        database = options.get("database")
+        if isinstance(database, exdbsql.Database | exdbsql.SharedDatabase):
+            return database.connect()
+        target = target_of(*arguments, **options)
+        if target is not None:
+            return exdbsql.connect(target)
+        with self._memory_lock:
+            if self._memory is None:
+                self._memory = open_in_memory("memory", exdbsql.Dictionary(), None, None, None, False)
+        return self._memory.connect()
+
+    def on_connect(self) -> Callable[[Any], None]:
+        return self._configure
+
+    def _configure(self, connection: Any) -> None:
+        connection.plain_values = True
+        connection.json_loads = self._json_deserializer
+
+    def do_close(self, dbapi_connection: Any) -> None:
+        if not dbapi_connection.closed:
+            dbapi_connection.close()
+
+    def do_ping(self, dbapi_connection: Any) -> bool:
+        _run(dbapi_connection, "SELECT 1")
+        return True
+
+    def is_disconnect(self, e: Any, connection: Any, cursor: Any) -> bool:
+        return getattr(connection, "transaction_state", None) == "disconnected"
+
+    # --- transactions ------------------------------------------------------------------------------------------------
+
+    def do_rollback(self, dbapi_connection: Any) -> None:
+        """The pool rolls back every returned connection. An idle one needs no round trip."""
+        if dbapi_connection.transaction_state != "idle":
+            dbapi_connection.rollback()
+
+    def get_isolation_level_values(self, dbapi_conn: Any) -> Any:
+        return ("AUTOCOMMIT", *super().get_isolation_level_values(dbapi_conn))
+
+    def get_isolation_level(self, dbapi_connection: Any) -> Any:
+        return _run(dbapi_connection, "SHOW transaction_isolation").upper()
+
+    def set_isolation_level(self, dbapi_connection: Any, level: str) -> None:
+        dbapi_connection.autocommit = level == "AUTOCOMMIT"
+        if level != "AUTOCOMMIT":
+            _set_mode(dbapi_connection, f"ISOLATION LEVEL {level}")
+
+    def detect_autocommit_setting(self, dbapi_conn: Any) -> bool:
+        return bool(dbapi_conn.autocommit)
+
+    def get_readonly(self, connection: Any) -> bool:
+        return _run(connection, "SHOW transaction_read_only") == "on"
+
+    def set_readonly(self, connection: Any, value: bool) -> None:
+        _set_mode(connection, "READ ONLY" if value else "READ WRITE")
+
+    def get_deferrable(self, connection: Any) -> bool:
+        return _run(connection, "SHOW transaction_deferrable") == "on"
+
+    def set_deferrable(self, connection: Any, value: bool) -> None:
+        _set_mode(connection, "DEFERRABLE" if value else "NOT DEFERRABLE")
+
+    # --- reflection --------------------------------------------------------------------------------------------------
+
+    def get_table_options(self, connection: Any, table_name: str, schema: str | None = None, **options: Any) -> Any:
+        found = self.get_multi_table_options(
+            connection, schema, filter_names=[table_name], scope=ObjectScope.ANY, kind=ObjectKind.ANY, **options
+        )
+        if not found:
+            raise exc.NoSuchTableError(f"{schema}.{table_name}" if schema else table_name)
+        return found[0][1]
+
+    def get_multi_table_options(self, connection: Any, schema: str | None = None, *rest: Any, **options: Any) -> Any:
+        if "get_multi_table_options" in vars(PGDialect):
+            tables = super().get_multi_table_options(connection, schema, *rest, **options)
+        else:  # SQLAlchemy 2.0 reflects no options of PostgreSQL
+            tables = [(key, {}) for key, _ in self.get_multi_table_comment(connection, schema, *rest, **options)]
+        kinds = reflect_kinds(connection, schema)
+        return [(key, found | kinds.get(key[1], {})) for key, found in tables]
+
+
+class AsyncDialect(Dialect):
+    """The dialect of `create_async_engine`."""
+
+    is_async = True
+    has_terminate = True
+    supports_statement_cache = True
+    poolclass = pool.AsyncAdaptedQueuePool
+
+    def connect(self, *arguments: Any, **options: Any) -> AsyncAdapter:
+        return AsyncAdapter(await_only(asyncio.to_thread(super().connect, *arguments, **options)))
+
+    def _configure(self, connection: Any) -> None:
+        super()._configure(connection.blocking)
+
+    def get_driver_connection(self, connection: Any) -> Any:
+        return connection.driver_connection
+
+    def do_terminate(self, dbapi_connection: Any) -> None:
+        """Close without the event loop, which a cancelled task and the garbage collector cannot await."""
+        self.do_close(dbapi_connection.blocking)
+
+
+def _set_mode(connection: Any, mode: str) -> None:
+    _run(connection, f"SET SESSION CHARACTERISTICS AS TRANSACTION {mode}")
+
+
+def _run(connection: Any, sql: str) -> str:
+    """Return a statement's first value, if any. An idle connection stays idle."""
+    was_idle = connection.transaction_state == "idle"
+    cursor = connection.cursor()
+    cursor.execute(sql)
+    value = "" if cursor.description is None else str(cursor.fetchone()[0])
+    if was_idle and connection.transaction_state != "idle":
+        connection.commit()
+    return value
