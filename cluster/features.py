@@ -9,6 +9,7 @@ import json
 import logging
 from collections.abc import Iterable
 from contextlib import suppress
+from importlib.metadata import version
 from pathlib import Path
 from typing import Final
 
@@ -24,6 +25,12 @@ NOTIFICATIONS: Final = 1
 
 SUPPORTED_LEVEL: Final = EXTENDED_DDL
 """The highest level of this version. A level includes all lower ones."""
+
+VERSION: Final = f"{version('exdbsql')}+level{SUPPORTED_LEVEL}"
+"""The version that a node reports: the package's version and the feature level."""
+
+LEVEL_0_VERSION: Final = "0.1.0"
+"""The only version of level 0. It does not report itself."""
 
 
 class ExtendedCommand(bytes):

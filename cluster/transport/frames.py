@@ -21,6 +21,7 @@ The content after the kind is:
 - GIL_CONTENTION: the sender's percentage of delayed samples (cluster/host/leader_transfer.py).
 - REACH: the ids of the nodes that the sender reaches, including itself (same module).
 - LOCKS: a packet of cluster/locks/channel.py. It is sent only to nodes of feature level 1.
+- PROGRESS: the sender's version, commit index and applied position. It is sent only to nodes of feature level 1.
 - EXCHANGE: see cluster/exchange/frames.py.
 - DISCOVER: nothing. It is sent instead of HELLO.
 - MEMBERS: the reply to DISCOVER: node id, cluster id and a list of (node id, address, rank).
@@ -41,6 +42,7 @@ APPLIED: Final = 13
 GIL_CONTENTION: Final = 14
 REACH: Final = 15
 LOCKS: Final = 16
+PROGRESS: Final = 17
 EXCHANGE: Final = 30
 DISCOVER: Final = 40
 MEMBERS: Final = 41

@@ -1,0 +1,120 @@
+"""Statistics per statement shape, for ``pg_stat_statements``.
+
+Reading the clock twice is expensive beside a statement of a few microseconds. A fast statement by key therefore earns
+*credit*: a number of calls that are only counted. Each of them is assumed to take as long as the last timed call.
+"""
+
+from math import inf, sqrt
+from time import time
+from typing import Final, NamedTuple
+
+from exdbsql.engine.mvcc.atomic import copy_of
+from exdbsql.monitoring.query_text import normalize
+from exdbsql.schema.base.locks import new_reentrant_lock
+
+MAX_SHAPES: Final = 5000
+TIMED_FIRST: Final = 100
+"""This many calls of a shape are timed before it earns credit."""
+CREDIT: Final = 127
+FAST_S: Final = 50e-6
+
+
+class ShapeKey(NamedTuple):
+    """The identity of an entry. `database` is empty for the default database."""
+
+    role_id: int
+    database: str
+    query_id: int
+
+
+class Usage:
+    """The totals of one shape. Sessions update them without a lock.
+
+    Attributes:
+        credit: how many more calls may go untimed. A session subtracts one for each.
+        may_sample: whether all plans of the shape work by key.
+        is_removed: whether a plan that refers to this object must look up its entry again.
+        timed, seconds, squares, shortest, longest: the number and durations of the timed calls.
+    """
+
+    __slots__ = (
+        *("_granted", "_granted_s", "_sample_s", "credit", "is_removed", "longest", "may_sample", "query", "rows"),
+        *("seconds", "shortest", "squares", "timed"),
+    )
+
+    def __init__(self, query: str, *, is_removed: bool = False) -> None:
+        self.query = query
+        self.is_removed = is_removed
+        self.may_sample = True
+        self.credit = self.rows = self.timed = self._granted = 0
+        self.seconds = self.squares = self.longest = self._granted_s = self._sample_s = 0.0
+        self.shortest = inf
+
+    def set_credit(self, calls: int, seconds: float = 0.0) -> None:
+        """Replace the remaining credit by `calls` calls of this duration."""
+        self._granted += calls - self.credit
+        self._granted_s += calls * seconds - self.credit * self._sample_s
+        self.credit, self._sample_s = calls, seconds
+
+    @property
+    def calls(self) -> int:
+        """The number of successful calls."""
+        return self.timed + self._granted - self.credit
+
+    def columns(self) -> dict[str, object]:
+        """The figures under PostgreSQL's column names. There must be a timed call."""
+        total = self.seconds + self._granted_s - self.credit * self._sample_s
+        variance = self.squares / self.timed - (self.seconds / self.timed) ** 2
+        return {
+            "calls": self.calls,
+            "rows": self.rows,
+            "total_exec_time": 1000 * total,
+            "min_exec_time": 1000 * self.shortest,
+            "max_exec_time": 1000 * self.longest,
+            "mean_exec_time": 1000 * total / self.calls,
+            "stddev_exec_time": 1000 * sqrt(max(variance, 0.0)),
+        }
+
+
+NO_USAGE: Final = Usage("", is_removed=True)
+"""The entry of a plan that has not run yet."""
+
+
+class StatementStatistics:
+    """The entries of one node. `evictions` counts how often the least called tenth was removed."""
+
+    def __init__(self) -> None:
+        self.evictions = 0
+        self.reset_at = time()
+        self._entries: dict[ShapeKey, Usage] = {}
+        self._lock = new_reentrant_lock()
+
+    def entries(self) -> dict[ShapeKey, Usage]:
+        """A copy of the entries."""
+        return copy_of(self._entries)
+
+    def usage_of(self, role_id: int, database: str, sql: str) -> Usage:
+        """Find or add the entry of a statement."""
+        query_id, query = normalize(sql)
+        key = ShapeKey(role_id, database, query_id)
+        with self._lock:
+            entries = self._entries
+            if key not in entries:
+                if len(entries) >= MAX_SHAPES:
+                    self.evictions += 1
+                    self.remove(sorted(entries, key=lambda one: entries[one].calls)[: MAX_SHAPES // 10])
+                entries[key] = Usage(query)
+            return entries[key]
+
+    def remove(self, keys: list[ShapeKey]) -> None:
+        """Remove entries."""
+        with self._lock:
+            for key in keys:
+                if (usage := self._entries.pop(key, None)) is not None:
+                    usage.is_removed, usage.may_sample = True, False
+                    usage.set_credit(0)
+
+    def reset(self) -> None:
+        """Remove all entries."""
+        self.remove(list(self._entries))
+        self.evictions, self.reset_at = 0, time()

@@ -1,0 +1,74 @@
+"""The counters and slow statements of one open database."""
+
+import logging
+from collections import defaultdict, deque
+from dataclasses import dataclass
+from time import time
+from typing import Final
+
+from exdbsql.monitoring.statements import StatementStatistics
+from exdbsql.monitoring.status_types import Counters, SlowStatement
+
+log = logging.getLogger("exdbsql.statements")
+
+KEPT_SLOW: Final = 50
+
+
+@dataclass(slots=True)
+class DatabaseCounters:
+    """The counters that the sessions in one database share. They update them without a lock."""
+
+    commits: int = 0
+    rollbacks: int = 0
+    conflicts: int = 0
+    deadlocks: int = 0
+
+
+class Statistics:
+    """The statistics of a node. They are neither stored nor replicated.
+
+    Attributes:
+        conflicts: the conflicts that the node's sessions lost, by table ID.
+        slow: the recent slow statements with the IDs of their roles, newest first.
+        log_min_duration_ms: `log_min_duration_statement` for new sessions.
+    """
+
+    def __init__(self) -> None:
+        self.started_at = time()
+        self.statements = StatementStatistics()
+        self.conflicts: defaultdict[int, int] = defaultdict(int)
+        self.slow: deque[tuple[int, SlowStatement]] = deque(maxlen=KEPT_SLOW)
+        self.log_min_duration_ms = -1
+        self.sessions = 0
+        self._slow_count = 0
+        self._databases: dict[str, DatabaseCounters] = {}
+
+    def counters_of(self, database: str) -> DatabaseCounters:
+        """The counters of a database. The default database has the empty name."""
+        return self._databases.setdefault(database, DatabaseCounters())
+
+    def totals(self) -> Counters:
+        """The sums over all databases."""
+        counters = list(self._databases.values())
+        return Counters(
+            commits=sum(one.commits for one in counters),
+            rollbacks=sum(one.rollbacks for one in counters),
+            conflicts=sum(one.conflicts for one in counters),
+            deadlocks=sum(one.deadlocks for one in counters),
+            sessions=self.sessions,
+            slow_statements=self._slow_count,
+        )
+
+    def add_slow(self, role_id: int, statement: SlowStatement, *, logged: bool) -> None:
+        """Keep a slow statement for the status, and optionally log it."""
+        self._slow_count += 1
+        self.slow.appendleft((role_id, statement))
+        if logged:
+            fields = {name: getattr(statement, name) for name in ("duration_ms", "pid", "user", "database", "query")}
+            line = "duration: {duration_ms:.3f} ms  pid: {pid}  user: {user}  database: {database}  statement: {query}"
+            log.warning("%s", _one_line(line.format_map(fields)), extra={"fields": fields})
+
+
+def _one_line(text: str) -> str:
+    """Escape control characters, so that a statement cannot imitate a log record."""
+    return text if text.isprintable() else "".join(c if c.isprintable() else repr(c)[1:-1] for c in text)

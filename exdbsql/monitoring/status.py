@@ -1,0 +1,163 @@
+"""Collects the status of a database. Any thread may do so. It takes no lock and never waits for the network."""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from itertools import chain, islice
+from time import time
+from typing import Final, Protocol
+
+from exdbsql.cluster.features import VERSION
+from exdbsql.cluster.host.node import ClusterNode
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.mvcc.atomic import last_of
+from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES, row_size_function
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.monitoring.query_text import HIDDEN
+from exdbsql.monitoring.statistics import Statistics
+from exdbsql.monitoring.status_types import (
+    ClusterStatus,
+    ConnectionStatus,
+    MemberStatus,
+    QuorumStatus,
+    Status,
+    TableStatus,
+)
+from exdbsql.replication.replicator import Replication
+from exdbsql.schema.base.stored_names import split_name
+from exdbsql.schema.model.access import SUPERUSER, Access, ObjectKey
+
+SAMPLE_ROWS: Final = 32
+"""The memory estimate reads this many rows at each end of a table."""
+
+
+class MonitoredSession(Protocol):
+    """A session whose state the status counts."""
+
+    @property
+    def activity_state(self) -> str:
+        """One of "active", "waiting", "idle" and "idle in transaction"."""
+
+
+class MonitoredDatabase(Protocol):
+    """An open database."""
+
+    name: str
+    engine: Engine
+    replication: Replication | None
+    statistics: Statistics
+
+    @property
+    def storage(self) -> object:
+        """None for an in-memory database."""
+
+    def sessions(self) -> Sequence[MonitoredSession]:
+        """The open sessions."""
+
+
+def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, tables: bool = True) -> Status:
+    """The status as the role `user` may see it. With ``tables=False``, the list of tables stays empty."""
+    statistics, access = database.statistics, database.engine.dictionary.access
+    cluster, role = None, "standalone"
+    if database.replication is not None:
+        node = database.replication.node
+        cluster, role = _cluster(node), "detached" if node.is_detached else node.status().role
+    states = Counter(session.activity_state for session in database.sessions())
+    return Status(
+        database=database.name,
+        version=VERSION,
+        taken_at=time(),
+        started_at=statistics.started_at,
+        role=role,
+        ready=cluster is None or (cluster.state == "ready" and cluster.quorum.has_quorum),
+        durable=database.storage is not None,
+        memory_limit=database.engine.memory_limit,
+        cluster=cluster,
+        tables=tuple(_tables(database, user)) if tables else (),
+        connections=ConnectionStatus(
+            total=states.total(),
+            active=states["active"] + states["waiting"],
+            waiting=states["waiting"],
+            idle=states["idle"],
+            idle_in_transaction=states["idle in transaction"],
+        ),
+        counters=statistics.totals(),
+        slow_statements=tuple(
+            one if may_read_statements(access, user, role_id) else replace(one, query=HIDDEN)
+            for role_id, one in list(statistics.slow)
+        ),
+    )
+
+
+def may_read_statements(access: Access, user: str, role_id: int) -> bool:
+    """Whether `user` has the privileges of the role that ran a statement."""
+    if user not in access.roles:
+        return False
+    return access.is_superuser(user) or any(
+        access.roles[name].id == role_id for name in access.memberships(user, inherited=True) if name in access.roles
+    )
+
+
+def estimated_bytes(store: TableStore) -> int:
+    """The memory of a table's rows and index entries, extrapolated from its oldest and newest rows."""
+    rows = store.rows.values()
+    # `chain` creates the iterator inside the atomic call of `list`.
+    sample = list(islice(chain(rows), SAMPLE_ROWS)) + last_of(rows, SAMPLE_ROWS)
+    if not sample:
+        return 0
+    try:
+        row_bytes = sum(map(row_size_function(store.definition), sample)) / len(sample)
+    except IndexError:  # ALTER TABLE is adding a column
+        return 0
+    return round(len(rows) * (row_bytes + KEY_ENTRY_BYTES * (len(store.indexes) - len(store.definition.uniques))))
+
+
+def _tables(database: MonitoredDatabase, user: str) -> Iterator[TableStatus]:
+    access = database.engine.dictionary.access
+    if user not in access.roles:
+        return
+    unshipped: dict[str, dict[int, int]] = {}
+    if database.replication is not None:
+        for (table, node_id), count in database.replication.node.exchange.unshipped().items():
+            unshipped.setdefault(table, {})[node_id] = count
+    for store in sorted(database.engine.tables.values(), key=lambda store: split_name(store.name)):
+        its_database, schema, name = split_name(store.name)
+        if not access.allows(user, ObjectKey("database", its_database), "CONNECT"):
+            continue
+        identity = its_database or database.name, schema, name, store.kind.value.lower()
+        if access.allows(user, ObjectKey("table", store.name), "SELECT"):
+            conflicts = database.statistics.conflicts.get(store.definition.id, 0)
+            yield TableStatus(
+                *identity, len(store.rows), estimated_bytes(store), conflicts, unshipped.get(store.name, {})
+            )
+        else:
+            yield TableStatus(*identity, None, None, None, {})
+
+
+def _cluster(node: ClusterNode) -> ClusterStatus:
+    report, state, info = node.quorum_report(), node.cluster_state(), node.info()
+    members = tuple(
+        MemberStatus(
+            *(one.node_id, one.addr, one.qrank, one.state, one.is_leader, one.is_self, one.counts, one.silent_s),
+            *node.progress_of(one.node_id),
+        )
+        for one in report.members
+    )
+    return ClusterStatus(
+        cluster_id=f"{state.cluster_id:016x}" if state.cluster_id else None,
+        node_id=info.node_id,
+        state=state.state,
+        waits_for=state.waits_for,
+        term=state.term,
+        leader=state.leader,
+        commit=state.commit,
+        applied=state.applied,
+        quorum=QuorumStatus(
+            report.has_quorum, report.present_rank, report.total_rank // 2 + 1, report.total_rank, report.reason
+        ),
+        members=members,
+        remote_commits=info.rtrans_commit,
+        remote_rollbacks=info.rtrans_rback,
+        bytes_sent=info.bytes_sent,
+        bytes_received=info.bytes_recv,
+    )

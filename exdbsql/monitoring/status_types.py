@@ -1,0 +1,140 @@
+"""The status of a database as plain data. `dataclasses.asdict` gives valid JSON. Times are seconds since the epoch."""
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class MemberStatus:
+    """A member as the reporting node sees it. Unknown values are None.
+
+    Attributes:
+        state: "active", "offline" or "unknown".
+        counts: whether its rank counts towards the quorum now.
+        silent_s: how long a connected member has not answered.
+        applied: the last log position that it is known to have applied.
+        lag_entries, lag_s: the number of committed entries after that position, and the age of the oldest.
+    """
+
+    node_id: int
+    address: str
+    rank: int
+    state: str
+    is_leader: bool
+    is_self: bool
+    counts: bool
+    silent_s: float
+    version: str | None
+    applied: int | None
+    lag_entries: int | None
+    lag_s: float | None
+
+
+@dataclass(frozen=True, slots=True)
+class QuorumStatus:
+    """The sums of the ranks."""
+
+    has_quorum: bool
+    present_rank: int
+    needed_rank: int
+    total_rank: int
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterStatus:
+    """The cluster as the reporting node sees it. `state` and `waits_for` are those of SHOW CLUSTER."""
+
+    cluster_id: str | None
+    node_id: int
+    state: str
+    waits_for: str
+    term: int
+    leader: int | None
+    commit: int
+    applied: int
+    quorum: QuorumStatus
+    members: tuple[MemberStatus, ...]
+    remote_commits: int
+    remote_rollbacks: int
+    bytes_sent: int
+    bytes_received: int
+
+
+@dataclass(frozen=True, slots=True)
+class TableStatus:
+    """A table. The figures are None if the role lacks SELECT.
+
+    Attributes:
+        kind: "replicated", "distributed" or "local".
+        memory_bytes: an estimate from a sample of rows.
+        unshipped: the changed rows of a DISTRIBUTED table that each other member lacks, by node id.
+    """
+
+    database: str
+    schema: str
+    name: str
+    kind: str
+    rows: int | None
+    memory_bytes: int | None
+    conflicts: int | None
+    unshipped: dict[int, int]
+
+
+@dataclass(frozen=True, slots=True)
+class ConnectionStatus:
+    """The node's sessions by state. `waiting` counts the active ones that wait for a lock."""
+
+    total: int
+    active: int
+    waiting: int
+    idle: int
+    idle_in_transaction: int
+
+
+@dataclass(frozen=True, slots=True)
+class Counters:
+    """Totals of the node's sessions since the database was opened. They never decrease."""
+
+    commits: int
+    rollbacks: int
+    conflicts: int
+    deadlocks: int
+    sessions: int
+    slow_statements: int
+
+
+@dataclass(frozen=True, slots=True)
+class SlowStatement:
+    """A slow statement. `query` contains no passwords."""
+
+    finished_at: float
+    duration_ms: float
+    pid: int
+    user: str
+    database: str
+    query: str
+
+
+@dataclass(frozen=True, slots=True)
+class Status:
+    """The status of one node or standalone database.
+
+    Attributes:
+        role: "standalone", "detached" or the Raft role, such as "leader" or "follower".
+        ready: whether it has caught up and can write.
+        slow_statements: the most recent ones, newest first.
+    """
+
+    database: str
+    version: str
+    taken_at: float
+    started_at: float
+    role: str
+    ready: bool
+    durable: bool
+    memory_limit: int | None
+    cluster: ClusterStatus | None
+    tables: tuple[TableStatus, ...]
+    connections: ConnectionStatus
+    counters: Counters
+    slow_statements: tuple[SlowStatement, ...]
