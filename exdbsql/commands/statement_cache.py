@@ -35,6 +35,7 @@ from exdbsql.engine.query.semantics.parameter_types import (
 )
 from exdbsql.engine.query.semantics.parameters import in_order
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.monitoring.statements import NO_USAGE
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.ddl.access import as_role
@@ -71,6 +72,7 @@ class PlannedStatement:
         write: the autocommit form of a single-row change, compiled on its second use.
         with_floats: by parameter classes, the typed plans for floats that this plan never accepts.
         literals: what the fast paths want to know of the text.
+        usage: its statistics. The texts that differ only in literals pass them on through `shared_usage`.
         shape: kind and columns.
         gives_rows: whether `run` gives rows rather than a count.
         writes: whether it changes rows.
@@ -94,8 +96,10 @@ class PlannedStatement:
         "read",
         "run",
         "shape",
+        "shared_usage",
         "statement",
         "tables",
+        "usage",
         "uses_replicated",
         "with_floats",
         "write",
@@ -110,6 +114,7 @@ class PlannedStatement:
         columns = statement.columns
         self.statement = statement
         self.dictionary = dictionary
+        self.usage, self.shared_usage = NO_USAGE, [NO_USAGE]
         self._bound = bound
         self._typed: dict[ParameterTypes | tuple[type, ...], PlannedStatement] = {}
         self.with_floats: dict[tuple[type, ...] | None, PlannedStatement] = {}

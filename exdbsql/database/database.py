@@ -23,6 +23,7 @@ from exdbsql.engine.query.definitions.corrected_definitions import corrected_fea
 from exdbsql.engine.query.definitions.new_expressions import new_expression
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.monitoring.statistics import Statistics
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
 from exdbsql.schema.base.locks import new_reentrant_lock
@@ -49,6 +50,7 @@ class Database:
         statements: the statement cache.
         locks: the lock manager.
         broker: delivers notifications to the sessions.
+        statistics: the counters and statement statistics.
         watch: the watchdog that enforces statement limits.
         replication: the node's replicator, or None.
         storage: the durable storage, or None for an in-memory database.
@@ -67,6 +69,7 @@ class Database:
         self.statements = StatementCache(engine, path=SearchPath(default_database=name))
         self.locks = LockManager(replication)
         self.broker = NotificationBroker() if replication is None else replication.log.broker
+        self.statistics = Statistics()
         self.watch = Watchdog()
         self.replication = replication
         self.storage = storage
