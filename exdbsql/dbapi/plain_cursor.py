@@ -4,6 +4,7 @@ import json
 from collections.abc import Callable
 from datetime import timedelta
 from decimal import Decimal
+from functools import lru_cache
 from typing import Any, Final, Self
 
 from exdbsql.common.result import Parameters, Row
@@ -19,9 +20,10 @@ JsonLoads = Callable[[str], Any]
 
 _DAYS_PER_YEAR: Final = 365
 _JSON_TEXT: Final = ("json", "json[]")
-_ALREADY_PLAIN: Final = frozenset(
-    kind.name for kind in vars(sql_types).values() if isinstance(kind, sql_types.SqlType)
-) - {"json", "jsonb", "interval", "inet", "cidr"}
+_DECIMAL_DIGITS: Final = 38
+"""The precision of the decimal type of data frames."""
+_BUILT_IN: Final = frozenset(kind.name for kind in vars(sql_types).values() if isinstance(kind, sql_types.SqlType))
+_ALREADY_PLAIN: Final = _BUILT_IN - {"json", "jsonb", "interval", "inet", "cidr"}
 
 
 class PlainCursor(FactoryCursor):
@@ -49,6 +51,23 @@ class PlainCursor(FactoryCursor):
 
             self._make = make_plain
         return self
+
+    @property
+    def description(self) -> list[Any] | None:
+        """As :attr:`Cursor.description`. polars chooses its column types by these names."""
+        shape = self._answer[0]
+        return None if shape is None or shape.description is None else list(map(_described, shape.description))
+
+
+@lru_cache(4096)
+def _described(column: tuple[Any, ...]) -> tuple[Any, ...]:
+    name, kind, _, _, precision, scale, _ = column
+    element = kind.removesuffix("[]")
+    if kind == "numeric" and precision and 0 <= (scale or 0) <= precision <= _DECIMAL_DIGITS:
+        kind = "decimal"
+    elif element not in _BUILT_IN and not element.startswith("interval "):  # an enum type
+        kind = "text" if element == kind else "text[]"
+    return (name, kind, *column[2:])
 
 
 def _plain(value: Any, is_json: bool, loads: JsonLoads | None) -> Any:

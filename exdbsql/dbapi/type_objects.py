@@ -55,7 +55,7 @@ class TypeObject:
 
 STRING = TypeObject("STRING", "text", "character varying", "character", "uuid", "boolean")
 BINARY = TypeObject("BINARY", "bytea")
-NUMBER = TypeObject("NUMBER", "smallint", "integer", "bigint", "numeric", "real", "double precision")
+NUMBER = TypeObject("NUMBER", "smallint", "integer", "bigint", "numeric", "decimal", "real", "double precision")
 DATETIME = TypeObject(
     "DATETIME",
     "date",

@@ -1,4 +1,4 @@
-"""SQLAlchemy's stock PostgreSQL dialect and Alembic's commands."""
+"""SQLAlchemy's stock PostgreSQL dialect, the native dialect and Alembic's commands."""
 
 from datetime import timedelta
 from decimal import Decimal
@@ -25,10 +25,10 @@ with context.config.attributes["engine"].begin() as connection:
 """
 
 
-@pytest.fixture
-def engines(urls):
+@pytest.fixture(params=["postgresql+psycopg", "exdbsql"])
+def engines(request, urls):
     """One engine per node, for a new database."""
-    nodes = [sa.make_url(url).set(drivername="postgresql+psycopg") for url in urls]
+    nodes = [sa.make_url(url).set(drivername=request.param) for url in urls]
     with sa.create_engine(nodes[0], isolation_level="AUTOCOMMIT", poolclass=sa.NullPool).connect() as admin:
         admin.exec_driver_sql("CREATE DATABASE alchemy")
         engines = [sa.create_engine(node.set(database="alchemy"), pool_pre_ping=True) for node in nodes]

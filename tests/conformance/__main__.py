@@ -5,6 +5,7 @@ import os
 import signal
 import sys
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from . import django_suite, report, servers, sqlalchemy_suite
 from .suite import Suite, read_outcomes
@@ -13,30 +14,39 @@ SUITES = {suite.package: suite for suite in (django_suite.SUITE, sqlalchemy_suit
 
 
 def check(suite: Suite, options: argparse.Namespace) -> bool:
+    drivers = [driver for driver in suite.drivers if driver in (options.driver or suite.drivers)]
+    if not drivers:
+        sys.exit(f"{suite.package} runs only with {', '.join(suite.drivers)}")
     folder = options.folder.resolve()
     source = suite.install(folder)
-    reference, actual = (folder / f"{suite.package}-{server}.jsonl" for server in ("postgresql", "exdbsql"))
+    reference = folder / f"{suite.package}-postgresql.jsonl"
 
-    def run(server, results, tests):
+    def run(server, driver, results, tests):
         print(results.stem, flush=True)
+        if not options.failed:
+            results.unlink(missing_ok=True)
         with server as dsn:
-            suite.run(source, os.environ | {"CONFORMANCE_DSN": dsn, "CONFORMANCE_RESULTS": str(results)}, tests)
+            settings = {"CONFORMANCE_DSN": dsn, "CONFORMANCE_DRIVER": driver, "CONFORMANCE_RESULTS": str(results)}
+            suite.run(source, os.environ | settings, tests)
 
-    def outcomes():
+    def outcomes(actual):
         compared = report.compare(read_outcomes(reference), read_outcomes(actual))
         return {test: outcome for test, outcome in compared.items() if test.startswith(tuple(options.tests) or "")}
 
     if not options.failed:
-        reference.unlink(missing_ok=True)
-        actual.unlink(missing_ok=True)
-        run(servers.postgresql(), reference, options.tests)
-        run(servers.exdbsql(options.nodes), actual, options.tests)
-    elif failed := report.failures(outcomes()):
-        run(servers.exdbsql(options.nodes), actual, failed)
-    text = report.render(outcomes())
-    (folder / f"{suite.package}.md").write_text(text + "\n", encoding="utf-8")
-    print(text)
-    return report.meets_target(outcomes())
+        run(servers.postgresql(), "psycopg", reference, options.tests)
+    passed = True
+    for driver in drivers:
+        actual = folder / f"{suite.package}-{driver}.jsonl"
+        tests = report.failures(outcomes(actual)) if options.failed else options.tests
+        if tests or not options.failed:
+            server = TemporaryDirectory() if driver.startswith("embedded") else servers.exdbsql(options.nodes)
+            run(server, driver, actual, tests)
+        text = report.render(outcomes(actual))
+        actual.with_suffix(".md").write_text(text + "\n", encoding="utf-8")
+        print(text)
+        passed &= report.meets_target(outcomes(actual))
+    return passed
 
 
 def main() -> int:
@@ -44,6 +54,7 @@ def main() -> int:
     parser.add_argument("suite", nargs="?", choices=SUITES, help="default: all suites")
     parser.add_argument("tests", nargs="*", help="modules, classes or tests of the suite")
     parser.add_argument("--failed", action="store_true", help="repeat the failures of the last run, on exdbsql only")
+    parser.add_argument("--driver", action="append", choices=sqlalchemy_suite.DRIVERS, help="default: all of the suite")
     parser.add_argument("--nodes", type=int, default=1, help="size of the exdbsql cluster")
     parser.add_argument("--folder", type=Path, default=Path("build/conformance"), help="for sources and results")
     options = parser.parse_args()

@@ -27,8 +27,10 @@ class Suite:
     """Takes the source folder, the environment and the tests to run (all if empty).
 
     CONFORMANCE_DSN in the environment is the server's connection string. The suite appends one JSON object per test to
-    the file CONFORMANCE_RESULTS, with the key `test` and the fields of `Outcome`.
+    the file CONFORMANCE_RESULTS, with the key `test` and the fields of `Outcome`. CONFORMANCE_DRIVER is one of
+    `drivers`.
     """
+    drivers: tuple[str, ...] = ("psycopg",)
 
     def install(self, folder: Path) -> Path:
         """Unpack the source package into `folder`, with the requirements in its `site` folder. Return its path."""

@@ -1,7 +1,4 @@
-"""The SQLAlchemy types whose conversions depend on the driver.
-
-A parameter takes its type from its Python value, so only JSON text and lists need a cast.
-"""
+"""The SQLAlchemy types whose conversions depend on the driver."""
 
 from collections.abc import Callable
 from decimal import Decimal
@@ -10,6 +7,10 @@ from typing import Any, Final
 from sqlalchemy import types
 from sqlalchemy.dialects import postgresql
 from sqlalchemy.engine import processors
+
+from exdbsql.schema.values.adaptation import adapt
+from exdbsql.schema.values.array import Array
+from exdbsql.schema.values.jsonb import Jsonb
 
 _Processor = Callable[[Any], Any] | None
 
@@ -47,14 +48,35 @@ class _Jsonb(_Document, postgresql.JSONB):
     pass
 
 
-class _Array(postgresql.ARRAY[Any]):
-    render_bind_cast = True
+def _with_cast(base: type) -> type:
+    """The parameters of this type get a cast, because None and strings have no SQL type of their own."""
+    return type(f"_{base.__name__}", (base,), {"render_bind_cast": True})
+
+
+class _Text(types.Text):
+    def bind_processor(self, dialect: Any) -> _Processor:
+        return _assignable_to_text
+
+
+def _assignable_to_text(value: Any) -> Any:
+    """pandas declares columns of bytes, lists and dicts as text. As in PostgreSQL, they receive the text form."""
+    if type(value) is str:
+        return value
+    value = adapt(value)
+    if isinstance(value, bytes):
+        return f"\\x{value.hex()}"
+    if isinstance(value, list):
+        return Array(map(_assignable_to_text, value))
+    return Jsonb(value) if isinstance(value, dict) else value
 
 
 COLUMN_TYPES: Final[dict[Any, Any]] = {
     types.Numeric: _Numeric,
+    types.Text: _Text,
     types.Float: _Float,
     types.JSON: _Json,
     postgresql.JSONB: _Jsonb,
-    types.ARRAY: _Array,
+    types.ARRAY: _with_cast(postgresql.ARRAY),
+    **{base: _with_cast(base) for base in (types.SmallInteger, types.Integer, types.BigInteger)},
+    **{base: _with_cast(base) for base in (types.Date, types.Time, types.DateTime)},
 }

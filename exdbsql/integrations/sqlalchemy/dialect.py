@@ -4,6 +4,7 @@ The dialect's name stays "postgresql". Alembic, type variants and compiler exten
 """
 
 import asyncio
+import sys
 import threading
 from collections.abc import Callable
 from typing import Any
@@ -27,6 +28,11 @@ class _ExecutionContext(PGExecutionContext):
         connection = self._dbapi_connection
         return connection.cursor(streaming=True) if self.dialect.is_async else connection.cursor()
 
+    def post_exec(self) -> None:
+        """Keep the row count, which a closed cursor forgets. pandas and polars return it."""
+        if self._rowcount is None and self.cursor.description is None:
+            self._rowcount = self.cursor.rowcount
+
 
 class Dialect(PGDialect):
     """The dialect of `create_engine`. Each engine has its own instance, which owns the in-memory database."""
@@ -35,6 +41,7 @@ class Dialect(PGDialect):
     supports_statement_cache = True
     supports_native_decimal = True
     supports_server_side_cursors = True
+    insertmanyvalues_page_size = 50  # Each batch size has its own plan, whose compilation time grows with the size.
     ddl_compiler = DdlCompiler
     execution_ctx_cls = _ExecutionContext
     colspecs = dict(PGDialect.colspecs) | COLUMN_TYPES
@@ -93,10 +100,12 @@ class Dialect(PGDialect):
 
     # --- transactions ------------------------------------------------------------------------------------------------
 
-    def do_rollback(self, dbapi_connection: Any) -> None:
-        """The pool rolls back every returned connection. An idle one needs no round trip."""
-        if dbapi_connection.transaction_state != "idle":
+    def do_commit(self, dbapi_connection: Any) -> None:
+        """pandas commits while a statement's error propagates. A second error would hide that one."""
+        if dbapi_connection.transaction_state == "failed" and sys.exception() is not None:
             dbapi_connection.rollback()
+        else:
+            dbapi_connection.commit()
 
     def get_isolation_level_values(self, dbapi_conn: Any) -> Any:
         return ("AUTOCOMMIT", *super().get_isolation_level_values(dbapi_conn))
