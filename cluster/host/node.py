@@ -25,6 +25,7 @@ from exdbsql.cluster.host.exchange_calls import ExchangeCalls
 from exdbsql.cluster.host.incarnations import RuntimeFactory, usable
 from exdbsql.cluster.host.listener import Listener
 from exdbsql.cluster.host.lock_calls import LockCalls
+from exdbsql.cluster.host.member_progress import Progress
 from exdbsql.cluster.host.operator_calls import OperatorCalls
 from exdbsql.cluster.host.proposal_timeout import GRACE_S
 from exdbsql.cluster.host.proposals import TAKEN_OFF, leaving_error
@@ -536,6 +537,11 @@ class ClusterNode:
     def members(self) -> list[MemberInfo]:
         """All members as this node sees them, in order of id."""
         return members_of(self._runtime.status, self._runtime.silences)
+
+    def progress_of(self, node_id: int) -> Progress:
+        """A member's version and lag. A node that has left its cluster knows no lag."""
+        progress = self._runtime.progress.known.get(node_id, Progress())
+        return Progress(progress.version) if self._listener.is_over or self.is_detached else progress
 
     def quorum_report(self) -> QuorumReport:
         """Whether this node may write, and the sum behind it."""

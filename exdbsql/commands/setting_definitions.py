@@ -21,6 +21,8 @@ from exdbsql.schema.values.session_zone import parse_zone
 
 SERVER_VERSION = version("exdbsql")
 
+LOG_DURATION: Final = "log_min_duration_statement"
+"""Only a superuser may change this setting."""
 
 MESSAGE_LEVELS: Final = (
     "debug5",
@@ -106,8 +108,8 @@ _SIZES = {"kB": 1.0, "MB": 1024.0, "GB": 1024.0**2, "TB": 1024.0**3}
 
 
 def milliseconds(value: str) -> int:
-    """What `statement_timeout` says; 0 for no limit."""
-    return _quantity("statement_timeout", value, _TIMES)
+    """The value of a checked duration setting."""
+    return -1 if value == "-1" else _quantity("statement_timeout", value, _TIMES)
 
 
 def kilobytes(value: str) -> int:
@@ -117,6 +119,10 @@ def kilobytes(value: str) -> int:
 
 def _duration(name: str, value: str) -> str:
     return _quantity_text(_quantity(name, value, _TIMES), _TIMES)
+
+
+def _duration_or_off(name: str, value: str) -> str:
+    return "-1" if value.strip() == "-1" else _duration(name, value)
 
 
 def _size(name: str, value: str) -> str:
@@ -170,6 +176,7 @@ _HONOURED: Final = {
     "default_transaction_read_only": Setting("off", _boolean),
     "idle_in_transaction_session_timeout": Setting("0", _duration),
     "lock_timeout": Setting("0", _duration),
+    LOG_DURATION: Setting("-1", _duration_or_off),
     "read_consistency": Setting("local", _one_of("local", "linearizable")),
     "row_locks": Setting("optimistic", _one_of("optimistic", "wait")),
     "statement_timeout": Setting("0", _duration),
@@ -299,7 +306,7 @@ def find_setting(name: str) -> Setting:
 def setting_unit(name: str) -> str | None:
     """The unit of a duration or a size."""
     check = find_setting(name).check
-    return "ms" if check is _duration else "kB" if check is _size else None
+    return "ms" if check in (_duration, _duration_or_off) else "kB" if check is _size else None
 
 
 def unknown_setting(name: str) -> ProgrammingError:

@@ -9,6 +9,7 @@ from typing import Final
 
 from exdbsql.commands.setting_definitions import (
     CUSTOM,
+    LOG_DURATION,
     MESSAGE_LEVELS,
     SETTINGS,
     Setting,
@@ -149,6 +150,8 @@ class Settings:
         setting = self._find(name)
         if self.is_restricted and name in _IDENTITY:
             raise denied(f'cannot set parameter "{name}" within security-restricted operation')
+        if name == LOG_DURATION and not self.is_superuser(self.current_user):
+            raise denied(f'permission denied to set parameter "{name}"')
         if setting.check is None:
             raise ProgrammingError(
                 f'parameter "{name}" cannot be changed', sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE

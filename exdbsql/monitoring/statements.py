@@ -50,6 +50,15 @@ class Usage:
         self.seconds = self.squares = self.longest = self._granted_s = self._sample_s = 0.0
         self.shortest = inf
 
+    def add(self, calls: int, rows: int, seconds: float) -> None:
+        """Add calls that took `seconds` together."""
+        each = seconds / calls
+        self.shortest, self.longest = min(self.shortest, each), max(self.longest, each)
+        self.timed += calls
+        self.rows += rows
+        self.seconds += seconds
+        self.squares += seconds * each
+
     def set_credit(self, calls: int, seconds: float = 0.0) -> None:
         """Replace the remaining credit by `calls` calls of this duration."""
         self._granted += calls - self.credit

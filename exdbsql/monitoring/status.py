@@ -31,12 +31,20 @@ SAMPLE_ROWS: Final = 32
 """The memory estimate reads this many rows at each end of a table."""
 
 
-class MonitoredSession(Protocol):
-    """A session whose state the status counts."""
+class MonitoredActivity(Protocol):
+    """What a session does."""
 
     @property
-    def activity_state(self) -> str:
+    def state(self) -> str:
         """One of "active", "waiting", "idle" and "idle in transaction"."""
+
+
+class MonitoredSession(Protocol):
+    """A session."""
+
+    @property
+    def activity(self) -> MonitoredActivity:
+        """What it does."""
 
 
 class MonitoredDatabase(Protocol):
@@ -62,7 +70,7 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
     if database.replication is not None:
         node = database.replication.node
         cluster, role = _cluster(node), "detached" if node.is_detached else node.status().role
-    states = Counter(session.activity_state for session in database.sessions())
+    states = Counter(session.activity.state for session in database.sessions())
     return Status(
         database=database.name,
         version=VERSION,

@@ -28,6 +28,14 @@ class Activity:
         self._session = session
         self._sessions = sessions
 
+    @property
+    def state(self) -> str:
+        """One of "active", "waiting", "idle" and "idle in transaction"."""
+        session = self._session
+        if session.is_running or session.copying is not None:
+            return "active" if session.coordination.awaited is None else "waiting"
+        return "idle in transaction" if session.block.is_open else "idle"
+
     def describe(self) -> list[dict[str, object]]:
         """The rows of ``pg_stat_activity``, by column name."""
         return [self._describe(other) for other in sorted(self._sessions(), key=lambda other: other.activity.pid)]

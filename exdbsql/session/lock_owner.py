@@ -6,7 +6,7 @@ end of the session.
 
 from collections.abc import Hashable, Iterable
 from math import inf
-from time import monotonic
+from time import monotonic, time
 from typing import Final
 
 from exdbsql.cluster.locks.modes import EXPLICIT, IMPLICIT
@@ -14,6 +14,7 @@ from exdbsql.cluster.locks.table import DEADLOCK, GRANTED, LockRequest, Space
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.common.cancellation import Cancellation, StatementCancelled
 from exdbsql.common.workers import blocking
+from exdbsql.monitoring.statistics import DatabaseCounters
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.session.lock_manager import LockManager, Locks
@@ -30,6 +31,8 @@ class LockOwner:
 
     Attributes:
         active: whether `end` must be called after the transaction.
+        counters: those of the session's database.
+        awaited: the request for which the session waits, and the wall-clock time at which the wait began.
         lock_timeout_s, statement_timeout_s: the settings, or infinity.
     """
 
@@ -37,6 +40,8 @@ class LockOwner:
         self.manager = manager
         self.owner = manager.new_owner()
         self.active = False
+        self.counters = DatabaseCounters()
+        self.awaited: tuple[LockRequest, float] | None = None
         self.lock_timeout_s = self.statement_timeout_s = inf
         self._running = running
         self._is_cancelled = False
@@ -108,12 +113,16 @@ class LockOwner:
         except BaseException:
             locks.unlock(request)
             raise
+        finally:
+            self.awaited = None
         if outcome == DEADLOCK and not request.mode & IMPLICIT:
+            self.counters.deadlocks += 1
             raise _deadlock("The transaction waits for a lock whose holder waits for this transaction.")
         return outcome == GRANTED
 
     def _wait(self, locks: Locks, request: LockRequest, call: Call) -> object:
         running, began = self._running, monotonic()
+        self.awaited = request, time()
         ends = began + self.lock_timeout_s if request.waits and request.mode & EXPLICIT else inf
         is_mixed = locks is self.manager.local and len(self._used) > 1
         thread = running.thread
@@ -127,6 +136,7 @@ class LockOwner:
                         "canceling statement due to lock timeout", sqlstate=sqlstate.LOCK_NOT_AVAILABLE
                     )
                 if is_mixed and monotonic() >= began + MIXED_WAIT_S:
+                    self.counters.deadlocks += 1
                     raise _deadlock(f"The transaction has waited {MIXED_WAIT_S:g} s for a row of a node-local table.")
                 locks.poll(request)
         self._check_cancelled()

@@ -9,6 +9,8 @@ replace commit-time validation, so a lost lock can cause a conflict but no anoma
 """
 
 import random
+import weakref
+from collections import defaultdict
 from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from math import inf
@@ -58,6 +60,7 @@ class SessionLocks(LockOwner):
     Attributes:
         waits: whether `row_locks` is ``wait``.
         notifications: the session's notifications, which are undone together with the locks.
+        conflicts: the node's conflict counts by table ID.
         verifies: whether the session may hold table or advisory locks, which a commit must verify.
         guarded: false if `before_commit` may be skipped.
         selected: the rows that the running statement has selected for locking.
@@ -68,6 +71,8 @@ class SessionLocks(LockOwner):
     ) -> None:
         super().__init__(manager, running)
         self.notifications = notifications
+        self.conflicts: defaultdict[int, int] = defaultdict(int)
+        self._counted: weakref.ref[ConflictError] | None = None
         self.verifies = False
         self.waits = False
         self.guarded = manager.may_guard
@@ -258,8 +263,17 @@ class SessionLocks(LockOwner):
             reads.setdefault(store, TableReads()).keys.add(key)
         return reads
 
+    def count_conflict(self, conflict: ConflictError) -> None:
+        """Add a conflict to the statistics, unless it was the last one added."""
+        if self._counted is None or self._counted() is not conflict:
+            self._counted = weakref.ref(conflict)
+            self.counters.conflicts += 1
+            if (store := self._engine.tables.get(conflict.table or "")) is not None:
+                self.conflicts[store.definition.id] += 1
+
     def lost(self, transaction: Transaction, conflict: ConflictError) -> None:
         """Record a conflict, and release the locks that optimistic transactions wait for."""
+        self.count_conflict(conflict)
         for locks, request in self._journal:
             if request.mode & IMPLICIT and request.keys <= self._held[request.space, request.mode]:
                 self._held[request.space, request.mode] -= request.keys

@@ -11,6 +11,7 @@ if TYPE_CHECKING:
     from exdbsql.common.notifications import NotificationBroker, Sent
     from exdbsql.engine.durability.storage import Storage
     from exdbsql.engine.txn.transaction import Transaction
+    from exdbsql.monitoring.statistics import Statistics
     from exdbsql.replication.node_storage import NodeStorage
     from exdbsql.schema.model.dictionary import Dictionary
     from exdbsql.session.lock_manager import LockManager
@@ -23,6 +24,7 @@ class SessionOwner(CommandDatabase, Protocol):
 
     broker: NotificationBroker
     locks: LockManager
+    statistics: Statistics
     watch: Watchdog
     storage: Storage | NodeStorage | None
 

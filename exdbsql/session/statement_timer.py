@@ -1,0 +1,163 @@
+"""Records a session's statements in the statistics and the slow-statement log.
+
+`Session.run` counts the untimed calls itself; see :mod:`exdbsql.monitoring.statements`.
+"""
+
+from math import inf
+from time import perf_counter, time
+from typing import TYPE_CHECKING, Final
+
+from exdbsql.commands.setting_definitions import LOG_DURATION, milliseconds
+from exdbsql.commands.statement_cache import PlannedStatement
+from exdbsql.common.result import Answer
+from exdbsql.monitoring.query_text import for_log
+from exdbsql.monitoring.statements import CREDIT, FAST_S, NO_USAGE, TIMED_FIRST, Usage
+from exdbsql.monitoring.statistics import Statistics
+from exdbsql.monitoring.status_types import SlowStatement
+from exdbsql.schema.errors import ConflictError
+
+if TYPE_CHECKING:
+    from exdbsql.session.session import Session
+
+SLOW_S: Final = 1.0
+"""The status lists statements of this duration while the log is off."""
+
+_TRANSACTION_CONTROL: Final = frozenset(("BEGIN", "START TRANSACTION", "COMMIT", "ROLLBACK", "SAVEPOINT", "RELEASE"))
+_KEPT_UTILITIES: Final = 32
+_SHORT_TEXT: Final = 200
+
+
+class StatementTimer:
+    """The timing of one session. Times are values of `perf_counter`.
+
+    Attributes:
+        started: the start of the current or last statement, or 0 if it is untimed.
+        ended: the end of the last timed statement.
+        untimed_above: a call is untimed if its shape has more credit than this. Any value but 0 times all calls.
+    """
+
+    __slots__ = (
+        *("_block", "_is_served", "_log_s", "_session", "_slow_s", "_statistics", "_utilities", "ended", "started"),
+        "untimed_above",
+    )
+
+    def __init__(self, session: "Session", statistics: Statistics) -> None:
+        self.started = self.ended = 0.0
+        self.untimed_above = 0
+        self._session = session
+        self._block = session.block
+        self._statistics = statistics
+        self._is_served = False
+        self._log_s, self._slow_s = inf, SLOW_S
+        self._utilities: dict[tuple[str, str], Usage] = {}
+        statistics.sessions += 1
+        if statistics.log_min_duration_ms >= 0:
+            session.settings.set_defaults({LOG_DURATION: str(statistics.log_min_duration_ms)})
+            self.refresh()
+
+    def time_all(self) -> None:
+        """Time every statement from now on. The cost is small beside that of a network request."""
+        self._is_served = True
+        self.refresh()
+
+    def refresh(self) -> None:
+        """Apply changed settings."""
+        threshold = self._session.settings.get(LOG_DURATION)
+        self._log_s = inf if threshold == "-1" else milliseconds(threshold) / 1000
+        self._slow_s = SLOW_S if self._log_s == inf else self._log_s
+        may_wait = self._block.locks.waits or self._session.consistency.linearizable
+        self.untimed_above = CREDIT if self._is_served or may_wait or not self._log_s else 0
+
+    def finish(self, planned: PlannedStatement, sql: str, started: float, rows: int) -> None:
+        """Record a successful call whose execution began at `started`. This inlines `Usage.add` and `end`."""
+        now = self.ended = perf_counter()
+        seconds, usage = now - started, planned.usage
+        if usage.is_removed:
+            usage = self._usage_of_plan(planned, sql)
+        usage.timed += 1
+        usage.rows += rows
+        usage.seconds += seconds
+        usage.squares += seconds * seconds
+        if not usage.shortest <= seconds <= usage.longest:
+            usage.shortest, usage.longest = min(usage.shortest, seconds), max(usage.longest, seconds)
+        if usage.may_sample and usage.credit <= 0 and seconds < FAST_S and usage.timed >= TIMED_FIRST:
+            if planned.is_short:
+                usage.set_credit(CREDIT, seconds)
+            else:
+                usage.may_sample = False
+        block = self._block
+        if block.transaction is not None and not block.started:
+            block.started = self.started
+        if now - self.started >= self._slow_s:
+            self._add_slow(sql)
+
+    def finish_many(self, planned: PlannedStatement, sql: str, calls: int, rows: int) -> None:
+        """Record a batch as one call for each row of parameters."""
+        self.end(sql)
+        if calls:
+            self._usage_of_plan(planned, sql).add(calls, rows, self.ended - self.started)
+
+    def finish_utility(self, sql: str, started: float, answer: Answer) -> Answer:
+        """Record a successful statement that has no plan, and return its answer."""
+        kind = answer[0].kind
+        if kind == "COMMIT" and self.ended > started:  # `Session.commit` has recorded it
+            return answer
+        self.started = started
+        self.end(sql)
+        if kind not in _TRANSACTION_CONTROL:
+            self._usage_of_text(sql).add(1, max(answer[2], 0), self.ended - started)
+        return answer
+
+    def fail(self, sql: str, problem: BaseException) -> None:
+        """Record the failure of a planned statement."""
+        locks = self._block.locks
+        if isinstance(problem, ConflictError):
+            locks.count_conflict(problem)
+        if self._block.autocommitting:
+            locks.counters.rollbacks += 1
+        self.end(sql)
+
+    def end(self, sql: str) -> None:
+        """Note the end of a statement, and log it if it was slow."""
+        self.ended = perf_counter()
+        block = self._block
+        if (block.is_explicit or block.transaction is not None) and not block.started:
+            block.started = self.started
+        if self.ended - self.started >= self._slow_s:
+            self._add_slow(sql)
+
+    def _usage_of_plan(self, planned: PlannedStatement, sql: str) -> Usage:
+        usage = planned.shared_usage[0]
+        if usage.is_removed:
+            usage = planned.shared_usage[0] = self._look_up(sql)
+            if usage.may_sample and usage.timed and not planned.is_short:  # an earlier plan may have had an index
+                usage.may_sample = False
+                usage.set_credit(0)
+        planned.usage = usage
+        return usage
+
+    def _usage_of_text(self, sql: str) -> Usage:
+        key = self._session.settings.current_user, sql
+        usage = self._utilities.get(key, NO_USAGE)
+        if usage.is_removed:
+            usage = self._look_up(sql)
+            if len(self._utilities) >= _KEPT_UTILITIES:
+                self._utilities.clear()
+            if len(sql) <= _SHORT_TEXT and "password" not in sql.lower():
+                self._utilities[key] = usage
+        return usage
+
+    def _look_up(self, sql: str) -> Usage:
+        return self._statistics.statements.usage_of(self._role_id(), self._session.path.database, sql)
+
+    def _role_id(self) -> int:
+        role = self._session.dictionary.access.roles.get(self._session.settings.current_user)
+        return -1 if role is None else role.id
+
+    def _add_slow(self, sql: str) -> None:
+        if not self.started:
+            return
+        session, seconds = self._session, self.ended - self.started
+        user, query = session.settings.current_user, for_log(sql)
+        slow = SlowStatement(time(), round(1000 * seconds, 3), session.activity.pid, user, session.database_name, query)
+        self._statistics.add_slow(self._role_id(), slow, logged=seconds >= self._log_s)
