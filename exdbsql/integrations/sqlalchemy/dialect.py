@@ -160,7 +160,7 @@ class AsyncDialect(Dialect):
     supports_statement_cache = True
     poolclass = pool.AsyncAdaptedQueuePool
 
-    def connect(self, *arguments: Any, **options: Any) -> AsyncAdapter:
+    def connect(self, *arguments: Any, **options: Any) -> Any:
         return AsyncAdapter(await_only(asyncio.to_thread(super().connect, *arguments, **options)))
 
     def _configure(self, connection: Any) -> None:
