@@ -17,7 +17,7 @@ from exdbsql.cluster.host.proposals import DETACH
 from exdbsql.cluster.host.runtime import Runtime, carry_out
 from exdbsql.cluster.threads import callbacks
 from exdbsql.cluster.threads.descriptors import descriptors_of
-from exdbsql.cluster.threads.event_loop import ListenerLoop, ListenerSelector
+from exdbsql.cluster.threads.event_loop import ListenerSelector, NotifyingLoop
 from exdbsql.cluster.threads.io_lock import IoLock, get_ident
 from exdbsql.cluster.threads.polled_connections import PolledConnections
 from exdbsql.cluster.threads.request_queue import Request, RequestQueue, Submission, WakeupQueue
@@ -115,7 +115,8 @@ class Listener:
         return [*descriptors_of(self._loop), *self._polled.descriptors()]
 
     def _make_loop(self) -> asyncio.AbstractEventLoop:
-        loop = ListenerLoop(ListenerSelector(self._io_lock, self._polled, self._request_queue))
+        selector = ListenerSelector(self._io_lock, self._polled, self._request_queue)
+        loop = NotifyingLoop(selector, selector.stir)
         self._io_lock.set_loop(loop)
         self._loop = loop
         return loop

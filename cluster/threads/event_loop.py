@@ -15,11 +15,11 @@ from exdbsql.cluster.threads.request_queue import RequestQueue
 Ts = TypeVarTuple("Ts")
 
 
-class ListenerLoop(asyncio.SelectorEventLoop):
-    """asyncio's loop, which tells its selector when there is something to do before it should wait again."""
+class NotifyingLoop(asyncio.SelectorEventLoop):
+    """An event loop that calls `stir` for each new callback or timer, for a selector that handles events itself."""
 
-    def __init__(self, selector: "ListenerSelector") -> None:
-        self._stir = selector.stir
+    def __init__(self, selector: selectors.BaseSelector, stir: Callable[[], None]) -> None:
+        self._stir = stir
         super().__init__(selector)
 
     def call_soon(

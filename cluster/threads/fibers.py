@@ -11,7 +11,7 @@ code in a fiber:
 2. It must not hold a lock while waiting. Another fiber of the thread could acquire the same reentrant lock.
 3. Cancellation and loop shutdown are raised at the wait. Like KeyboardInterrupt, they do not derive from `Exception`.
 
-:meth:`Fibers.run` runs a fiber from a coroutine. :meth:`Fibers.begin` runs one with a completion callback.
+:meth:`Fibers.run` runs a fiber from a coroutine. :meth:`Fibers.begin` runs a detached one, which nobody awaits.
 """
 
 import asyncio
@@ -53,8 +53,9 @@ class Awaited(Protocol):
 class Fiber(greenlet):
     """One greenlet. Used only in its event loop's thread."""
 
-    def __init__(self, fibers: "Fibers") -> None:
-        super().__init__(self._live)
+    def __init__(self, fibers: "Fibers", *, is_detached: bool = False) -> None:
+        super().__init__(self._live_detached if is_detached else self._live)
+        self.is_detached = is_detached
         self.fibers = fibers
         self._wake = partial(fibers.wake, self)
         self.work: Callable[[], Any] | None = None
@@ -63,7 +64,6 @@ class Fiber(greenlet):
         self.problem: BaseException | None = None
         self.waits_for: Awaited | None = None
         self.demand: Awaitable[Any] | None = None
-        self.finished: Callable[[Any, BaseException | None], None] | None = None
         self.future: asyncio.Future[None] | None = None
 
     def _live(self) -> None:
@@ -77,6 +77,19 @@ class Fiber(greenlet):
                 self.problem = error
             self.work, self.is_done = None, True
             self._leave()
+
+    def _live_detached(self, work: Callable[[Any], object], argument: object) -> None:
+        idle = self.fibers.idle_detached
+        while True:
+            try:
+                work(argument)
+            except Exception:
+                log.exception("internal error in a fiber")
+            if len(idle) >= MAX_IDLE:
+                return
+            del work, argument
+            idle.append(self)
+            work, argument = self.parent.switch()  # type: ignore[union-attr]
 
     def _leave(self) -> Any:
         """Go back to who began or resumed this; what `go_on` or `throw` then brings."""
@@ -122,7 +135,9 @@ class Fiber(greenlet):
         return awaited.done
 
     def _wait(self) -> None:
-        if self.finished is None:
+        if self.is_detached:
+            self.fibers.look_later()
+        else:
             self.future = self.fibers.loop.create_future()
             self.demand = self.future
         self._leave()
@@ -135,8 +150,8 @@ class Fiber(greenlet):
     def wake(self) -> None:
         """Resume the fiber if its wait may have ended. Call it in the loop's thread."""
         future, self.future = self.future, None
-        if self.finished is not None:
-            self.fibers.go_on(self)
+        if self.is_detached:
+            self.go_on()
         elif future is not None and not future.done():
             future.set_result(None)
 
@@ -152,6 +167,7 @@ class Fibers:
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self.loop = loop
         self.waiting: set[Fiber] = set()
+        self.idle_detached: list[Fiber] = []
         self._idle: list[Fiber] = []
         self._woken: deque[Fiber] = deque()
         self._is_signalled = False
@@ -159,22 +175,14 @@ class Fibers:
         self._thread = 0
         self._self_pipe = _self_pipe_in(loop, self._heard)
 
-    def begin(self, work: Callable[[], T], finished: Callable[[T | None, BaseException | None], None]) -> None:
-        """Run `work` in a fiber; `finished` is called with its value or its error, now or later."""
-        fiber = self._take(work)
-        fiber.finished = finished
-        self.go_on(fiber)
+    def begin(self, work: Callable[[T], object], argument: T) -> None:
+        """Run ``work(argument)`` in a detached fiber until it ends or waits. An exception is logged.
 
-    def go_on(self, fiber: Fiber) -> None:
-        """Run a fiber that was begun, and deal with its end."""
-        fiber.go_on()
-        if fiber.is_done:
-            finished, value, error = fiber.finished, fiber.value, fiber.problem
-            self._put_back(fiber)
-            assert finished is not None
-            finished(value, error)
-        else:
-            self._look_later()
+        The caller must not be a fiber, because greenlet rejects a cycle of parents.
+        """
+        fiber = self.idle_detached.pop() if self.idle_detached else self._new(is_detached=True)
+        fiber.parent = getcurrent()
+        fiber.switch(work, argument)
 
     async def run(self, work: Callable[[], T]) -> T:
         """Run `work` in a fiber; what it waits for, the task that awaits this waits for.
@@ -192,7 +200,7 @@ class Fibers:
                 demand = fiber.demand
                 assert demand is not None
                 if self._look is None:
-                    self._look_later()
+                    self.look_later()
                 try:
                     value = await demand
                 except BaseException as error:  # noqa: BLE001  it is for the fiber
@@ -211,12 +219,12 @@ class Fibers:
         fiber.work, fiber.is_done = work, False
         return fiber
 
-    def _new(self) -> Fiber:
+    def _new(self, *, is_detached: bool = False) -> Fiber:
         self._thread = threading.get_ident()
-        return Fiber(self)
+        return Fiber(self, is_detached=is_detached)
 
     def _put_back(self, fiber: Fiber) -> None:
-        fiber.value = fiber.problem = fiber.finished = fiber.demand = None
+        fiber.value = fiber.problem = fiber.demand = None
         if len(self._idle) < MAX_IDLE and fiber.is_done:
             self._idle.append(fiber)
         else:
@@ -250,7 +258,8 @@ class Fibers:
                 except Exception:
                     log.exception("internal error while finishing a fiber")
 
-    def _look_later(self) -> None:
+    def look_later(self) -> None:
+        """Check the waiting fibers after `LOOK_S`."""
         if self._look is None and self.waiting:
             self._look = self.loop.call_later(LOOK_S, self._look_up)
 
@@ -261,19 +270,20 @@ class Fibers:
             if fiber.waits_for is not None and fiber.waits_for.done:
                 self._woken.append(fiber)
         self._wake_all()
-        self._look_later()
+        self.look_later()
 
     def descriptors(self) -> list[int]:
         """The pool's open file descriptors."""
         return [] if self._self_pipe is None else self._self_pipe.descriptors()
 
     def close(self) -> None:
-        """End all fibers. A waiting fiber started by `begin` is interrupted, and its `finished` is not called."""
+        """End all fibers. A waiting fiber started by `begin` is interrupted."""
         if self._thread == threading.get_ident():
-            for fiber in [fiber for fiber in self.waiting if fiber.finished is not None]:
+            for fiber in [fiber for fiber in self.waiting if fiber.is_detached]:
                 fiber.end()
-            while self._idle:
-                self._idle.pop().end()
+            for fiber in (*self._idle, *self.idle_detached):
+                fiber.end()
+        self.idle_detached.clear()
         self._idle.clear()  # in another thread, that of the loop has ended, or is about to let go of them
         if self._look is not None:
             self._look.cancel()

@@ -25,7 +25,7 @@ from exdbsql.common.notifications import Notification
 from exdbsql.common.result import Answer, Parameters, Result, Row, Shape, result_of
 from exdbsql.common.statement_arguments import check_text, sendable
 from exdbsql.protocol import messages
-from exdbsql.protocol.messages import PAGE_ROWS, Reply
+from exdbsql.protocol.messages import PAGE_ROWS, Reply, unpack_shape
 from exdbsql.protocol.pages import unpack_page
 from exdbsql.protocol.parameter_encoding import changed_by, may_commit, no_sql_value, packed
 from exdbsql.protocol.remote_calls import RemoteCalls
@@ -98,6 +98,7 @@ class RemoteSession:
         self._unwanted: list[int] = []
         self.copying: RemoteCopyIn | None = None
         self._state, self._bound = IDLE, ""
+        self._state_text = IDLE
         self._alone = ""
         """What makes the names of statements that commit by themselves, where the node has told."""
         self._not_logged: set[str] = set()
@@ -211,7 +212,8 @@ class RemoteSession:
             with self._before_sending():
                 check_text(sql)
                 parameters = sendable(parameters)
-        return self._answer(self._ask("execute", sql, parameters, self._page_rows), sql)
+        payload = self._ask("execute", sql, parameters, self._page_rows)
+        return payload if type(payload) is tuple else self._answer(payload, sql)
 
     def run_many(self, sql: str, rows: Sequence[Any]) -> Answer:
         """Run one statement for each row of parameters, as one statement: all or nothing."""
@@ -353,7 +355,8 @@ class RemoteSession:
                 while self._unwanted:
                     self._exchange("close", [self._unwanted.pop()])
                 reply = self._exchange_named(operation, arguments) if self._alone else None
-                return (reply or self._exchange(operation, arguments, meanwhile)).value()
+                reply = reply or self._exchange(operation, arguments, meanwhile)
+                return reply if isinstance(reply, tuple) else reply.value()
             finally:
                 self._under_way = 0
 
@@ -364,7 +367,7 @@ class RemoteSession:
         elif self._node_id is not None and not (operation in ("commit", "rollback") and self._state == IDLE):
             callbacks.refuse(f"{operation}()" if operation in ("commit", "rollback") else "a statement")
 
-    def _exchange_named(self, operation: str, arguments: Sequence[Any]) -> Reply | None:
+    def _exchange_named(self, operation: str, arguments: Sequence[Any]) -> Reply | Answer | None:
         """The same for a statement that commits by itself, if its commit is in the cluster's log: then its outcome can be known though the
         answer is lost. None where nothing was done, because it would not be."""
         if not (self._autocommit and self._state == IDLE and operation in messages.COMMITTING):
@@ -373,7 +376,7 @@ class RemoteSession:
         if changed is None or changed in self._not_logged:
             return None
         reply = self._exchange(operation + messages.NAMED, arguments)
-        if reply.status != messages.NOT_LOGGED:
+        if isinstance(reply, tuple) or reply.status != messages.NOT_LOGGED:
             return reply
         if reply.payload is True and operation != "copydone":
             if len(self._not_logged) >= MANY_TABLES:
@@ -381,9 +384,11 @@ class RemoteSession:
             self._not_logged.add(changed)
         return None
 
-    def _exchange(self, operation: str, arguments: Sequence[Any], meanwhile: Callable[[], None] | None = None) -> Reply:
+    def _exchange(
+        self, operation: str, arguments: Sequence[Any], meanwhile: Callable[[], None] | None = None
+    ) -> Reply | Answer:
         request_id = next(self._request_ids)
-        commits = may_commit(operation, arguments, alone=self._autocommit and self._state == IDLE)
+        commits = may_commit(operation, arguments, self._autocommit and self._state == IDLE)
         was_sent = False
         try:
             if commits:
@@ -421,12 +426,14 @@ class RemoteSession:
         if operation in messages.COMMITTING and self._state == OPEN:
             self._exchange("fail", [])
 
-    def _take_state(self, reply: Reply) -> None:
-        self._state = reply.state
-        if reply.state == IDLE:
-            self._bound, self._alone = "", reply.bound or self._alone
+    def _take_state(self, text: str) -> None:
+        self._state_text = ""
+        self._state, _, bound = text.partition(" ")
+        if self._state == IDLE:
+            self._bound, self._alone = "", bound or self._alone
         else:
-            self._bound = reply.bound
+            self._bound = bound
+        self._state_text = text
 
     def _end_interrupted(self, request_id: int, operation: str) -> None:
         """Ctrl-C stops the statement and still takes its reply, so that the stream stays in step; a second one gives up. It is not forgotten
@@ -443,14 +450,24 @@ class RemoteSession:
             self._disconnect()
             raise
 
-    def _read_reply(self, request_id: int) -> Reply:
-        """The reply, and what it says of this session."""
+    def _read_reply(self, request_id: int) -> Reply | Answer:
+        """Wait for the reply and record the session's state. A compact reply is returned as its answer."""
         message = self._wire.receive(request_id)
+        if type(message) is tuple:
+            replied, shape, outcome, state = message
+            if replied == request_id and type(shape) is bytes and type(state) is str:
+                if state != self._state_text:
+                    self._take_state(state)
+                if type(outcome) is int:
+                    return unpack_shape(shape), None, outcome, None
+                if type(outcome) is tuple:
+                    return unpack_shape(shape), [*outcome], len(outcome), None
+            raise ProtocolError(f"invalid reply to request {request_id}")
         if message[0] == "refused":
             self._disconnect()
             messages.check_welcome(message)
         reply = messages.check_reply(message, request_id)
-        self._take_state(reply)
+        self._take_state(reply.state)
         if reply.own:
             (self._own,) = reply.own
         if reply.status and reply.is_farewell:

@@ -11,7 +11,7 @@ from exdbsql.pgwire import backend
 from exdbsql.pgwire.frontend import EXECUTE, FLUSH, FUNCTION_CALL, QUERY, SYNC, TERMINATE, MessageReader
 from exdbsql.pgwire.handler import MessageHandler, Request
 from exdbsql.schema.errors import Error
-from exdbsql.server.scheduler import SHARE, ScheduledConnection
+from exdbsql.server.scheduler import ScheduledConnection
 from exdbsql.session.session import Session
 
 if TYPE_CHECKING:
@@ -26,7 +26,6 @@ class PostgresConnection(ScheduledConnection[Request]):
     """One client connection. Runs in the event loop's thread."""
 
     _handler: MessageHandler
-    _transport: asyncio.Transport
 
     def __init__(self, service: "SqlService", session: Session) -> None:
         super().__init__(service)
@@ -36,10 +35,8 @@ class PostgresConnection(ScheduledConnection[Request]):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Complete the startup."""
-        assert isinstance(transport, asyncio.Transport)
-        self._transport = transport
-        self._service.links.add(self)
-        transport.write(self._handler.greeting(self._cancel_key))
+        super().connection_made(transport)
+        self._transport.write(self._handler.greeting(self._cancel_key))
         self._handler.session.notifications.on_arrival = partial(self._service.in_loop, self._send_notifications)
 
     def connection_lost(self, error: Exception | None) -> None:
@@ -67,26 +64,27 @@ class PostgresConnection(ScheduledConnection[Request]):
         """Submit the complete messages. A malformed one ends the connection."""
         if self._is_closing:
             return
-        self._share = self._share and SHARE
         request: Request = deque()
         previous = SYNC
         try:
             for message in self._reader.feed(data):
                 kind = message[0]
                 if previous == EXECUTE and kind != SYNC:
-                    self.submit(request)
+                    self._queue.append(request)
                     request = deque()
                 request.append(message)
                 if kind in _ENDS_REQUEST:
-                    self.submit(request)
+                    self._queue.append(request)
                     request = deque()
                 previous = kind
         except Error as error:
             log.info("closing a client connection: %s", error.message)
+            self._run_next()
             self._terminate(error)
             return
         if request:
-            self.submit(request)
+            self._queue.append(request)
+        self._run_next()
 
     def cancel_with(self, key: bytes) -> None:
         """Apply a CancelRequest if it has this connection's key. An idle connection is not affected."""
@@ -99,7 +97,7 @@ class PostgresConnection(ScheduledConnection[Request]):
         elif self._queue:
             self._handler.cancel_rest(self._queue[0])
 
-    def _finished(self, reply: bytes | None, error: BaseException | None) -> None:
+    def _finished(self, reply: bytes) -> None:
         """Queue what remains of the request, so that its output follows the client's pace."""
         rest = self._running
         if self._handler.has_ended:
@@ -108,7 +106,7 @@ class PostgresConnection(ScheduledConnection[Request]):
             if self._is_cancelled:
                 self._handler.cancel_rest(rest)
             self._queue.appendleft(rest)
-        super()._finished(reply, error)
+        super()._finished(reply)
         if self._handler.has_ended and not self._is_running:
             self._transport.close()
         elif self._handler.session.notifications.has_news:

@@ -35,7 +35,7 @@ from exdbsql.schema.errors import DataError, Error, NotSupportedError, Operation
 from exdbsql.schema.values.date_style import DEFAULT
 from exdbsql.server.executors import Executor, ExecutorPolicy
 from exdbsql.session.concurrency_guard import as_error
-from exdbsql.session.session import SHORT_TEXT, Session
+from exdbsql.session.session import FEW_BYTES, SHORT_TEXT, Session
 
 Request = deque[Message]
 
@@ -57,6 +57,7 @@ class Portal:
     statement: Statement
     values: tuple[Any, ...] = ()
     formats: bytes = b""
+    is_small: bool = True
     answer: Answer | None = None
     position: int = 0
 
@@ -124,7 +125,7 @@ class MessageHandler:
                     return "thread"
                 if self._is_implicit and len(request) > 1:
                     return "pool"
-                return self._policy.for_statement(portal.statement.text, portal.values)
+                return self._policy.for_statement(portal.statement.text, portal.values, portal.is_small)
             if kind == SYNC:
                 return self._policy.for_commit() if self._is_implicit else "loop"
             if not self._is_quick(message):
@@ -269,7 +270,9 @@ class MessageHandler:
         if statement.takes_literals:
             self._portals[name] = Portal(style.run(statement.with_literals, values))
         else:
-            self._portals[name] = Portal(statement, values, result_formats)
+            self._portals[name] = Portal(
+                statement, values, result_formats, sum(map(len, filter(None, fields))) <= FEW_BYTES
+            )
         self._out += backend.BIND_COMPLETE
 
     def _describe(self, message: Message) -> None:

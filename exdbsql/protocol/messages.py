@@ -19,7 +19,9 @@ A frame is a four-byte big-endian length followed by a msgpack list.
 4. A length above the limit closes the connection before the memory is allocated. The limit is small during the
    handshake.
 5. The client requests results page by page, so a slow reader does not block other clients. If the welcome has
-   ``columnar``, the client may negate the page size to accept columnar pages (:mod:`.pages`).
+   ``columnar``, the client may negate the page size to accept columnar pages (:mod:`.pages`) and compact replies. A
+   compact reply is ``[request id, packed shape, rows or count, state]``. It reports a successful ``execute`` with few
+   rows, no notices and no change of settings.
 6. An error is sent with its class and all fields, and the client raises the same class.
 
 The node caches prepared statements by text, so there is no prepare operation.
@@ -27,8 +29,7 @@ The node caches prepared statements by text, so there is no prepare operation.
 """
 
 import struct
-from collections import deque
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any, Final
@@ -45,6 +46,8 @@ LENGTH = struct.Struct(">I")
 HANDSHAKE_LIMIT: Final = 64 * 1024
 DEFAULT_FRAME_LIMIT: Final = 64 * 1024 * 1024
 PAGE_ROWS: Final = 2000
+COMPACT: Final = 0x94
+"""The first byte of a compact reply: msgpack's header for four elements, which no other message of a node has."""
 
 PING: Final = ["ping"]
 ALIVE: Final = ["alive"]
@@ -112,11 +115,13 @@ class FrameReader:
     Attributes:
         limit: bytes that one frame may have; raised by the owner when the handshake is over.
         buffer: received bytes that have not been decoded.
+        length: the length of the frame that `feed` yielded last.
     """
 
     def __init__(self, limit: int = HANDSHAKE_LIMIT) -> None:
         self.limit = limit
         self.buffer = bytearray()
+        self.length = 0
 
     def feed(self, data: bytes) -> Iterator[list[Any]]:
         """Add what was received; yields the messages that are complete.
@@ -126,35 +131,31 @@ class FrameReader:
         """
         buffer = self.buffer
         buffer += data
-        while len(buffer) >= LENGTH.size:
+        while len(buffer) >= 4:
             (length,) = LENGTH.unpack_from(buffer)
             if length > self.limit:
-                raise ProtocolError(f"frame of {length} bytes exceeds the limit of {self.limit}")
-            end = LENGTH.size + length
+                raise too_long(length, self.limit)
+            end = 4 + length
             if len(buffer) < end:
                 return
-            message = decode(bytes(memoryview(buffer)[LENGTH.size : end]))
+            message, self.length = decode(buffer[4:end]), length
             del buffer[:end]
             yield message
 
-    def fill(self, receive: Callable[[int], bytes], size: int) -> int:
-        """Buffer the result of ``receive(size)`` for the next `feed`, and return its length.
 
-        Receiving and storing happen in one interpreter step, so KeyboardInterrupt cannot lose data.
-        """
-        before = len(self.buffer)
-        deque(map(self.buffer.extend, map(receive, (size,))), 0)
-        return len(self.buffer) - before
+def too_long(length: int, limit: int) -> ProtocolError:
+    """The error for a received length above the limit."""
+    return ProtocolError(f"frame of {length} bytes exceeds the limit of {limit}")
 
 
-def decode(body: bytes) -> list[Any]:
+def decode(body: bytes | bytearray) -> list[Any]:
     """The message in a frame's body.
 
     Raises:
         ProtocolError: not a msgpack list.
     """
     message = codec.unpack(body)
-    if not isinstance(message, list) or not message:
+    if type(message) is not list or not message:
         raise ProtocolError(f"a frame must contain a list, not {type(message).__name__}")
     return message
 
@@ -224,12 +225,21 @@ def check_welcome(message: list[Any]) -> dict[str, Any]:
     raise ProtocolError("the reply is not an exdbsql welcome; check that this is the SQL port of a node")
 
 
-def check_request(message: list[Any]) -> tuple[int, str, list[Any]]:
-    """Request id, operation and arguments of rule 2.
+def check_request(message: list[Any]) -> str:
+    """Validate a request (rule 2) and return its operation.
 
     Raises:
         ProtocolError: unknown operation, wrong number or types of arguments.
     """
+    if len(message) == 5:  # the most frequent request, without the table
+        request_id, operation, sql, _, page_rows = message
+        if (
+            operation == "execute"
+            and type(request_id) is type(page_rows) is int
+            and type(sql) is str
+            and request_id >= 0
+        ):
+            return "execute"
     request_id, operation, arguments = message[0], message[1] if len(message) > 1 else None, message[2:]
     if not isinstance(request_id, int) or request_id < 0 or not isinstance(operation, str):
         raise ProtocolError("invalid request")
@@ -238,17 +248,16 @@ def check_request(message: list[Any]) -> tuple[int, str, list[Any]]:
         raise ProtocolError(f"unknown operation {operation!r}")
     if len(arguments) != len(expected) or not all(map(isinstance, arguments, expected)):
         raise ProtocolError(f"wrong arguments for {operation}")
-    return request_id, operation, arguments
+    return operation
 
 
 @dataclass(slots=True)
 class Reply:
-    """A reply (rule 2). `bound` is the commit ID prefix, and `own` holds the optional sixth element."""
+    """A reply (rule 2). `own` holds the optional sixth element."""
 
     status: int
     payload: Any
     state: str
-    bound: str
     notices: list[str]
     own: list[Mapping[str, str] | None]
 
@@ -284,8 +293,7 @@ def check_reply(message: list[Any], request_id: int) -> Reply:
         replied, status, payload, state, notices, *own = message
         is_valid = type(status) is int and type(state) is str and type(notices) is list
         if is_valid and replied == request_id and (not own or own[0] is None or type(own[0]) is dict):
-            state, _, bound = state.partition(" ")
-            return Reply(status, payload, state, bound, notices, own)
+            return Reply(status, payload, state, notices, own)
     raise ProtocolError(f"invalid reply to request {request_id}")
 
 
@@ -355,6 +363,18 @@ def error_from_wire(value: Any) -> Error:
 def shape_to_wire(shape: Shape) -> list[Any]:
     """Kind and columns of a result."""
     return [shape.kind, None if shape.columns is None else columns_to_wire(shape.columns)]
+
+
+@lru_cache(maxsize=1024)
+def pack_shape(shape: Shape) -> bytes:
+    """The shape of a compact reply."""
+    return codec.pack(shape_to_wire(shape))
+
+
+@lru_cache(maxsize=1024)
+def unpack_shape(data: bytes) -> Shape:
+    """Inverse of :func:`pack_shape`."""
+    return shape_from_wire(codec.unpack(data))
 
 
 def columns_to_wire(columns: tuple[ColumnInfo, ...]) -> list[Any]:

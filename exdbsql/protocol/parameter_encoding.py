@@ -17,13 +17,11 @@ _CHANGE: Final = re.compile(
 )
 
 
-def may_commit(operation: str, arguments: Sequence[Any], *, alone: bool) -> bool:
+def may_commit(operation: str, arguments: Sequence[Any], alone: bool) -> bool:
     """Whether a request may commit, so that a lost reply leaves its outcome unknown. `alone` means autocommit."""
-    if operation == "commit":
-        return True
-    if operation.removesuffix(NAMED) not in COMMITTING:
-        return False
-    return alone or (operation == "execute" and _COMMIT.match(arguments[0]) is not None)
+    if operation == "execute":
+        return alone or _COMMIT.match(arguments[0]) is not None
+    return operation == "commit" or (alone and operation.removesuffix(NAMED) in COMMITTING)
 
 
 def changed_by(sql: str) -> str | None:

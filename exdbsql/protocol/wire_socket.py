@@ -12,7 +12,7 @@ TLS does not use ``ssl.SSLSocket``, because OpenSSL does not allow one thread to
 import contextlib
 import select
 import socket
-from collections import deque
+from itertools import repeat
 from time import monotonic
 from typing import Any, Final
 
@@ -20,12 +20,13 @@ from exdbsql.auth.tls import TlsStream
 from exdbsql.common.address import Address, SharedName
 from exdbsql.common.shared_socket import connect_as
 from exdbsql.protocol import messages
-from exdbsql.protocol.messages import FrameReader
+from exdbsql.protocol.messages import COMPACT, LENGTH
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import Error, OperationalError
+from exdbsql.schema.types import codec
 
-CHUNK: Final = 256 * 1024
+CHUNK: Final = 120 * 1024
 _IDLE_S: Final = 20
 _PROBE_S: Final = 10
 _PROBES: Final = 3
@@ -84,15 +85,18 @@ class WireSocket:
     def __init__(self, connected: socket.socket, advice: str = "connect again, and run the transaction again") -> None:
         self._socket = connected
         self._advice = advice
-        self._reader = FrameReader()
+        self._buffer = bytearray()
+        self._reads = map(self._buffer.extend, map(connected.recv, repeat(CHUNK)))
+        """Each item receives and stores in one step of the interpreter, so Ctrl-C cannot lose data."""
+        self._kept_bytes = 0
+        self._poll: select.poll | None = None
         self._tls: TlsStream | None = None
         self._tls_lock = new_lock()
-        self._received: deque[list[Any]] = deque()
         self._sending = new_lock()
         self._leaving: tuple[int, bytes, list[int]] | None = None
         """The request that was sent last: its id, its bytes, and how many of them went each time."""
         self._interval_s = self._limit_s = 0.0
-        self._heard_at = self._urged_at = 0.0
+        self._urged_at: float | None = None
         self._given_up = ""
         self.limit = messages.HANDSHAKE_LIMIT
 
@@ -107,8 +111,7 @@ class WireSocket:
         Raises:
             OSError: the handshake fails.
         """
-        self._reader = FrameReader()
-        self._received.clear()
+        self._buffer.clear()
         while True:
             try:
                 tls.decrypt()
@@ -140,13 +143,14 @@ class WireSocket:
         count = tls.incoming.pending or sum(map(tls.incoming.write, map(self._socket.recv, (CHUNK,))))
         with self._tls_lock:
             try:
-                has_plaintext = self._reader.fill(lambda size: tls.decrypt(), count)
+                plaintext = tls.decrypt()
+                self._buffer += plaintext
             except OSError:
                 raise
             except BaseException:
                 self._abandon_tls()
                 raise
-        return 0 if tls.is_closed and not has_plaintext else count
+        return 0 if tls.is_closed and not plaintext else count
 
     def _abandon_tls(self) -> None:
         """Close the connection: an interrupted cipher operation may have lost a record."""
@@ -158,13 +162,15 @@ class WireSocket:
     def set_limit(self, limit: int) -> None:
         """Set the maximum message size after the handshake."""
         self.limit = limit
-        self._reader.limit = limit
 
     def watch(self, interval_s: float, limit_s: float) -> None:
         """Ping after each `interval_s` of silence, and fail after `limit_s`. Without an interval, wait indefinitely."""
         self._limit_s = limit_s
         self._interval_s = interval_s
         self._socket.settimeout(interval_s or None)
+        if hasattr(select, "poll"):
+            self._poll = select.poll()
+            self._poll.register(self._socket, select.POLLIN)
 
     def check_open(self) -> None:
         """Check before sending whether the node has closed the connection.
@@ -174,7 +180,7 @@ class WireSocket:
         """
         try:
             if self._given_up or (
-                _is_ready(self._socket)
+                (_is_ready(self._socket) if self._poll is None else self._poll.poll(0))
                 and not (self._socket.recv(1, socket.MSG_PEEK) if self._tls is None else self._decrypt(self._tls))
             ):
                 raise self._lost(None)
@@ -187,11 +193,12 @@ class WireSocket:
         Raises:
             OperationalError: the connection is lost (08006), or the message is longer than the server takes (54000).
         """
-        frame = messages.encode(message, self.limit)
+        data = messages.encode(message, self.limit)
         with self._sending:
-            data = self._encrypt(frame)
-            sent = [] if self._tls is None else [0]  # an encrypted request counts as begun: no record may be skipped
-            if isinstance(message[0], int):  # a request: others go while it is under way
+            sent: list[int] = []
+            if self._tls is not None:  # an encrypted request counts as begun: no record may be skipped
+                data, sent = self._encrypt(data), [0]
+            if type(message[0]) is int:  # a request: others go while it is under way
                 self._leaving = message[0], data, sent
             self._send(data, sent)
 
@@ -204,7 +211,7 @@ class WireSocket:
         if self._leaving is None or self._leaving[0] != request_id:
             return False
         _, data, sent = self._leaving
-        if sent:
+        if sent and sum(sent) < len(data):
             with self._sending:
                 self._send(data, sent)
         return bool(sent)
@@ -212,12 +219,12 @@ class WireSocket:
     def _send(self, data: bytes, sent: list[int]) -> None:
         """Send what is left of it; `sent` has how many bytes went each time."""
         waited_s = 0.0
-        while (done := sum(sent)) < len(data):
-            rest = memoryview(data)[done:] if done else data
+        while True:
+            rest = memoryview(data)[sum(sent) :] if sent else data
             try:
-                sent.extend(
-                    map(self._socket.send, (rest,))
-                )  # one step of the interpreter: Ctrl-C cannot lose the count
+                sent += map(self._socket.send, (rest,))  # one step of the interpreter: Ctrl-C cannot lose the count
+                if sent[-1] == len(rest):
+                    return
                 waited_s = 0.0
             except TimeoutError as error:
                 waited_s += self._interval_s
@@ -232,10 +239,10 @@ class WireSocket:
         Repeated calls abandon the connection after `silence_limit_s` of silence. The thread that waits for the reply
         gets the error.
         """
-        now = monotonic()
-        if self._heard_at >= self._urged_at:
+        now, since = monotonic(), self._urged_at
+        if since is None:
             self._urged_at = now
-        elif now > self._urged_at + silence_limit_s:
+        elif now > since + silence_limit_s:
             self._given_up = f"no response for {silence_limit_s:g} s"
             self.close()
             return
@@ -248,40 +255,52 @@ class WireSocket:
             finally:
                 self._sending.release()
 
-    def receive(self, request_id: int = 0) -> list[Any]:
+    def receive(self, request_id: int = 0) -> Any:
         """Wait for a reply or the first message. It is kept until `forget` or a later request, so the call can be
-        repeated after Ctrl-C.
+        repeated after Ctrl-C. A compact reply is a tuple, and any other message is a list.
 
         Raises:
             OperationalError: the connection is lost (08006).
             ProtocolError: what came is no message.
         """
-        received = self._received
+        buffer = self._buffer
         while True:
-            if self._reader.buffer:
-                received.extend(self._reader.feed(b""))
-            while received:
-                message = received[0]
-                if message != messages.ALIVE and not (isinstance(message[0], int) and message[0] < request_id):
-                    return message
-                received.popleft()
-            self._recv()
+            while len(buffer) < 4:
+                self._recv()
+            (length,) = LENGTH.unpack_from(buffer)
+            if length > self.limit:
+                raise messages.too_long(length, self.limit)
+            end = self._kept_bytes = 4 + length
+            while len(buffer) < end:
+                self._recv()
+            if request_id and length and buffer[4] == COMPACT:
+                message = codec.unpack(buffer[4:end], None, False)
+            else:
+                message = messages.decode(buffer[4:end])
+            if message[0] >= request_id if type(message[0]) is int else message != messages.ALIVE:
+                return message
+            del buffer[:end]
 
     def take(self) -> list[Any]:
         """Wait for the next message of the connection phase, and remove it. Errors are those of `receive`."""
-        self.receive()
-        return self._received.popleft()
+        message: list[Any] = self.receive()
+        self.forget()
+        return message
 
     def forget(self) -> None:
-        """Release the message that `receive` kept."""
-        self._received.clear()
+        """Release the message that `receive` has just returned."""
+        del self._buffer[: self._kept_bytes]
         self._leaving = None
 
     def _recv(self) -> None:
-        waited_s = 0.0
+        waited_s, before = 0.0, len(self._buffer)
         while True:
             try:
-                count = self._reader.fill(self._socket.recv, CHUNK) if self._tls is None else self._decrypt(self._tls)
+                if self._tls is None:
+                    next(self._reads)
+                    count = len(self._buffer) - before
+                else:
+                    count = self._decrypt(self._tls)
             except TimeoutError as error:
                 waited_s += self._interval_s
                 if waited_s >= self._limit_s:
@@ -292,7 +311,7 @@ class WireSocket:
             else:
                 if not count:
                     raise self._lost(None)
-                self._heard_at = monotonic()
+                self._urged_at = None
                 return
 
     def _silent(self, waited_s: float) -> Error:

@@ -265,7 +265,8 @@ class Replication:
     def require_quorum(self) -> None:
         """See :meth:`Database.require_quorum`."""
         if self._detachment is None:
-            self.wait_member()
+            if not self._is_member:
+                self.wait_member()
             self.node.require_quorum()
 
     def commit(self, transaction: Transaction, sent: Sent | None = None) -> None:
@@ -279,7 +280,7 @@ class Replication:
             ClusterStoppedError: the runtime has stopped; not committed.
         """
         name = commit_ids.current.get()
-        is_local = self._detachment is not None or not (_goes_through_log(transaction) or sent is not None)
+        is_local = self._detachment is not None or not (goes_through_log(transaction) or sent is not None)
         ahead = None if self.log.early is None else self.log.early.take(transaction)
         if is_local and self.log.early is not None:
             self.log.early.drop(ahead)
@@ -287,7 +288,7 @@ class Replication:
             transaction.rollback()  # its client believes that the log has it, or nobody
             raise commit_ids.has_left()
         if self._detachment is not None:
-            if self.storage is not None and self.storage.is_alone and _goes_through_log(transaction):
+            if self.storage is not None and self.storage.is_alone and goes_through_log(transaction):
                 self.storage.has_detached_changes = True
             self._detachment.commit(transaction)
             return
@@ -473,11 +474,6 @@ class Replication:
         """Whether nothing that this incarnation of a node proposes is applied any more."""
         return bool(self.node.transaction_status(proposal_id(Origin(*issuer, _NEVER_REACHED))) == "void")
 
-    def bound_name(self, transaction: Transaction, session_number: int) -> tuple[bytes, str] | None:
-        """Return the transaction's commit ID prefix and its text for the client, or None if it may commit locally."""
-        place = self.place if _goes_through_log(transaction) else None
-        return None if place is None else self.name_at(place, session_number)
-
     @property
     def place(self) -> tuple[int, int] | None:
         """The node's incarnation, and up to where it has applied the log; None while it is not in its cluster."""
@@ -487,7 +483,7 @@ class Replication:
         return place
 
     def name_at(self, place: tuple[int, int], session_number: int) -> tuple[bytes, str]:
-        """Like `bound_name`, for any commit that enters the log after this position."""
+        """Return the commit ID prefix and its text for the client, for commits that enter the log after `place`."""
         session = commit_ids.bound_session(session_number, place[0])
         return session, commit_ids.bound_text(self.node_id, *place, session)
 
@@ -505,7 +501,7 @@ class Replication:
                 self._engine.abort_prepared(prepared)
 
 
-def _goes_through_log(transaction: Transaction) -> bool:
+def goes_through_log(transaction: Transaction) -> bool:
     """Whether committing it takes the log: it has changed replicated tables, or definitions."""
     for overlay in transaction.by_table.values():
         if overlay.writes and overlay.store.kind is REPLICATED:

@@ -7,14 +7,14 @@
 
 import asyncio
 import logging
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.protocol import messages
 from exdbsql.protocol.messages import FrameReader
 from exdbsql.replication import commit_ids
 from exdbsql.schema.errors import Error
 from exdbsql.server.request_handler import Request, RequestHandler
-from exdbsql.server.scheduler import SHARE, ScheduledConnection
+from exdbsql.server.scheduler import ScheduledConnection
 from exdbsql.session.session import Session
 
 if TYPE_CHECKING:
@@ -36,14 +36,10 @@ class ClientConnection(ScheduledConnection[Request]):
         self._database_name = session.database_name
         self._handler = RequestHandler(session, service.frame_limit, self._names, replication)
 
-    # --- the socket --------------------------------------------------------------------------------------------------
-
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Send the welcome."""
-        assert isinstance(transport, asyncio.Transport)
-        self._transport = transport
-        self._service.links.add(self)
-        transport.write(
+        super().connection_made(transport)
+        self._transport.write(
             messages.encode(
                 messages.welcome({**self._service.greeting(), "names": self._names, "database": self._database_name})
             )
@@ -53,34 +49,32 @@ class ClientConnection(ScheduledConnection[Request]):
         """Bytes from the client."""
         if self._is_closing:
             return
-        self._share = self._share and SHARE
         try:
             for message in self._reader.feed(data):
-                self._take(message)
+                if message == messages.PING:
+                    if self._may_write:  # otherwise the pending output shows that the node is alive
+                        self._write(_ALIVE)
+                    continue
+                operation = messages.check_request(message)
+                if operation == "cancel":
+                    self._cancel_request(message[2])
+                elif operation == "bye":
+                    self._run_next()
+                    self._transport.close()
+                else:
+                    self._queue.append((message[0], operation, message[2:], self._reader.length))
+            self._run_next()
         except Error as error:
+            self._run_next()
             log.info("closing a client connection: %s", error.message)
             self._refuse(error)
 
+    def _cancel_request(self, request_id: int) -> None:
+        self._run_next()
+        self.cancel(lambda request: request[0] == request_id)
+
     def _refuse(self, error: Error) -> None:
         """Say why, and close."""
-        assert self._transport is not None
         self._is_closing = True
         self._transport.write(messages.encode(messages.refused(error)))
         self._transport.close()
-
-    # --- requests ----------------------------------------------------------------------------------------------------
-
-    def _take(self, message: list[Any]) -> None:
-        if message == messages.PING:
-            if self._may_write:  # else there is enough on its way to show that somebody is there
-                self._write(_ALIVE)
-            return
-        request = messages.check_request(message)
-        operation = request[1]
-        if operation == "cancel":
-            self.cancel(lambda other: other[0] == request[2][0])
-        elif operation == "bye":
-            assert self._transport is not None
-            self._transport.close()
-        else:
-            self.submit(request)

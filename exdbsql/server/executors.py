@@ -11,6 +11,7 @@ to the pool for `PROBATION_RUNS` runs.
 """
 
 import re
+from collections.abc import Callable
 from time import thread_time
 from typing import Final, Literal
 
@@ -26,38 +27,56 @@ KEPT_STATEMENTS: Final = 256
 
 _TRANSACTION_CONTROL: Final = re.compile(r"\s*(?:begin|start|savepoint|release|rollback|commit|end)\b", re.IGNORECASE)
 _MAX_CONTROL_LENGTH: Final = 200
+_KEPT_CONTROLS: Final = 16
 
 
 class ExecutorPolicy:
-    """Chooses executors for one session, and measures the statements whose duration decides the choice."""
+    """Chooses executors for one session, and measures the statements whose duration decides the choice.
+
+    Attributes:
+        run: runs the statement of the last call of `for_statement`.
+        keeps_settings: whether that statement cannot change settings or other session state.
+    """
 
     def __init__(self, session: Session) -> None:
         self._session = session
         self._probation: dict[int, int] = {}
         """The quick runs that a statement still needs, by the identity of its plan."""
         self._measured = 0
+        self._controls: set[str] = set()
+        self._run_directly: Callable[[str, Parameters], Answer] = session.run
+        self.run = self._run_directly
+        self.keeps_settings = False
 
-    def for_statement(self, sql: str, parameters: Parameters) -> Executor:
-        """Choose the executor for the next call of `run`."""
-        self._measured, session = 0, self._session
-        if len(sql) <= _MAX_CONTROL_LENGTH and _TRANSACTION_CONTROL.match(sql):
+    def for_statement(self, sql: str, parameters: Parameters, is_small: bool = True) -> Executor:
+        """Choose the executor for the next call of `run`. `is_small` tells whether the parameters are."""
+        self.run, self.keeps_settings, session = self._run_directly, False, self._session
+        if sql in self._controls:
             return self.for_commit()
         planned = session.known_plan(sql)
-        if session.is_short_plan(planned, parameters):
-            return "loop"
-        if planned is None or not session.is_short_plan(planned, parameters, index_reads=True):
+        if planned is None:
+            if len(sql) > _MAX_CONTROL_LENGTH or not _TRANSACTION_CONTROL.match(sql):
+                return "pool"
+            if len(self._controls) < _KEPT_CONTROLS:
+                self._controls.add(sql)
+            return self.for_commit()
+        is_short = session.is_short_plan(planned, None)
+        if not (is_small and (is_short or session.is_short_plan(planned, None, index_reads=True))):
             return "pool"
-        self._measured = id(planned.statement)
+        if parameters and not planned.stays_short(parameters):
+            return "pool"
+        self.keeps_settings = True
+        if is_short:
+            return "loop"
+        self._measured, self.run = id(planned.statement), self._run_measured
         return "loop" if self._probation.get(self._measured) == 0 else "pool"
 
     def for_commit(self) -> Executor:
         """Choose the event loop for a small commit that does not flush the disk itself."""
         return "loop" if self._session.commits_soon else "pool"
 
-    def run(self, sql: str, parameters: Parameters) -> Answer:
-        """Run a statement in the session."""
-        if not self._measured:
-            return self._session.run(sql, parameters)
+    def _run_measured(self, sql: str, parameters: Parameters) -> Answer:
+        self.run = self._run_directly
         probation, key = self._probation, self._measured
         if len(probation) > KEPT_STATEMENTS:
             probation.clear()

@@ -23,7 +23,7 @@ class IdleTimeout:
         self._terminate = terminate
         self._settings: Values | None = None
         self._limit_s = 0.0
-        self._timer: asyncio.TimerHandle | None = None
+        self.timer: asyncio.TimerHandle | None = None
 
     def start(self, session: Session) -> None:
         """Call when a request has ended. A session in the middle of a COPY is not idle."""
@@ -31,13 +31,13 @@ class IdleTimeout:
             self._settings = session.settings.values
             self._limit_s = milliseconds(session.settings.get(SETTING)) / 1000
         if self._limit_s and session.transaction_state != IDLE and session.copying is None:
-            self._timer = asyncio.get_running_loop().call_later(self._limit_s, self._expire)
+            self.timer = asyncio.get_running_loop().call_later(self._limit_s, self._expire)
 
     def stop(self) -> None:
         """Call when a request begins, or the connection ends."""
-        if self._timer is not None:
-            self._timer.cancel()
-            self._timer = None
+        if self.timer is not None:
+            self.timer.cancel()
+            self.timer = None
 
     def _expire(self) -> None:
         message = "terminating connection due to idle-in-transaction timeout"

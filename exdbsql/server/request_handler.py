@@ -13,21 +13,21 @@ from exdbsql.commands.copy.copy_out import CopyOut
 from exdbsql.common.interface import IDLE, OPEN
 from exdbsql.common.result import Answer, Row
 from exdbsql.protocol import messages
-from exdbsql.protocol.messages import FAILED, NAMED, NOT_LOGGED, OK
-from exdbsql.protocol.pages import pack_columns, suits_columns
+from exdbsql.protocol.messages import FAILED, LENGTH, NAMED, NOT_LOGGED, OK, pack_shape
+from exdbsql.protocol.pages import MIN_ROWS, pack_columns, suits_columns
 from exdbsql.protocol.remote_calls import serve_call
 from exdbsql.replication import commit_ids
-from exdbsql.replication.replicator import Replication
+from exdbsql.replication.replicator import Replication, goes_through_log
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, InternalError, OperationalError, ProtocolError
 from exdbsql.schema.model.dictionary import dictionary_to_wire
 from exdbsql.schema.types import codec
 from exdbsql.schema.types.value_size import rows_fit
 from exdbsql.server.executors import Executor, ExecutorPolicy
-from exdbsql.session.session import Session
+from exdbsql.session.session import FEW_BYTES, Session
 
-Request = tuple[int, str, list[Any]]
-"""Request ID, operation and arguments."""
+Request = tuple[int, str, list[Any], int]
+"""Request ID, operation, arguments and length in bytes."""
 
 MAX_OPEN_RESULTS: Final = 100
 MAX_PAGE_ROWS: Final = 100_000
@@ -58,9 +58,11 @@ class RequestHandler:
         self._bound: bytes | None = None
         """What the name of the open transaction's commit begins with, as the last reply has told; None where it may be committed
         without the log."""
+        self._bound_at, self._bound_state = (0, 0), OPEN
         self._alone: tuple[bytes, int, int] | None = None
         """The same for statements that commit by themselves; with the node's incarnation, and how far the log was."""
         self._told: Mapping[str, str] | None = {}
+        self._notices: list[str] = []
         self._frame_limit = frame_limit
         self._results: dict[int, tuple[list[Row], int]] = {}
         self._result_ids = itertools.count(1)
@@ -69,10 +71,10 @@ class RequestHandler:
 
     def executor_for(self, request: Request) -> Executor:
         """Choose the event loop for a short request, and a separate thread for a call that may wait for other nodes."""
-        _, operation, arguments = request
+        _, operation, arguments, length = request
         match operation:
             case "execute" | "execute+":
-                return self._policy.for_statement(arguments[0], arguments[1])
+                return self._policy.for_statement(arguments[0], arguments[1], length <= FEW_BYTES)
             case "commit":
                 return self._policy.for_commit()
             case "rollback" | "autocommit" | "close" | "fail":
@@ -91,7 +93,7 @@ class RequestHandler:
 
     def reply(self, request: Request) -> bytes:
         """Execute one request. An error becomes a reply."""
-        request_id, operation, arguments = request
+        request_id, operation, arguments, _ = request
         names = self._bound or self._names
         try:
             if operation[-1] == NAMED:
@@ -100,7 +102,10 @@ class RequestHandler:
                     return self._frame(request_id, NOT_LOGGED, self._is_in_cluster)
                 assert self._alone is not None
                 names = self._alone[0]
-            commit_ids.current.set(names and commit_ids.name_of(names, request_id))
+            if names:
+                commit_ids.current.set(commit_ids.name_of(names, request_id))
+            if operation == "execute":
+                return self._execute(request_id, arguments)
             return self._frame(request_id, OK, self._carry_out(operation, arguments))
         except Error as error:
             if self.ending is not None and error.sqlstate == states.QUERY_CANCELED:
@@ -109,6 +114,27 @@ class RequestHandler:
         except Exception as error:  # noqa: BLE001 - a bug in one request must not take the client's connection down
             bug = InternalError(f"internal error in exdbsql: {type(error).__name__}: {error}")
             return self._frame(request_id, FAILED, messages.error_to_wire(bug))
+
+    def _execute(self, request_id: int, arguments: list[Any]) -> bytes:
+        """Run a statement. The reply is compact if the client accepts that and there is nothing else to report."""
+        sql, parameters, page_rows = arguments
+        session, policy = self.session, self._policy
+        shape, rows, count, _ = answer = policy.run(sql, parameters)
+        limit = self._frame_limit // 2
+        if (
+            page_rows <= -MIN_ROWS
+            and (rows is None or (len(rows) == count and (count < 2 or (count < MIN_ROWS and rows_fit(rows, limit)))))
+            and (policy.keeps_settings or self._own_state() == self._told)
+        ):
+            self._notices += session.take_notices()
+            if not self._notices:
+                alone = self._alone
+                state = session.transaction_state if self._replication is None else self._state()
+                body = codec.pack((request_id, pack_shape(shape), count if rows is None else rows, state))
+                if len(body) <= limit:
+                    return LENGTH.pack(len(body)) + body
+                self._alone = alone  # the client has not received the new prefix
+        return self._frame(request_id, OK, self._answer(answer, page_rows))
 
     @property
     def _is_in_cluster(self) -> bool:
@@ -130,7 +156,8 @@ class RequestHandler:
         return self._frame(request[0], FAILED, messages.error_to_wire(error))
 
     def _frame(self, request_id: int, status: int, payload: Any) -> bytes:
-        message = [request_id, status, payload, self._state(), self.session.take_notices()]
+        message = [request_id, status, payload, self._state(), self._notices + self.session.take_notices()]
+        self._notices.clear()
         own = self._own_state()
         if own != self._told:
             message.append(own)
@@ -143,14 +170,15 @@ class RequestHandler:
         state, transaction = self.session.transaction_state, self.session.block.transaction
         if self._replication is None:
             return state
-        bound = None
-        if state == OPEN and transaction is not None:
-            bound = self._replication.bound_name(transaction, self._number)
-        if bound is None:
-            self._bound = None
-            return self._idle_state() if state == IDLE and self.session.autocommit else state
-        self._bound, told = bound
-        return f"{state} {told}"
+        if state == OPEN and transaction is not None and goes_through_log(transaction):
+            place = self._replication.place
+            if place is not None:
+                if self._bound is None or not _is_recent(self._bound_at, place):
+                    self._bound, told = self._replication.name_at(place, self._number)
+                    self._bound_at, self._bound_state = place, f"{OPEN} {told}"
+                return self._bound_state
+        self._bound = None
+        return self._idle_state() if state == IDLE and self.session.autocommit else state
 
     def _idle_state(self) -> str:
         """With what makes the names of statements that commit by themselves, where that is new, or so old that nodes may have forgotten others."""
@@ -159,7 +187,7 @@ class RequestHandler:
         if replication is None or place is None:
             return IDLE
         alone = self._alone
-        if alone is not None and place[0] == alone[1] and place[1] - alone[2] < commit_ids.KEPT // 4:
+        if alone is not None and _is_recent(alone[1:], place):
             return IDLE
         session, told = replication.name_at(place, self._number)
         self._alone = session, *place
@@ -180,9 +208,6 @@ class RequestHandler:
     def _carry_out(self, operation: str, arguments: list[Any]) -> Any:
         session = self.session
         match operation:
-            case "execute":
-                sql, parameters, page_rows = arguments
-                return self._answer(self._policy.run(sql, parameters), page_rows)
             case "executemany":
                 sql, rows = arguments
                 return self._answer(session.run_many(sql, codec.unpack_rows(rows)), 0)
@@ -310,6 +335,11 @@ class RequestHandler:
         self._results.clear()
         self._copy_in = self._copy_out = None
         self.session.close()
+
+
+def _is_recent(issued: tuple[int, int], now: tuple[int, int]) -> bool:
+    """Whether a commit ID prefix is still usable. Both arguments are an incarnation and a log position."""
+    return issued[0] == now[0] and now[1] - issued[1] < commit_ids.KEPT // 4
 
 
 def _text_or_bytes(data: Any) -> str | bytes:

@@ -6,8 +6,8 @@
 3. Shutdown cancels the running request and rejects further requests for `GOODBYE_S`. Closing immediately would leave
    the outcome of a commit in transit unknown to the client.
 
-A protocol subclasses :class:`ScheduledConnection`. After its handshake it sets `_handler`, and it passes each decoded
-request to `submit`. Requests are opaque to the scheduler, and replies are bytes.
+A protocol subclasses :class:`ScheduledConnection`. Its constructor sets `_handler`. It appends decoded requests
+to `_queue` and then calls `_run_next`. Requests are opaque to the scheduler, and replies are bytes.
 """
 
 import asyncio
@@ -17,6 +17,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Final, Generic, Protocol, TypeVar
 
+from exdbsql.auth.tls_transport import TlsTransport
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.server.executors import Executor
@@ -68,42 +69,40 @@ class Handler(Protocol[Request_contra]):
 class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
     """A client connection of any protocol. Methods run in the event loop's thread unless they state otherwise."""
 
+    _transport: asyncio.Transport
+    _handler: Handler[Request]
+
     def __init__(self, service: "SqlService") -> None:
+        assert service.fibers is not None
         self._service = service
-        self._transport: asyncio.Transport | None = None
-        self._handler: Handler[Request] | None = None
+        self._fibers = service.fibers
+        self._descriptor = -1
         self._queue: deque[Request] = deque()
         self._running: Request | None = None
-        self._is_running = self._is_starting = self._is_cancelled = self._is_closing = False
+        self._is_running = self._is_serving = self._is_cancelled = self._is_closing = False
         self._may_write = self._may_read = True
-        self._share = SHARE
         self._farewell: Error | None = None
         self._cancel_again: asyncio.TimerHandle | None = None
         self._idle_timeout = IdleTimeout(self._terminate)
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """Register the connection with the service."""
+        assert isinstance(transport, asyncio.Transport)
+        self._transport = transport
+        self._service.links.add(self)
+        self._descriptor = transport.get_extra_info("socket").fileno()
+        receiver = transport if isinstance(transport, TlsTransport) else self
+        self._service.selector.readers[self._descriptor] = receiver.data_received, transport
 
     @abstractmethod
     def _refuse(self, error: Error) -> None:
         """Report a fatal error and close the connection."""
 
     def _write(self, data: bytes) -> None:
-        assert self._transport is not None
         if not self._transport.is_closing():
             self._transport.write(data)
 
     # --- scheduling --------------------------------------------------------------------------------------------------
-
-    def submit(self, request: Request) -> None:
-        """Run a request after the earlier ones, and send its reply."""
-        is_free = not (self._queue or self._is_running or self._is_closing or self._farewell)
-        if is_free and self._may_write and self._share > 1:
-            self._share -= 1
-            self._start(request)
-            return
-        self._queue.append(request)
-        if len(self._queue) >= QUEUE_LIMIT and self._transport is not None:
-            self._may_read = False
-            self._transport.pause_reading()
-        self._run_next()
 
     def pause_writing(self) -> None:
         """Start no requests while the client does not read."""
@@ -115,51 +114,61 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
         self._run_next()
 
     def _run_next(self) -> None:
-        """Start queued requests until one does not finish immediately."""
-        if self._is_starting:
-            return
-        if self._farewell is not None and not self._is_running:
-            self._refuse_queue(self._farewell)
-        self._is_starting = True
+        """Start the queued requests, unless an earlier one is still running."""
+        if not (self._is_serving or self._is_running):
+            if self._farewell is not None:
+                self._refuse_queue(self._farewell)
+            elif self._queue or not self._may_read:
+                self._fibers.begin(self._serve, SHARE)
+        if self._queue and len(self._queue) >= QUEUE_LIMIT:
+            self._may_read = False
+            self._transport.pause_reading()
+
+    def _serve(self, share: int) -> None:
+        """Run at most `share` queued requests in this fiber, until one needs a thread."""
+        queue = self._queue
+        self._is_serving = True
         try:
-            while self._queue and self._share and not self._is_running and self._may_write and not self._is_closing:
-                self._share -= 1
-                if not self._share:
-                    asyncio.get_running_loop().call_soon(self._renew_share)
-                self._start(self._queue.popleft())
-        finally:
-            self._is_starting = False
-        if not self._may_read and len(self._queue) <= QUEUE_LIMIT // 2 and self._transport is not None:
+            while queue and self._may_write and not (self._is_closing or self._is_running):
+                if not share:
+                    self._fibers.loop.call_soon(self._serve_again)
+                    return
+                share -= 1
+                request = queue.popleft()
+                executor = self._handler.executor_for(request)
+                if self._idle_timeout.timer is not None:
+                    self._idle_timeout.stop()
+                self._running, self._is_running, self._is_cancelled = request, True, False
+                if executor == "loop":
+                    self._finished(self._execute(request))
+                else:
+                    self._service.run_later(partial(self._execute_in_thread, request), may_wait=executor == "thread")
+        except Exception as error:  # noqa: BLE001 - it is raised again
+            self._drop(error)
+        self._is_serving = False
+        if not self._may_read and len(queue) <= QUEUE_LIMIT // 2:
             self._may_read = True
             self._transport.resume_reading()
 
-    def _renew_share(self) -> None:
-        self._share = SHARE
+    def _serve_again(self) -> None:
+        self._is_serving = False
         self._run_next()
-
-    def _start(self, request: Request) -> None:
-        assert self._handler is not None
-        service = self._service
-        executor = self._handler.executor_for(request)
-        self._idle_timeout.stop()
-        self._running, self._is_running, self._is_cancelled = request, True, False
-        if executor == "loop" and service.fibers is not None:
-            service.fibers.begin(partial(self._execute, request), self._finished)
-        else:
-            service.run_later(partial(self._execute_in_thread, request), may_wait=executor == "thread")
 
     def _execute_in_thread(self, request: Request) -> None:
         try:
             reply = self._execute(request)
         except Exception as error:  # noqa: BLE001 - the event loop logs it
-            self._service.in_loop(self._finished, None, error)
+            self._service.in_loop(self._drop, error)
         else:
-            self._service.in_loop(self._finished, reply, None)
+            self._service.in_loop(self._finished_in_thread, reply)
+
+    def _finished_in_thread(self, reply: bytes) -> None:
+        self._finished(reply)
+        self._run_next()
 
     def _execute(self, request: Request) -> bytes:
         """Return the reply. Runs in a fiber or a pool thread."""
         handler = self._handler
-        assert handler is not None
         try:
             if self._is_cancelled or (self._is_closing and not handler.outlives_client(request)):
                 if handler.is_statement(request):
@@ -169,33 +178,29 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
         except Error as error:  # also a reply that is too long
             return handler.refuse(request, error)
 
-    def _finished(self, reply: bytes | None, error: BaseException | None) -> None:
-        """Send the reply. An error is an internal one, and drops the connection."""
+    def _finished(self, reply: bytes) -> None:
+        """Send the reply."""
         self._running, self._is_running = None, False
         if self._cancel_again is not None:
             self._stop_cancelling()
-        transport = self._transport
-        assert transport is not None
-        if transport.is_closing():
+        if self._transport.is_closing():
             self._end_session()
-        elif reply is None:
-            transport.abort()
-        else:
-            transport.write(reply)
-            assert self._handler is not None
-            self._idle_timeout.start(self._handler.session)
-            if self._farewell is not None:
-                self._say_goodbye(self._farewell)
-            elif self._queue or not self._may_read:
-                self._run_next()
-        if error is not None:
-            raise error
+            return
+        self._transport.write(reply)
+        self._idle_timeout.start(self._handler.session)
+        if self._farewell is not None:
+            self._say_goodbye(self._farewell)
+
+    def _drop(self, error: Exception) -> None:
+        """End the connection after an internal error, and raise the error for the log."""
+        self._transport.abort()
+        self._finished(b"")
+        raise error
 
     # --- cancellation ------------------------------------------------------------------------------------------------
 
     def cancel(self, matches: Callable[[Request], bool]) -> None:
         """Fail the first matching request with 57014, whether it is running or queued."""
-        assert self._handler is not None
         if self._running is not None and matches(self._running):
             self._is_cancelled = True
             self._cancel_running()
@@ -208,7 +213,6 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
 
     def _cancel_running(self) -> None:
         """Cancel repeatedly until the request ends, because a statement is not cancellable in all of its phases."""
-        assert self._handler is not None
         self._stop_cancelling()
         if self._is_running and self in self._service.links:
             self._cancel_again = asyncio.get_running_loop().call_later(CANCEL_AGAIN_S, self._cancel_running)
@@ -226,9 +230,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
         self._is_closing = True
         self._queue.clear()
         self._idle_timeout.stop()
-        if self._handler is None:
-            self._service.links.discard(self)
-            return
+        self._service.selector.readers.pop(self._descriptor, None)
         self._cancel_running()
         if not self._is_running:
             self._end_session()
@@ -251,33 +253,26 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
 
     def end(self, error: Error) -> None:
         """Begin the shutdown (rule 3)."""
-        if self._handler is None:
-            self._refuse(error)
-            return
         self._farewell = self._handler.ending = error
         self._cancel_running()
         if not self._is_running:
             self._say_goodbye(error)
 
     def _say_goodbye(self, error: Error) -> None:
-        assert self._transport is not None
         self._refuse_queue(error)
         asyncio.get_running_loop().call_later(GOODBYE_S, self._transport.close)
 
     def _refuse_queue(self, error: Error) -> None:
-        assert self._handler is not None
         while self._queue:
             self._write(self._handler.refuse(self._queue.popleft(), error))
 
     def cut_off(self) -> None:
         """Drop the connection after the shutdown timeout, for example while a commit has no outcome."""
-        if self._transport is not None:
-            self._transport.abort()
+        self._transport.abort()
 
     def let_go(self) -> None:
         """Close the session. This needs neither the event loop nor the pool."""
-        if self._handler is not None:
-            self._handler.close()
+        self._handler.close()
 
 
 def _cancelled() -> Error:

@@ -20,6 +20,7 @@ from typing import Any, Final
 from exdbsql.auth.authenticator import Authenticator, AuthPolicy
 from exdbsql.auth.limits import Refusable
 from exdbsql.cluster.threads.descriptors import descriptors_of
+from exdbsql.cluster.threads.event_loop import NotifyingLoop
 from exdbsql.cluster.threads.fibers import Fibers
 from exdbsql.commands.setting_definitions import SERVER_VERSION
 from exdbsql.common.address import Address, SharedName
@@ -32,6 +33,7 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.server.login import Login
 from exdbsql.server.scheduler import ScheduledConnection
+from exdbsql.server.selector import ServiceSelector
 from exdbsql.session.session import Session
 
 CLOSING_TIMEOUT_S: Final = 5.0
@@ -77,7 +79,9 @@ class SqlService:
         self.authenticator = Authenticator(auth or AuthPolicy(), lambda: database.engine.dictionary.access)
         self._settings = settings or {}
         self.is_stopping = False
-        self._loop = asyncio.new_event_loop()
+        self.selector = ServiceSelector()
+        has_epoll = bool(self.selector.descriptors())
+        self._loop = NotifyingLoop(self.selector, self.selector.stir) if has_epoll else asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._run, name="exdbsql-service", daemon=True)
         self._server: asyncio.Server | None = None
         self.fibers: Fibers | None = None
@@ -99,7 +103,8 @@ class SqlService:
 
     def after_fork(self) -> None:
         """In a forked process: have neither the port nor the clients."""
-        let_go([*descriptors_of(self._loop), *([] if self.fibers is None else self.fibers.descriptors())])
+        of_fibers = [] if self.fibers is None else self.fibers.descriptors()
+        let_go([*descriptors_of(self._loop), *self.selector.descriptors(), *of_fibers])
 
     async def _listen(self) -> asyncio.Server:
         self.fibers = Fibers(self._loop)
@@ -126,6 +131,7 @@ class SqlService:
         if self.fibers is not None:
             self.fibers.close()
         self._loop.close()
+        self.selector.close()
 
     def stop(self) -> None:
         """Take no more clients, stop the statements that run, close every connection, end the threads."""

@@ -94,17 +94,9 @@ def pack(obj: object) -> bytes:
         raise InternalError(f"cannot pack this value: {problem}") from problem
 
 
-def unpack(data: bytes | bytearray | memoryview, *, max_bytes: int | None = None) -> Any:
-    """The value that `pack` made `data` from; lists and tuples come back as lists.
-
-    Raises ProtocolError where `data` is no such value, has trailing bytes, or is longer than `max_bytes`.
-    """
-    return _unpack(data, max_bytes, use_list=True)
-
-
 def unpack_tuples(data: bytes | bytearray | memoryview, *, max_bytes: int | None = None) -> Any:
     """As `unpack`, but lists and tuples come back as tuples."""
-    return _unpack(data, max_bytes, use_list=False)
+    return unpack(data, max_bytes, use_list=False)
 
 
 def pack_rows(rows: Iterable[Sequence[Any]]) -> bytes:
@@ -114,13 +106,17 @@ def pack_rows(rows: Iterable[Sequence[Any]]) -> bytes:
 
 def unpack_rows(data: bytes | bytearray | memoryview, *, max_bytes: int | None = None) -> list[tuple[Any, ...]]:
     """The rows that `pack_rows` made `data` from, each a tuple. Raises ProtocolError as `unpack` does."""
-    rows = _unpack(data, max_bytes, use_list=False)
+    rows = unpack(data, max_bytes, use_list=False)
     if type(rows) is not tuple or not _ONLY_TUPLES.issuperset(map(type, rows)):
         raise ProtocolError("malformed row data")
     return list(rows)
 
 
-def _unpack(data: bytes | bytearray | memoryview, max_bytes: int | None, *, use_list: bool) -> Any:
+def unpack(data: bytes | bytearray | memoryview, max_bytes: int | None = None, use_list: bool = True) -> Any:
+    """The value that `pack` made `data` from. Lists and tuples come back as lists, or without `use_list` as tuples.
+
+    Raises ProtocolError where `data` is no such value, has trailing bytes, or is longer than `max_bytes`.
+    """
     if max_bytes is not None and len(data) > max_bytes:
         raise ProtocolError(f"a message of {len(data)} bytes is longer than the {max_bytes} allowed")
     try:
@@ -131,8 +127,8 @@ def _unpack(data: bytes | bytearray | memoryview, max_bytes: int | None, *, use_
             strict_map_key=False,
             unicode_errors="surrogatepass",
         )
-        plain = data if isinstance(data, bytes) else bytes(data)
-        return _with_ordered_floats(found) if _NAN_BYTES in plain else found
+        plain: Any = bytes(data) if type(data) is memoryview else data
+        return _with_ordered_floats(found) if plain.find(_NAN_BYTES) >= 0 else found  # `in` is slower
     except ProtocolError:
         raise
     except (ValueError, TypeError, OverflowError, RecursionError, struct.error, InvalidOperation, DataError) as problem:
@@ -159,7 +155,7 @@ def _extension(kind: int, data: bytes) -> Any:
 def _extend(value: object) -> Any:
     """What msgpack calls for a value that it does not know."""
     if isinstance(value, Decimal):
-        return _extension(DECIMAL, str(value).encode("ascii"))
+        return _new_tuple(msgpack.ExtType, (DECIMAL, str(value).encode()))
     if type(value) not in NATIVE_CLASSES and (adapted := adapt(value)) is not value:
         is_packable = adapted is None or isinstance(adapted, (float, str, bytes, list, tuple, dict))
         if is_packable or (isinstance(adapted, int) and adapted in _PACKABLE_INTEGERS):
@@ -203,7 +199,7 @@ def _extend(value: object) -> Any:
 
 def may_contain_infinite_date(data: bytes) -> bool:
     """Whether packed data contains the encoding of an infinite date, which feature level 0 cannot read."""
-    return _INFINITE_BYTES in data
+    return data.find(_INFINITE_BYTES) >= 0
 
 
 def _restore_infinite(data: bytes) -> Any:
@@ -214,7 +210,8 @@ def _restore_infinite(data: bytes) -> Any:
 
 
 def _restore_decimal(data: bytes) -> Decimal:
-    return special(Decimal(data.decode("ascii")))
+    value = Decimal(data.decode("ascii"))
+    return value if value.is_finite() else special(value)
 
 
 def _restore_time(data: bytes) -> time:
@@ -232,14 +229,14 @@ def _restore_big_integer(data: bytes) -> int:
 
 
 def _restore_array(data: bytes) -> Array:
-    elements = _unpack(data, None, use_list=False)
+    elements = unpack(data, None, use_list=False)
     if type(elements) is not tuple or any(isinstance(element, (tuple, dict)) for element in elements):
         raise ProtocolError("malformed array data")
     return Array.of_elements(elements)
 
 
 def _restore_enum_value(data: bytes) -> EnumValue:
-    position, label = _unpack(data, None, use_list=False)
+    position, label = unpack(data, None, use_list=False)
     if type(position) is not int or type(label) is not str:
         raise ProtocolError("malformed enum value")
     return EnumValue(label, position)

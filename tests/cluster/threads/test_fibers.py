@@ -162,13 +162,13 @@ def test_those_that_are_begun_tell_of_their_end_by_themselves() -> None:
             call.wait()
             return call.result
 
-        pool.begin(work, lambda value, error: ended.append((value, error)))
-        pool.begin(lambda: "at once", lambda value, error: ended.append((value, error)))
-        assert ended == [("at once", None)]
+        pool.begin(lambda get: ended.append(get()), work)
+        pool.begin(ended.append, "at once")
+        assert ended == ["at once"]
         threading.Thread(target=call.settle, args=("later",)).start()
         while len(ended) < 2:
             await asyncio.sleep(0.001)
-        assert ended[1] == ("later", None)
+        assert ended[1] == "later"
 
     in_loop(main)
 
@@ -248,7 +248,7 @@ def test_a_loop_that_ends_takes_its_waiting_fibers_along() -> None:
 
     async def main() -> None:
         pool = Fibers(asyncio.get_running_loop())
-        pool.begin(work, lambda value, error: ended.append("finished"))
+        pool.begin(lambda get: ended.append(get()), work)
         pool.close()
 
     asyncio.run(main())
@@ -314,7 +314,7 @@ def test_what_was_begun_and_waits_is_interrupted_by_the_end() -> None:
 
     async def main() -> None:
         pool = Fibers(asyncio.get_running_loop())
-        pool.begin(work, lambda value, error: told.append("finished"))
+        pool.begin(lambda get: told.append(get()), work)
         pool.close()
         assert not pool.waiting
 

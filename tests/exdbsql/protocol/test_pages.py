@@ -54,7 +54,7 @@ def test_a_result_of_several_pages(service, database):
 
 @pytest.mark.parametrize(("page_rows", "kind"), [(PAGE_ROWS, bytes), (-PAGE_ROWS, list)])
 def test_only_a_client_that_asks_gets_columns(database, page_rows, kind):
-    frame = RequestHandler(database.open_session(), 1 << 20).reply((1, "execute", [QUERY, None, page_rows]))
+    frame = RequestHandler(database.open_session(), 1 << 20).reply((1, "execute", [QUERY, None, page_rows], 100))
     assert type(codec.unpack(frame[4:])[2][2]) is kind
 
 
