@@ -24,6 +24,7 @@ from exdbsql.cluster.host.apply_wait import ApplyWait
 from exdbsql.cluster.host.departure import Departure
 from exdbsql.cluster.host.leader_transfer import ContentionTransfer, ReachabilityTransfer
 from exdbsql.cluster.host.lock_host import NodeLockHost
+from exdbsql.cluster.host.member_progress import MemberProgress
 from exdbsql.cluster.host.proposal_timeout import ProposalTimeout
 from exdbsql.cluster.host.proposals import CLOSE, Proposals
 from exdbsql.cluster.host.ready_loop import TICK_S, ReadyLoop
@@ -51,6 +52,7 @@ from exdbsql.cluster.transport.frames import (
     LOCKS,
     MAX_BULK,
     MEMBERS,
+    PROGRESS,
     REACH,
     STOP,
 )
@@ -172,6 +174,7 @@ class Runtime:
         levels_file = None if disk is None else marker_file.path.with_name(f"node-{self.node_id}.levels.json")
         self.levels = MemberLevels(self.node_id, levels_file)
         self.admission = Admission(self.replica, machine, schema_text, self.levels, self.finish, on_change)
+        self.progress = MemberProgress(self.node_id, self.levels, self.send_control)
         self.departure = Departure(self)
         self.locks = NodeLockHost(self.ready_loop, self.levels)
         self.proposal_timeout = ProposalTimeout(self.ready_loop)
@@ -389,6 +392,7 @@ class Runtime:
             self.coordinator.settle_orphans()
             self.coordinator.peers.tick(self.connected())
             self.apply_wait.ask_again()
+            self.progress.tick(loop.time(), self.status.commit, self.status.applied, self.members(), self.connected())
             self.locks.service.tick()
             self.departure.stop_without_quorum()
             self.proposal_timeout.look(self.status.leader, loop.time(), self._why_no_leader)
@@ -515,6 +519,7 @@ class Runtime:
         log.debug("node %d: node %d is connected", self.node_id, node_id)
         self.replica.peer_connected(node_id, incarnation)
         self.departure.tell(node_id)
+        self.progress.peer_up(node_id)
         self.locks.service.peer_lost(node_id)  # it gets a new channel
         self.ready_loop.schedule_run()
 
@@ -551,6 +556,8 @@ class Runtime:
             self.reachability_transfer.received(node_id, frame)
         elif kind == EXCHANGE:
             self.coordinator.received(node_id, frame)
+        elif kind in (PROGRESS, APPLIED) and self.progress.received(node_id, frame):
+            return
         elif kind in (ASK_APPLIED, APPLIED):
             self.ready_loop.tell_now()
             self.apply_wait.received(node_id, frame)
