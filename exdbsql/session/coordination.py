@@ -56,7 +56,13 @@ class SessionCoordination(SessionLocks):
         self._database = database
         self._settings = settings
         self._notice = notice
-        self.database_name = ""
+        self.conflicts = database.statistics.conflicts
+        self.use_database("")
+
+    def use_database(self, name: str) -> None:
+        """Choose the scope of advisory keys, channels and counters."""
+        self.database_name = name
+        self.counters = self._database.statistics.counters_of(name)
 
     def call(self, transaction: Transaction, method: str, *arguments: Any) -> Any:
         """Run a method for an SQL function. A replayed statement gets the first results and has no new effect."""

@@ -79,7 +79,7 @@ class SessionDefinitions(SessionCommits):
         """
         chosen = chosen_database(self._database, database)
         self._authorization.log_in(name, chosen)
-        self.coordination.database_name = chosen
+        self.coordination.use_database(chosen)
         self._use_path(self.path._replace(database=chosen))
 
     def mark_provisional(self) -> None:
