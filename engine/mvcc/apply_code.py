@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.generated_code import define_cached, indented
-from exdbsql.engine.mvcc.index import Index, add_to_bucket, remove_from_bucket
+from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.scan_cache import note_changes
 from exdbsql.engine.mvcc.versions import Key, Row, wants_thinning
 
@@ -23,8 +23,6 @@ _BATCH: Final = 8
 """More writes than this are applied as one batch."""
 
 _KEEP_PREIMAGE: Final = f"""\
-def apply(store, version, writes):
-    store.changed_at = version
     if store.scans is None:
         store.changes_from = version
     else:
@@ -75,39 +73,29 @@ def _compile_changes_indexes(store: "TableStore") -> Callable[..., bool]:
 def _index_lines(index: Index, name: str) -> list[str]:
     """Lines that move `key` from its entry for `old` to its entry for `row`, like `Index.replace`."""
     if index.is_primary:
+        arguments = "key" if index.width == 1 else "key, key"
         return [
             "if old is None:",
-            f"    {name}.sorted_part.add(key)",
+            f"    {name}.sorted_part.add({arguments})",
             "elif row is None:",
-            f"    {name}.sorted_part.remove(key)",
+            f"    {name}.sorted_part.remove({arguments})",
         ]
     lines = ["store.has_gone = True", f"{name}.replace(key, old, row, version)"]
     if index.is_computed:
         return lines
 
-    def read(row: str) -> str:
-        return f"    value = {', '.join(f'{row}[{at}]' for at in index.positions)}"
-
-    def reorder(method: str, row: str) -> list[str]:
-        present = " and ".join(f"{row}[{at}] is not None" for at in index.positions)
-        call = f"    {name}.sorted_part.{method}"
-        with_null = ["else:", f"{call}({name}.order.entry(value))"] if index.width > 1 else []
-        return indented([f"if {present}:", f"{call}(value)", *with_null], 2)
+    def value(row: str) -> str:
+        return f"({', '.join(f'{row}[{at}]' for at in index.positions)})"
 
     if not index.order.may_be_nan:
         lines = [
             "if old is not None:",
-            read("old"),
+            f"    value = {value('old')}",
             "    store.has_gone = True",
             f"    {name}.gone.setdefault(value, {{}})[key] = version",
-            f"    if remove_from_bucket({name}.buckets, value, key):",
-            *reorder("remove", "old"),
+            f"    {name}.entries.remove(value, key)",
             "if row is not None:",
-            read("row"),
-            f"    if {name}.buckets.setdefault(value, key) is key:",
-            *reorder("add", "row"),
-            "    else:",
-            f"        add_to_bucket({name}.buckets, value, key)",
+            f"    {name}.entries.add({value('row')}, key)",
         ]
     changed = " or ".join(f"old[{at}] != row[{at}]" for at in index.positions)
     return [f"if old is None or row is None or {changed}:", *indented(lines)]
@@ -117,7 +105,6 @@ def compile_and_apply(store: "TableStore", version: int, writes: Mapping[Key, Ro
     """Generate the function for the table's current indexes, and call it. The caller holds the commit lock."""
     scope: dict[str, Any] = {"note_changes": note_changes, "untrack": untrack, "wants_thinning": wants_thinning}
     scope["changes_indexes"] = _compile_changes_indexes(store)
-    scope.update(add_to_bucket=add_to_bucket, remove_from_bucket=remove_from_bucket)
     body = []
     for number, index in enumerate([*store.indexes.values(), *filter(None, [store.primary])]):
         scope[f"index{number}"] = index
@@ -130,6 +117,9 @@ def compile_and_apply(store: "TableStore", version: int, writes: Mapping[Key, Ro
         ]
     if store.size_of is not None:
         body.append("growth += (0 if row is None else store.size_of(row)) - (0 if old is None else store.size_of(old))")
-    apply: Apply = define_cached("apply", [_KEEP_PREIMAGE, *indented(body, 2), _STORE_ROW], scope)
+    # An exchange installs rows under a future version, while other commits continue.
+    newest = "version" if store.distributed is None else "max(version, store.changed_at)"
+    head = ["def apply(store, version, writes):", f"    store.changed_at = {newest}"]
+    apply: Apply = define_cached("apply", [*head, _KEEP_PREIMAGE, *indented(body, 2), _STORE_ROW], scope)
     store.apply = apply
     return apply(store, version, writes)

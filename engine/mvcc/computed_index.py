@@ -100,7 +100,7 @@ def make_index(store: "TableStore", definition: IndexDef, dictionary: Dictionary
         return Index(store, definition.name, definition.columns, definition.unique, nulls_equal=nulls_equal)
     index = ComputedIndex(store, definition, compiler().index_function(store.definition, definition, dictionary))
     if definition.unique and compiler().is_corrected(store.definition, definition, dictionary):
-        index.is_corrected, index.one_key_each = True, False
+        index.is_corrected = True
         with old_rules(True), suppress(Error):  # another part of the key may bind under the current rules only
             index.old_value_of = _without_errors(
                 compiler().index_function(store.definition, definition, dictionary).value_of

@@ -1,7 +1,7 @@
 """Indexes for equality and range lookups.
 
-The hash part, `buckets`, maps a value to a key, or to ``{key: None}`` if several keys share it. A key is never a dict.
-The ordered part, `sorted_part`, holds the distinct values. Every commit maintains it, so no read has to sort. A primary
+The hash part, `buckets`, maps a value to its keys. The ordered part, `sorted_part`, holds the distinct values. Every
+commit maintains both through `entries` (:mod:`.entries` for one column, :mod:`.grouped_entries` for several). A primary
 key uses the table's rows as its hash part.
 
 Both parts describe the newest committed rows. For older snapshots, `gone` records which keys lost each value, and at
@@ -11,13 +11,16 @@ A reader takes keys from the bucket first and from `gone` second, then checks ea
 finds every visible row at any point in a concurrent commit.
 """
 
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import compress
 from operator import is_not, itemgetter, ne
+from sys import maxsize
 from typing import TYPE_CHECKING, Any, ClassVar, Final
 
+from exdbsql.engine.mvcc.entries import ColumnEntries, keys_of_bucket, keys_of_buckets
+from exdbsql.engine.mvcc.grouped_entries import GroupedEntries
 from exdbsql.engine.mvcc.keys import KeyOrder, KeyPart, has_null, value_reader
-from exdbsql.engine.mvcc.sorted_set import SortedBlocks
+from exdbsql.engine.mvcc.sorted_set import Bound, SortedBlocks
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.model.table import IndexColumn, Table, UniqueKey
 
@@ -34,59 +37,33 @@ class Outside:
 
 OUTSIDE: Final = Outside()
 
-Buckets = dict[Any, Any]
+ALL_GROUPS: Final = object()
+"""Replaces the prefix of a group in a read that is not confined to one."""
+
+Gone = dict[Any, dict[Key, int]]
 
 
-def keys_of_bucket(bucket: Any) -> list[Key]:
-    """The keys in a bucket as a list of its own; none for None."""
-    if bucket is None:
-        return []
-    return list(bucket) if type(bucket) is dict else [bucket]
+class LazyGone:
+    """The `gone` dict of a bulk change. It is built on first use, because usually no snapshot needs it."""
 
+    __slots__ = ("_build", "_built")
 
-def add_to_bucket(buckets: Buckets, value: Any, key: Key) -> bool:
-    """Put a key under a value; whether the value is new."""
-    bucket = buckets.get(value)
-    if bucket is None:
-        buckets[value] = key
-        return True
-    if type(bucket) is dict:
-        bucket[key] = None
-    elif bucket is not key and bucket != key:
-        buckets[value] = {bucket: None, key: None}
-    return False
+    def __init__(self, build: Callable[[], Gone]) -> None:
+        self._build = build
+        self._built: list[Gone] = []
 
+    def built(self) -> Gone:
+        """Return the dict. Threads that build it at the same time all receive the first result."""
+        if not self._built:
+            self._built.append(self._build())
+        return self._built[0]
 
-def fill_buckets(buckets: Buckets, keys: Iterable[Key], values: Iterable[Any]) -> list[Any]:
-    """Put distinct keys, which are in no bucket, under their values. Return the values that are new."""
-    new = []
-    for key, value in zip(keys, values, strict=True):
-        if value is OUTSIDE:
-            continue
-        bucket = buckets.setdefault(value, key)
-        if bucket is key:
-            new.append(value)
-        elif type(bucket) is dict:
-            bucket[key] = None
-        else:
-            buckets[value] = {bucket: None, key: None}
-    return new
+    def __contains__(self, value: Any) -> bool:
+        return value in self.built()
 
-
-def remove_from_bucket(buckets: Buckets, value: Any, key: Key) -> bool:
-    """Take a key from a value; whether that was the value's last."""
-    bucket = buckets.get(value)
-    if bucket is None:
-        return False
-    if type(bucket) is not dict:
-        if bucket is key or bucket == key:
-            del buckets[value]
-            return True
-        return False
-    bucket.pop(key, None)
-    if len(bucket) == 1:
-        buckets[value] = next(iter(bucket))
-    return False
+    def setdefault(self, value: Any, keys: dict[Key, int]) -> dict[Key, int]:
+        """Like `dict.setdefault`."""
+        return self.built().setdefault(value, keys)
 
 
 class Index:
@@ -99,6 +76,7 @@ class Index:
         columns: names of its columns.
         positions: of its columns in a row.
         unique: whether no two rows may share a value without NULL.
+        split: the number of columns that identify a group; 0 for a single-column index.
         order: how its values are ordered.
         value_of: reads the value from a row; never fails.
         verify: the same, and raises the error of an expression that fails.
@@ -106,7 +84,7 @@ class Index:
         finds_all: whether every row has an entry, under the values of its columns.
         is_computed: whether its values are more than the values of columns (:mod:`exdbsql.engine.mvcc.computed_index`).
         nulls_equal: whether NULL is a value like any other for uniqueness.
-        buckets, sorted_part, gone: see the module.
+        entries, buckets, sorted_part, gone: see the module.
     """
 
     __slots__ = (
@@ -114,14 +92,15 @@ class Index:
         "buckets",
         "columns",
         "definition",
+        "entries",
         "finds_all",
         "gone",
         "name",
         "nulls_equal",
-        "one_key_each",
         "order",
         "positions",
         "sorted_part",
+        "split",
         "store",
         "unique",
         "value_of",
@@ -169,14 +148,43 @@ class Index:
         self.positions = positions
         self.width = len(columns)
         self.order = KeyOrder(parts)
-        self.one_key_each = unique and not any(part.may_be_null for part in parts)
         self.value_of = value_of
         self.verify = value_of
         self.where: str | None = None
         self.finds_all = True
-        self.buckets: Buckets = {}
-        self.gone: dict[Any, dict[Key, int]] = {}
-        self.sorted_part = SortedBlocks()
+        self.gone: Gone | LazyGone = {}
+        self.split = self._split()
+        self._adopt(self.new_entries(is_ordered=True))
+
+    def new_entries(self, *, is_ordered: bool) -> ColumnEntries | GroupedEntries:
+        """Return an empty container for entries of this index."""
+        return ColumnEntries(is_ordered) if self.width == 1 else GroupedEntries(self.order, self.split, is_ordered)
+
+    def _split(self) -> int:
+        """Return how many columns identify a group.
+
+        A last column that is the primary key, or that follows a timestamp, usually only breaks ties. Grouping by all
+        other columns would then give one group per row.
+        """
+        table, positions = self.store.definition, self.positions
+        breaks_ties = len(positions) > 2 and (
+            positions[-1:] == table.key_positions or table.columns[positions[-2]].type.name.startswith("timestamp")
+        )
+        return self.width - (2 if breaks_ties else 1)
+
+    def _adopt(self, entries: ColumnEntries | GroupedEntries) -> None:
+        self.entries = entries
+        self.buckets: Mapping[Any, Any] = entries.buckets
+        self.sorted_part: SortedBlocks | GroupedEntries = entries.ordered
+
+    def pairs(self, keys: Iterable[Key], rows: Iterable[Row]) -> Iterator[tuple[Any, Key]]:
+        """Iterate over (value, key) for those rows that the index holds."""
+        pairs = zip(map(self.value_of, rows), keys, strict=True)
+        return (pair for pair in pairs if pair[0] is not OUTSIDE) if self.is_computed else pairs
+
+    def entry_of(self, row: Row) -> Any:
+        """Return the value of a row, with markers for its NULLs."""
+        return self.order.entry(self.value_of(row))
 
     # What readers ask
 
@@ -190,12 +198,13 @@ class Index:
 
     def gone_keys(self, value: Any) -> list[Key]:
         """Keys that lost this value and whose former rows an open snapshot may see."""
-        keys = self.gone.get(value)
+        keys = self.former_values().get(value)
         return list(keys) if keys else []
 
     def former_values(self) -> dict[Any, Any]:
         """Return a dict whose keys include every removed value that an open snapshot may see."""
-        return self.gone
+        gone = self.gone
+        return gone.built() if isinstance(gone, LazyGone) else gone
 
     def is_null(self, value: Any) -> bool:
         """Whether a value holds a NULL, and so is equal to none."""
@@ -205,57 +214,43 @@ class Index:
         """Whether the value has a place in the order; the NULLs of an index of one column are kept apart."""
         return value is not None and value is not OUTSIDE
 
-    def keys_in_order(self, entries: list[Any]) -> list[Key]:
-        """Keys of the values that some entries of the ordered part stand for. Within a commit there may be buckets
-        among them.
+    def key_batch(self, near: Bound, far: Bound, reverse: bool, size: int) -> tuple[list[Key], Bound]:
+        """Return the keys of `size` entries, and the bound at which to continue, or None at the end of the range.
+
+        The result is meaningless after a concurrent commit.
         """
-        found = list(map(self.buckets.get, entries))
-        if self.one_key_each or dict not in map(type, found):
-            return found
-        keys: list[Key] = []
-        for bucket in found:
-            if type(bucket) is dict:
-                keys += list(bucket)
-            else:
-                keys.append(bucket)
-        return keys
+        buckets, last = self.entries.bucket_batch(near, far, reverse, size)
+        rest = (last, not reverse) if len(buckets) == size else None
+        return keys_of_buckets(buckets) if self.has_duplicates() else buckets, rest
+
+    def buckets_between(self, start: Bound, stop: Bound) -> list[Any]:
+        """Return all buckets of a range, in any order. The result is meaningless after a concurrent commit."""
+        if self.is_primary and self.width == 1:
+            return self.sorted_part.batch(start, stop, False, maxsize)
+        return self.entries.buckets_between(start, stop)
+
+    def has_duplicates(self) -> bool:
+        """Whether a bucket may have several keys."""
+        return not self.is_primary and len(self.buckets) < len(self.store.rows)
 
     # What a commit does, under the commit lock
 
     def note_gone(self, value: Any, key: Key, version: int) -> None:
         """Keep for older snapshots that `key` had `value` until `version`."""
-        if value is OUTSIDE:
-            return
-        keys = self.gone.get(value)
-        if keys is None:
-            self.gone[value] = {key: version}
-        else:
-            keys[key] = version
+        if value is not OUTSIDE:
+            self.gone.setdefault(value, {})[key] = version
 
     def replace(self, key: Key, before: Row | None, after: Row | None, version: int) -> None:
         """One row changed, appeared (`before` is None) or vanished (`after` is None)."""
-        value_of, buckets = self.value_of, self.buckets
+        value_of = self.value_of
         new: Any = OUTSIDE if after is None else value_of(after)
         if before is not None and (old := value_of(before)) is not OUTSIDE:
             if old == new:
                 return
-            if self.gone:
-                self.note_gone(old, key, version)
-            else:
-                self.gone[old] = {key: version}
-            if remove_from_bucket(buckets, old, key) and old is not None:
-                self.sorted_part.remove(old if self.width == 1 or None not in old else self.order.entry(old))
-        if new is OUTSIDE:
-            return
-        bucket = buckets.get(new)
-        if bucket is None:
-            buckets[new] = key
-            if new is not None:
-                self.sorted_part.add(new if self.width == 1 or None not in new else self.order.entry(new))
-        elif type(bucket) is dict:
-            bucket[key] = None
-        elif bucket != key:
-            buckets[new] = {bucket: None, key: None}
+            self.gone.setdefault(old, {})[key] = version
+            self.entries.remove(old, key)
+        if new is not OUTSIDE:
+            self.entries.add(new, key)
 
     def replace_many(self, former: Sequence[Row], rows: Mapping[Key, Row], version: int) -> None:
         """Replace existing rows. `former` has their old contents in the same order."""
@@ -263,57 +258,43 @@ class Index:
             any(map(is_not, map(read, former), map(read, rows.values()))) for read in map(itemgetter, self.positions)
         ):
             return
-        before, after = list(map(self.value_of, former)), list(map(self.value_of, rows.values()))
-        changed = list(map(ne, before, after))
+        changed = list(map(ne, map(self.value_of, former), map(self.value_of, rows.values())))
         keys = list(compress(rows, changed))
-        self._remove_values(keys, list(compress(before, changed)), version)
-        self._add_values(keys, list(compress(after, changed)))
+        self.remove_many(keys, list(compress(former, changed)), version)
+        self.entries.add_many(self.pairs(keys, compress(rows.values(), changed)))
 
     def add_many(self, rows: Mapping[Key, Row]) -> None:
         """Add rows with new keys."""
-        self._add_values(rows, list(map(self.value_of, rows.values())))
+        self.entries.add_many(self.pairs(rows, rows.values()))
 
-    def remove_many(self, former: Mapping[Key, Row], version: int) -> None:
-        """Remove existing rows."""
-        self._remove_values(former, list(map(self.value_of, former.values())), version)
+    def remove_many(self, keys: Collection[Key], former: Collection[Row], version: int) -> None:
+        """Remove existing rows. The caller must not change the collections afterwards."""
+        value_of = self.value_of
 
-    def _add_values(self, keys: Collection[Key], values: list[Any]) -> None:
-        self.sorted_part.add_sorted(self.order.sorted_entries(fill_buckets(self.buckets, keys, values)))
+        def recorded_in(gone: Gone) -> Gone:
+            for value, key in zip(map(value_of, former), keys, strict=True):
+                if value is not OUTSIDE:
+                    gone.setdefault(value, {})[key] = version
+            return gone
 
-    def _remove_values(self, keys: Collection[Key], values: list[Any], version: int) -> None:
-        buckets, gone = self.buckets, self.gone
-        emptied = []
-        for key, value in zip(keys, values, strict=True):
-            bucket = buckets.get(value)
-            if bucket is None:
-                continue
-            gone.setdefault(value, {})[key] = version
-            if type(bucket) is dict:
-                bucket.pop(key, None)
-                if len(bucket) == 1:
-                    buckets[value] = next(iter(bucket))
-            else:
-                del buckets[value]
-                emptied.append(value)
-        self.sorted_part.remove_sorted(self.order.sorted_entries(emptied))
+        if self.gone or self.is_computed:  # a reader must not evaluate expressions for the commit
+            self.gone = recorded_in(self.former_values())
+        else:
+            self.gone = LazyGone(lambda: recorded_in({}))
+        self.entries.remove_many(self.pairs(keys, former))
 
     def rebuild(self) -> None:
         """Rebuild the index from the rows."""
         rows = self.store.rows
-        buckets: Buckets = {}
-        self._reorder(fill_buckets(buckets, rows, map(self.value_of, rows.values())))
-        self.buckets = buckets
-
-    def _reorder(self, values: Iterable[Any]) -> None:
-        ordered = SortedBlocks()
-        ordered.add_sorted(self.order.sorted_entries(values))
-        self.sorted_part = ordered
+        entries = self.new_entries(is_ordered=True)
+        entries.add_many(self.pairs(rows, rows.values()))
+        self._adopt(entries)
 
     def forget_gone(self, floor: int) -> None:
         """Forget what no snapshot from `floor` on needs. Readers rely on a `gone` dict never shrinking."""
         self.gone = {
             value: needed
-            for value, keys in self.gone.items()
+            for value, keys in self.former_values().items()
             if (needed := {key: version for key, version in keys.items() if version > floor})
         }
 
@@ -340,24 +321,38 @@ class PrimaryIndex(Index):
         """Return the version chains, whose keys include the deleted ones."""
         return self.store.chains
 
-    def keys_in_order(self, entries: list[Any]) -> list[Key]:
-        """Return the entries, which are the keys."""
-        return entries
+    def key_batch(self, near: Bound, far: Bound, reverse: bool, size: int) -> tuple[list[Key], Bound]:
+        """Like `Index.key_batch`. The entries of a single column are the keys."""
+        if self.width > 1:
+            return super().key_batch(near, far, reverse, size)
+        keys = self.sorted_part.batch(near, far, reverse, size)
+        return keys, (keys[-1], not reverse) if len(keys) == size else None
 
     def replace_many(self, former: Sequence[Row], rows: Mapping[Key, Row], version: int) -> None:
         """Do nothing, because the keys stay."""
 
     def add_many(self, rows: Mapping[Key, Row]) -> None:
         """Add rows with new keys."""
-        self.sorted_part.add_sorted(self.order.sorted_entries(rows))
+        self._add_keys(self.entries, rows)
 
-    def remove_many(self, former: Mapping[Key, Row], version: int) -> None:
+    def remove_many(self, keys: Collection[Key], former: Collection[Row], version: int) -> None:
         """Remove existing rows."""
-        self.sorted_part.remove_sorted(self.order.sorted_entries(former))
+        if isinstance(self.entries, GroupedEntries):
+            self.entries.remove_many(zip(keys, keys, strict=True))
+        else:
+            self.entries.ordered.remove_sorted(self.order.sorted_entries(keys))
 
     def rebuild(self) -> None:
         """Rebuild the ordered part from the rows."""
-        self._reorder(self.store.rows)
+        entries = self.new_entries(is_ordered=True)
+        self._add_keys(entries, self.store.rows)
+        self._adopt(entries)
+
+    def _add_keys(self, entries: ColumnEntries | GroupedEntries, keys: Collection[Key]) -> None:
+        if isinstance(entries, GroupedEntries):
+            entries.add_many(zip(keys, keys, strict=True))
+        else:
+            entries.ordered.add_sorted(self.order.sorted_entries(keys))
 
     def forget_gone(self, floor: int) -> None:
         """Nothing to forget: the chains are the table's."""

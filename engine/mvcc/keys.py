@@ -18,6 +18,7 @@ from operator import attrgetter, is_, is_not, itemgetter
 from typing import Any, Final, NamedTuple
 from uuid import UUID
 
+from exdbsql.engine.mvcc.generated_code import define_cached
 from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.schema.values.enum_value import EnumValue
@@ -82,12 +83,21 @@ def canonical(value: Any) -> Any:
 
 def value_reader(positions: Sequence[int], may_be_nan: bool) -> Callable[[Row], Any]:
     """A function that reads the key at `positions` from a row."""
-    read: Callable[[Row], Any] = itemgetter(*positions)
     if not may_be_nan:
-        return read
-    if len(positions) == 1:
-        return lambda row: canonical(read(row))
-    return lambda row: tuple(map(canonical, read(row)))
+        return itemgetter(*positions)
+    parts = ", ".join(f"part if (part := row[{at}]) == part else canonical(part)" for at in positions)
+    return define_cached("value_of", ["def value_of(row):", f"    return {parts}"], {"canonical": canonical})
+
+
+def sorted_values(values: Iterable[Any], null: _Null | None = None) -> list[Any]:
+    """Sort the distinct values of one column. NULL becomes the marker `null`, or is omitted if there is none."""
+    given = list(values)
+    found = [value for value in given if value is not None and value is not null]
+    if found:
+        found.sort(key=_SORT_KEYS.get(type(found[0])))
+    if null is not None and len(found) < len(given):
+        found.insert(0 if null.is_low else len(found), null)
+    return found
 
 
 def has_null(value: Any, width: int) -> bool:
@@ -109,10 +119,11 @@ class KeyOrder:
         descending: the declared direction of each column.
         flipped: the last column is descending.
         uniform_from: the columns from this position on have one direction.
+        nulls: the NULL marker of each column.
         nulls_low: the NULLs of a single-column index precede the stored entries.
     """
 
-    __slots__ = ("_nulls", "descending", "flipped", "may_be_nan", "nulls_low", "uniform_from", "width")
+    __slots__ = ("descending", "flipped", "may_be_nan", "may_be_null", "nulls", "nulls_low", "uniform_from", "width")
 
     def __init__(self, parts: Sequence[KeyPart]) -> None:
         self.width = len(parts)
@@ -120,32 +131,30 @@ class KeyOrder:
         self.flipped = self.descending[-1]
         self.uniform_from = max((at + 1 for at, part in enumerate(parts) if part.descending != self.flipped), default=0)
         self.nulls_low = self.width == 1 and parts[0].nulls_swapped
-        self._nulls = tuple(_NULL_LOW if part.nulls_swapped else _NULL_HIGH for part in parts)
+        self.nulls = tuple(_NULL_LOW if part.nulls_swapped else _NULL_HIGH for part in parts)
+        self.may_be_null = tuple(part.may_be_null for part in parts)
         self.may_be_nan = any(part.may_be_nan for part in parts)
 
     def entry(self, value: Any) -> Any:
         """Return the entry for an index value or a prefix of one."""
         if self.width == 1 or None not in value:
             return value
-        return tuple([null if part is None else part for part, null in zip(value, self._nulls, strict=False)])
+        return tuple([null if part is None else part for part, null in zip(value, self.nulls, strict=False)])
 
     def sorted_entries(self, values: Iterable[Any]) -> list[Any]:
         """Return the entries of distinct values in the stored order, without the NULL of a single-column index."""
         if self.width == 1:
-            entries = [value for value in values if value is not None]
-            if entries:
-                entries.sort(key=_SORT_KEYS.get(type(entries[0])))
-            return entries
+            return sorted_values(values)
         entries = list(values)
         has_nulls = len(entries) == 1
-        for at in reversed(range(self.width)):  # stable passes over single values are faster than comparing tuples
+        for at in reversed(range(len(entries[0]) if entries else 0)):  # stable passes are faster than comparing tuples
             try:
                 entries = _sorted_by(entries, at)
             except (TypeError, AttributeError):
                 has_nulls = True
                 nulls = [value for value in entries if value[at] is None]
                 others = _sorted_by([value for value in entries if value[at] is not None], at)
-                entries = nulls + others if self._nulls[at].is_low else others + nulls
+                entries = nulls + others if self.nulls[at].is_low else others + nulls
         return list(map(self.entry, entries)) if has_nulls else entries
 
     def sort_as_declared(self, entries: list[Any], first: int, reverse: bool) -> None:
@@ -172,7 +181,7 @@ class KeyOrder:
 
     def without_nulls(self, start: Bound, stop: Bound, prefix: tuple[Any, ...]) -> tuple[Bound, Bound]:
         """Narrow multicolumn bounds so that they exclude NULL in the column after `prefix`."""
-        null = self._nulls[len(prefix)]
+        null = self.nulls[len(prefix)]
         if self.may_be_nan:
             prefix = tuple(map(canonical, prefix))
         if null.is_low:

@@ -43,8 +43,10 @@ class SortedBlocks:
 
     __slots__ = ("top",)
 
-    def __init__(self) -> None:
+    def __init__(self, ascending: list[Any] | None = None) -> None:
         self.top: tuple[list[list[Any]], list[Any]] = ([], [])
+        if ascending:
+            self.add_sorted(ascending)
 
     def __iter__(self) -> Iterator[Any]:
         for block in self.top[0]:
@@ -74,25 +76,26 @@ class SortedBlocks:
                 return []
         if reverse:
             found = slice_of(block, position - size if position > size else 0, position)
-            while len(found) < size and at:
+            while len(found) < size and at and (far is None or not fences[at - 1] < far[0]):
                 at -= 1
                 found[:0] = slice_of(blocks[at], len(found) - size, None)
             if far is not None and found and not far[0] < found[0]:
                 del found[: (bisect_right if far[1] else bisect_left)(found, far[0])]
             found.reverse()
             return found
+        if far is not None and far[0] < fences[at]:
+            try:
+                end = (bisect_right if far[1] else bisect_left)(block, far[0], position)
+            except IndexError:  # a concurrent removal
+                return []
+            return slice_of(block, position, end if end - position < size else position + size)
         found = slice_of(block, position, position + size)
-        while len(found) < size and at < last:
+        while len(found) < size and at < last and (far is None or not far[0] < fences[at]):
             at += 1
             found += slice_of(blocks[at], 0, size - len(found))
         if far is not None and found and not found[-1] < far[0]:
             del found[(bisect_right if far[1] else bisect_left)(found, far[0]) :]
         return found
-
-    def estimate(self, low: Any, high: Any) -> int:
-        """Count the entries of the blocks that lie wholly between two probes."""
-        blocks, fences = self.top
-        return sum(map(len, blocks[bisect_left(fences, low) + 1 : bisect_left(fences, high)]))
 
     def add(self, entry: Any) -> None:
         """Insert an entry that is not in the set."""
@@ -117,7 +120,7 @@ class SortedBlocks:
         if at == len(fences):
             return
         block = blocks[at]
-        position = bisect_left(block, entry)
+        position = 0 if block[0] is entry else bisect_left(block, entry)
         if position == len(block) or block[position] != entry:
             return
         del block[position]

@@ -234,7 +234,7 @@ class TableStore:
             writes = {key: row for key, row in writes.items() if row is not None}
             self._lengthen_chains(version, deleted, deleted)
             for index in self._all_indexes():
-                index.remove_many(deleted, version)
+                index.remove_many(deleted, deleted.values(), version)
             for key in deleted:
                 del rows[key]
             growth -= self._size(deleted.values())
@@ -355,16 +355,17 @@ class TableStore:
                 before = row_before(key, link)
                 if before is not None:
                     value = index.value_of(before)
-                    index.note_gone(value, key, max(link[0], index.gone.get(value, {}).get(key, 0)))
+                    index.note_gone(value, key, max(link[0], index.former_values().get(value, {}).get(key, 0)))
                 link = link[2]
         index.add_many(self.rows)
         return index
 
     def first_duplicate(self, index: Index) -> Any:
         """A value that several newest rows share in a unique index, or None."""
-        for value, bucket in index.buckets.items():
-            if type(bucket) is dict and not index.is_null(value):
-                return value
+        if index.has_duplicates():
+            for value, _ in index.pairs(self.rows, self.rows.values()):
+                if type(index.buckets.get(value)) is dict and not index.is_null(value):
+                    return value
         return None
 
     def adopt_indexes(self, indexes: Mapping[str, Index]) -> None:
@@ -374,8 +375,6 @@ class TableStore:
         """
         kept = set(indexes.values())
         dropped = [index for index in self.indexes.values() if index not in kept]
-        for index in dropped:
-            index.one_key_each = False
         retired = [index for index in self.retired_indexes() if index not in dropped]
         self.retired = list(map(weakref.ref, [*retired, *dropped]))
         self.indexes = dict(indexes)

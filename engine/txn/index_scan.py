@@ -12,6 +12,7 @@ from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.atomic import last_of
+from exdbsql.engine.mvcc.entries import keys_of_buckets
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.keys import TOP, same
 from exdbsql.engine.mvcc.sorted_set import Bound, SortedBlocks
@@ -54,69 +55,6 @@ class RemovedEntries:
         return self._entries
 
 
-def read_short(
-    index: Index,
-    near: Bound,
-    far: Bound,
-    reverse: bool,
-    limit: int,
-    whole: bool,
-    snapshot: int,
-    by_table: Any,
-) -> list[Any] | None:
-    """Read up to `limit` rows from one batch, and validate them with one version comparison.
-
-    The snapshot need not be registered. Return None if `collect` is needed: the table has changed since the snapshot,
-    the batch is too short, or the caller wants the `whole` range and it is longer.
-    """
-    store = index.store
-    if store.changed_at > snapshot:
-        return None
-    writes = own = _NOTHING
-    size = limit
-    origin = hidden = None
-    if store in by_table:
-        overlay = by_table[store]
-        writes = overlay.writes
-        size += 1
-        own = overlay.batch(index, near, far, reverse, size)
-        if overlay.indexed:
-            origin = (index, near, reverse, store.changed_at)
-            near = overlay.skips.get(origin, near)
-    entries = index.sorted_part.batch(near, far, reverse, size)
-    if own:
-        entries = _merged(entries, own, reverse, size)
-    if whole and len(entries) >= limit:
-        return None
-    rows, buckets = store.rows, None if index.is_primary else index.buckets
-    found: list[Any] = []
-    try:
-        for entry in entries:
-            key = entry if buckets is None else buckets.get(entry)
-            if type(key) is dict:
-                if len(key) > _BULK_BATCH:
-                    return None
-                if len(found) >= limit and not whole:
-                    break
-                found += committed(index, entry, writes, snapshot, False)
-            elif key not in writes and key is not None:
-                found.append(rows[key])
-            elif not found and entry not in own:
-                hidden = entry
-            if own and entry in own:
-                key = own[entry]
-                found += map(writes.get, key) if type(key) is dict else (writes[key],)
-    except KeyError:  # a concurrent deletion
-        return None
-    if store.changed_at > snapshot:
-        return None
-    if hidden is not None and origin is not None:
-        overlay.skips[origin] = (hidden, not reverse)
-    if len(found) < limit:
-        return found if len(entries) < size else None
-    return found if whole or len(found) == limit else found[:limit]
-
-
 def collect(
     txn: "Reads",
     index: Index,
@@ -143,30 +81,29 @@ def collect(
     if overlay is not None:
         writes = overlay.writes
         size += 1
-        if overlay.indexed:
+        if overlay.indexed and (is_final or wanted < _BULK_BATCH):
             origin = (index, near, reverse, min(store.changed_at, snapshot))
             skips = overlay.skips
             near = skips.get(origin, near)
     found: list[Any] = []
     while True:
-        entries = index.sorted_part.batch(near, far, reverse, size)
+        if overlay is not None:
+            own = overlay.batch(index, own_near, far, reverse, size)
+        if not own and origin is None and store.changed_at <= snapshot and _has_small_buckets(index):
+            keys, rest = index.key_batch(near, far, reverse, size)
+            fetched = _fetch(index, keys, writes, snapshot, with_keys)
+            if fetched is not None:
+                found += fetched
+                if rest is None or len(found) >= wanted:
+                    return found, rest
+                near = own_near = rest
+                continue
+        if store.changed_at <= snapshot:
+            entries = index.sorted_part.batch(near, far, reverse, size)
         if store.changed_at > snapshot:
             entries = _entries_at_snapshot(txn, index, near, far, reverse, size)
-        if overlay is not None and (own := overlay.batch(index, own_near, far, reverse, size)):
+        if own:
             entries = _merged(entries, own, reverse, size)
-        elif (
-            wanted >= _BULK_BATCH
-            and _has_small_buckets(index)
-            and (fetched := _fetch(index, entries, writes, snapshot, with_keys))
-        ):
-            found += fetched
-            origin = None
-            if len(entries) < size:
-                return found, None
-            near = own_near = (entries[-1], not reverse)
-            if len(found) >= wanted:
-                return found, near
-            continue
         for entry in entries:
             key: Any = entry if buckets is None else buckets.get(entry)
             row = _NOTHING if type(key) is dict else rows.get(key)
@@ -188,6 +125,22 @@ def collect(
             return found, None
         near = own_near = (entries[-1], not reverse)
         size = min(size * _GROWTH, _LARGEST_BATCH)
+
+
+def read_whole(txn: "Reads", index: Index, start: Bound, stop: Bound, with_keys: bool) -> list[Any] | None:
+    """Return all that `scan` reads, in any order, or None if the table has changed since the snapshot."""
+    if index.store.changed_at > txn.snapshot:
+        return None
+    keys = index.buckets_between(start, stop)
+    if index.has_duplicates():
+        keys = keys_of_buckets(keys)
+    overlay = txn.by_table.get(index.store)
+    writes = _NOTHING if overlay is None else overlay.writes
+    found = _fetch(index, keys, writes, txn.snapshot, with_keys)
+    if found is not None and overlay is not None:
+        for key in keys_of_buckets(list(overlay.batch(index, start, stop, False, len(writes)).values())):
+            found.append((key, writes[key]) if with_keys else writes[key])
+    return found
 
 
 def scan(txn: "Reads", index: Index, near: Bound, far: Bound, reverse: bool, with_keys: bool) -> Iterator[Any]:
@@ -229,20 +182,19 @@ def _has_small_buckets(index: Index) -> bool:
     return index.is_primary or len(index.store.rows) <= len(index.buckets) * _BULK_BATCH
 
 
-def _fetch(index: Index, entries: list[Any], writes: dict[Key, Any], snapshot: int, with_keys: bool) -> list[Any]:
-    """Fetch the committed rows of a whole batch. Return nothing if the table has changed since the snapshot."""
+def _fetch(index: Index, keys: list[Key], writes: dict[Key, Any], snapshot: int, with_keys: bool) -> list[Any] | None:
+    """Fetch the committed rows of keys that were just read from the index, or None if the table has changed."""
     store = index.store
-    keys = index.keys_in_order(entries)
     if store.changed_at > snapshot:
-        return []
+        return None
     if writes:
-        keys = [key for key in keys if key not in writes]
+        keys = list(filterfalse(writes.__contains__, keys))
     try:
         rows = list(itemgetter(*keys)(store.rows) if len(keys) > 1 else map(store.rows.get, keys))
     except KeyError:  # a concurrent deletion
-        return []
+        return None
     if store.changed_at > snapshot:
-        return []
+        return None
     return list(zip(keys, rows, strict=True)) if with_keys else rows
 
 

@@ -4,19 +4,13 @@
 private index over a larger one. From then on, writes only log their keys, and the next read updates the index.
 """
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
+from itertools import filterfalse, islice
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.index import (
-    OUTSIDE,
-    Buckets,
-    Index,
-    add_to_bucket,
-    fill_buckets,
-    keys_of_bucket,
-    remove_from_bucket,
-)
-from exdbsql.engine.mvcc.sorted_set import Bound, SortedBlocks, within
+from exdbsql.engine.mvcc.entries import Buckets, add_to_bucket, keys_of_bucket
+from exdbsql.engine.mvcc.index import ALL_GROUPS, OUTSIDE, Index
+from exdbsql.engine.mvcc.sorted_set import Bound, within
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 
@@ -37,36 +31,18 @@ class OwnIndex:
 
     Attributes:
         values: the indexed value of each key.
-        buckets: the keys of each value.
-        ordered: the sorted entries; None until the first range scan.
+        entries: the keys of each value. They are ordered from the first range scan on.
         position: the number of logged writes that it reflects; -1 during an update, which may be interrupted.
     """
 
-    __slots__ = ("buckets", "ordered", "position", "values")
+    __slots__ = ("entries", "position", "values")
 
     def __init__(self, index: Index, writes: Mapping[Key, Row | None], position: int) -> None:
         value_of = index.value_of
         self.values = {key: value_of(row) for key, row in writes.items() if row is not None}
-        self.buckets: Buckets = {}
-        fill_buckets(self.buckets, self.values, self.values.values())
-        self.ordered: SortedBlocks | None = None
+        self.entries: Any = index.new_entries(is_ordered=False)
+        self.entries.add_many((value, key) for key, value in self.values.items() if value is not OUTSIDE)
         self.position = position
-
-    def update(self, index: Index, writes: Mapping[Key, Row | None], log: list[Key]) -> None:
-        """Apply the writes that were logged since the last update."""
-        position, self.position = self.position, -1
-        values, buckets, ordered = self.values, self.buckets, self.ordered
-        for key in log[position:]:
-            row = writes.get(key)
-            old, new = values.get(key, OUTSIDE), OUTSIDE if row is None else index.value_of(row)
-            if old == new:
-                continue
-            values[key] = new
-            if old is not OUTSIDE and remove_from_bucket(buckets, old, key) and ordered and old is not None:
-                ordered.remove(index.order.entry(old))
-            if new is not OUTSIDE and add_to_bucket(buckets, new, key) and ordered and new is not None:
-                ordered.add(index.order.entry(new))
-        self.position = len(log)
 
 
 class Overlay:
@@ -85,7 +61,7 @@ class Overlay:
     __slots__ = ("_log", "indexed", "rewritten", "skips", "store", "writes")
 
     _log: list[Key]
-    skips: dict[object, Bound]
+    skips: dict[object, Any]
 
     def __init__(self, store: TableStore) -> None:
         self.store = store
@@ -119,15 +95,31 @@ class Overlay:
         else:
             self.writes[key] = previous
 
-    def _own_index(self, index: Index) -> OwnIndex:
+    def _entries(self, index: Index, in_order: bool) -> Any:
+        """Return the entries of the private index, after applying the writes that were logged since the last call."""
         if not self.indexed:
             self._log, self.skips, self.indexed = [], {}, {}
-        own = self.indexed.get(index)
+        own, log = self.indexed.get(index), self._log
         if own is None or own.position < 0:
-            own = self.indexed[index] = OwnIndex(index, self.writes, len(self._log))
-        elif own.position < len(self._log):
-            own.update(index, self.writes, self._log)
-        return own
+            own = self.indexed[index] = OwnIndex(index, self.writes, len(log))
+        position, own.position = own.position, -1
+        entries, values, value_of = own.entries, own.values, index.value_of
+        while position < len(log):
+            key = log[position]
+            position += 1
+            row = self.writes.get(key)
+            new = OUTSIDE if row is None else value_of(row)
+            if key in values and (old := values[key]) is not OUTSIDE:
+                if old == new:
+                    continue
+                entries.remove(old, key)
+            values[key] = new
+            if new is not OUTSIDE:
+                entries.add(new, key)
+        if in_order and not entries.is_ordered:
+            entries.keep_ordered()
+        own.position = position
+        return entries
 
     def own_keys(self, index: Index, value: Any) -> list[Key]:
         """Keys of own rows with this value in `index`."""
@@ -135,7 +127,7 @@ class Overlay:
             return [value] if self.writes.get(value) is not None else []
         if len(self.writes) <= _SMALL:
             return [key for key, row in self.writes.items() if row is not None and index.value_of(row) == value]
-        return keys_of_bucket(self._own_index(index).buckets.get(value))
+        return keys_of_bucket(self._entries(index, False).buckets.get(value))
 
     def batch(self, index: Index, near: Bound, far: Bound, reverse: bool, size: int) -> Buckets:
         """Return at least the first `size` entries of own rows from `near` towards `far`, with their keys."""
@@ -148,11 +140,61 @@ class Overlay:
                     if within(entry, start, stop):
                         add_to_bucket(found, entry, key)
             return found
-        own = self._own_index(index)
-        if own.ordered is None:
-            ordered = SortedBlocks()
-            ordered.add_sorted(index.order.sorted_entries(own.buckets))
-            own.ordered = ordered
-        for entry in own.ordered.batch(near, far, reverse, size):
-            found[entry] = own.buckets[entry]
+        entries = self._entries(index, True)
+        for entry in entries.ordered.batch(near, far, reverse, size):
+            found[entry] = entries.buckets.get(entry)
         return found
+
+    def first_rows(self, index: Any, prefix: Any, near: Bound, far: Bound, reverse: bool, limit: int) -> list[Any]:
+        """Return at least the first `limit` own rows of a range, in any order. See `read_short` for the arguments."""
+        writes = self.writes
+        found: list[Any] = []
+        if len(writes) <= _SMALL:
+            value_of = index.value_of
+            for row in writes.values():
+                if row is None or (value := value_of(row)) is None or value is OUTSIDE:
+                    continue
+                if prefix is not ALL_GROUPS and value[index.entries.head] != prefix:
+                    continue
+                if near or far:
+                    entry = (
+                        index.order.entry(value)
+                        if prefix is ALL_GROUPS
+                        else index.order.entry(value)[index.entries.tail]
+                    )
+                    if not (within(entry, far, near) if reverse else within(entry, near, far)):
+                        continue
+                found.append(row)
+            return found
+        entries = self._entries(index, prefix is ALL_GROUPS)
+        if prefix is ALL_GROUPS:
+            buckets = entries.bucket_batch(near, far, reverse, limit)[0]
+        elif prefix not in entries.groups:
+            return found
+        elif type(group := entries.groups[prefix]) is tuple and not (near or far):
+            return [writes[group[1]]]
+        else:
+            group, suffixes = entries.group_batch(prefix, near, far, reverse, limit)
+            buckets = map(group.get, suffixes)
+        for bucket in buckets:
+            if type(bucket) is not dict:
+                found.append(writes[bucket])
+            elif len(found) < limit:
+                found += map(writes.get, islice(bucket, limit))
+        return found
+
+    def first_unwritten(self, keys: Collection[Key], count: int, version: int) -> list[Key]:
+        """Return the first `count` keys that are not in the buffer. `keys` is constant for one `version`.
+
+        A later call resumes the search, so that a transaction passes each written key only once.
+        """
+        is_written = self.writes.__contains__
+        if not self.indexed or len(keys) <= _SMALL:
+            return list(islice(filterfalse(is_written, keys), count))
+        known = self.skips.pop(id(keys), None)  # an interrupted search starts over
+        _, _, found, rest = known if known and known[1] == version else (keys, version, (), iter(keys))
+        found = list(filterfalse(is_written, found))
+        if len(found) < count:
+            found += islice(filterfalse(is_written, rest), count - len(found))
+        self.skips[id(keys)] = (keys, version, found, rest)
+        return found[:count]

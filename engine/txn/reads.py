@@ -10,7 +10,7 @@ from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.fixed_point import integers
-from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.index import ALL_GROUPS, Index
 from exdbsql.engine.mvcc.keys import AFTER, canonical
 from exdbsql.engine.mvcc.scan_cache import ROWS, columns_with, shared_columns
 from exdbsql.engine.mvcc.sorted_set import Bound
@@ -22,11 +22,12 @@ from exdbsql.engine.txn.index_scan import (
     collect,
     committed,
     first_committed,
-    read_short,
+    read_whole,
     scan,
     scan_mixed,
 )
 from exdbsql.engine.txn.overlay import Overlay
+from exdbsql.engine.txn.short_scan import SHORT_RANGE, read_short
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.sqlstate import UNDEFINED_OBJECT
 
@@ -35,8 +36,6 @@ if TYPE_CHECKING:
 
 
 _LARGE_BUCKET: Final = 256
-_INDEX_ROW_COST: Final = 12
-"""A row from a multicolumn index costs about as much as this many rows of a table scan."""
 
 
 class Reads:
@@ -260,6 +259,16 @@ class Reads:
                 prefix, nulls = max(prefix, high or (), key=len)[:-1], False
             if None in prefix:
                 return ()
+            if (
+                nulls
+                and order.uniform_from <= len(prefix) == index.split
+                and low_inclusive
+                and high_inclusive
+                and not (with_keys or any_order)
+            ):
+                short = self._group(index, prefix, backwards, limit)
+                if short is not None:
+                    return short
             if nulls and prefix and low_inclusive and high_inclusive and not order.may_be_nan:
                 start: Bound = (prefix, False)
                 stop: Bound = (prefix + AFTER, False)
@@ -274,12 +283,12 @@ class Reads:
             return islice(chain.from_iterable(parts if backwards is order.nulls_low else reversed(parts)), limit)
         else:
             start, stop = order.bounds(low, high, low_inclusive, high_inclusive)
+        if any_order and (whole := read_whole(self, index, start, stop, with_keys)) is not None:
+            return whole
         if backwards:
             start, stop = stop, start
-        if not with_keys and (limit is None or 0 < limit <= FIRST_BATCH):
-            short = read_short(
-                index, start, stop, backwards, limit or FIRST_BATCH, limit is None, self.snapshot, self.by_table
-            )
+        if not with_keys and limit and limit <= SHORT_RANGE:
+            short = read_short(index, ALL_GROUPS, start, stop, backwards, limit, self.snapshot, self.by_table)
             if short is not None:
                 return short
         found, rest = collect(self, index, start, stop, backwards, with_keys, limit or FIRST_BATCH, limit is not None)
@@ -287,18 +296,17 @@ class Reads:
             return found if len(found) <= limit else found[:limit]
         if rest is None:
             return found
-        if any_order and nulls and self._is_frequent(index, low):
-            position, value = index.positions[0], canonical(low[0])
-            return [row for row in self.scan(index.store) if row[position] == value]
         return chain(found, scan(self, index, rest, stop, backwards, with_keys))
 
-    @staticmethod
-    def _is_frequent(index: Index, prefix: Any) -> bool:
-        """Whether `prefix` is one column value of so many rows that a table scan finds them faster than the index."""
-        if len(index.positions) < 2 or prefix is None or len(prefix) != 1:
-            return False
-        prefix = (canonical(prefix[0]),)
-        return index.sorted_part.estimate(prefix, prefix + AFTER) * _INDEX_ROW_COST > len(index.store.rows)
+    def _group(self, index: Any, prefix: Any, reverse: bool, limit: int | None) -> list[Row] | None:
+        """Read one group of a multicolumn index at once. Return None if it must be read in batches."""
+        prefix = (tuple(map(canonical, prefix)) if index.order.may_be_nan else prefix)[index.entries.head]
+        if limit is None and prefix in index.entries.suffixes:
+            return None
+        if limit is not None and not 0 < limit <= SHORT_RANGE:
+            return None
+        found = read_short(index, prefix, None, None, reverse, limit or SHORT_RANGE, self.snapshot, self.by_table)
+        return found if limit or found is None or len(found) < SHORT_RANGE else None
 
     def range_items(
         self,

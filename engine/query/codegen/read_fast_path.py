@@ -15,9 +15,10 @@ Only columns, parameters, comparisons and logical operators are accepted, becaus
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any, Final
+from typing import Any
 
 from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.mvcc.index import ALL_GROUPS, Index
 from exdbsql.engine.mvcc.keys import TOP
 from exdbsql.engine.query.codegen.fast_path_eligibility import HARMLESS
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
@@ -26,10 +27,7 @@ from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.plan import Limit, Plan, PointAccess, Project, RangeAccess, Scan, SeekAccess, walk
 from exdbsql.engine.query.parser.parse import Placeholders
 from exdbsql.engine.query.semantics.context import COMPARE, Slot
-from exdbsql.engine.txn.index_scan import read_short
-
-_SHORT_RANGE: Final = 32
-"""The most index entries that a range may have."""
+from exdbsql.engine.txn.short_scan import SHORT_RANGE, read_short
 
 ReadFastPath = Callable[[tuple[Any, ...], Any, int, Any], list[tuple[Any, ...]] | None]
 
@@ -131,36 +129,66 @@ class _FastPathWriter:
         return None
 
     def _range(self, access: RangeAccess, limit: Expr | None) -> list[str] | None:
-        """Lines for a prefix of a multicolumn index, or for a range of a single-column index."""
+        """Lines for the first rows of an index range."""
         store = self.module.database.table(self.scan.table)
         index = store.primary if access.index is None else store.indexes[access.index]
         assert index is not None
-        order, value = index.order, self.compiler.value
-        if access.lists or access.pattern or index.is_computed or order.may_be_nan or (limit and self.scan.filters):
+        order, value, bind = index.order, self.compiler.value, self.module.bind
+        if access.lists or access.pattern or not order.uniform_from <= len(access.prefix) < order.width:
             return None
-        bounds = [bound for bound in (access.low, access.high) if bound is not None]
-        if order.width == 1 and not access.prefix and (bounds or index.is_primary):
-            near = "None" if access.low is None else f"({value(access.low)}, {not access.low_inclusive})"
-            far = "None" if access.high is None else f"({value(access.high)}, {access.high_inclusive})"
-        elif not bounds and access.nulls and max(order.uniform_from, 1) <= len(access.prefix) < order.width:
-            prefix = ", ".join(map(value, access.prefix))
-            near, far = f"(({prefix},), False)", f"(({prefix}, {self.module.bind('TOP', TOP)}), False)"
-        else:
-            return None
+        parts = [value(part) for part in (*access.prefix, access.low, access.high) if part is not None]
+        unusual = [f"{part} is None" for part in parts]
+        if order.may_be_nan:
+            unusual += [f"{part} != {part}" for part in parts]
+        name = bind("index", index)
+        if not parts and order.width == 1 and access.nulls and order.may_be_null[0]:
+            unusual.append(f"None in {name}.buckets or {self.table} in own")
+        prefix, near, far = self._bounds(index, access)
         backwards = access.reverse is not order.flipped
         if backwards:
             near, far = far, near
-        unusual = [f"{value(part)} is None" for part in (*access.prefix, *bounds)]
-        count = _SHORT_RANGE if limit is None else value(limit)
+        count = str(SHORT_RANGE)
+        result = [f"return None if rows is None or len(rows) == {count} else {self._many_rows()}"]
         if limit is not None:
-            unusual.append(f"type({count}) is not int or not 0 < {count} <= {_SHORT_RANGE}")
-        arguments = f"{self.module.bind('index', index)}, {near}, {far}, {backwards}, {count}, {limit is None}"
+            count = value(limit)
+            unusual.append(f"type({count}) is not int or not 0 < {count} <= {SHORT_RANGE}")
+            result = [f"return rows and {self._many_rows()}"]
+            if self.scan.filters:
+                wanted, count = count, f"2 * {count} + 8"
+                result = [
+                    f"found = rows and {self._many_rows()}",
+                    f"return found[:{wanted}] if rows is not None and (len(found) >= {wanted} or len(rows) < {count}) else None",
+                ]
         return [
             f"if {' or '.join(unusual) or False}:",
             "    return None",
-            f"rows = {self.module.bind('read_short', read_short)}({arguments}, snapshot, own)",
-            f"return rows and {self._many_rows()}",
+            f"rows = {bind('read_short', read_short)}({name}, {prefix}, {near}, {far}, {backwards}, {count}, snapshot, own)",
+            *result,
         ]
+
+    def _bounds(self, index: Index, access: RangeAccess) -> tuple[str, str, str]:
+        """Source of the prefix, the start and the stop for `read_short`."""
+        order, value, bind = index.order, self.compiler.value, self.module.bind
+        at = len(access.prefix)
+        grouped = index.split if at >= index.split else 0
+        start = None if access.low is None else (value(access.low), not access.low_inclusive)
+        stop = None if access.high is None else (value(access.high), access.high_inclusive)
+        if order.width > 1 and order.may_be_null[at] and (start or stop or not access.nulls):
+            null = order.nulls[at]
+            if null.is_low:
+                start = start or (bind("null", null), True)
+            else:
+                stop = stop or (bind("null", null), False)
+
+        def source(bound: tuple[str, bool] | None, is_stop: bool) -> str:
+            if at == index.split == order.width - 1:
+                return f"({bound[0]}, {bound[1]})" if bound else "None"
+            probe = [*map(value, access.prefix[grouped:]), *(bound[:1] if bound else ())]
+            after = bind("TOP", TOP) if (bound[1] if bound else is_stop) else ""
+            return f"(({', '.join(probe)}, {after}), False)" if probe else "None"
+
+        prefix = self._key(access.prefix[:grouped]) if grouped else bind("ALL_GROUPS", ALL_GROUPS)
+        return prefix, source(start, False), source(stop, True)
 
     def _key(self, key: Sequence[Expr]) -> str:
         codes = [self.compiler.value(k) for k in key]

@@ -7,17 +7,20 @@ from random import Random
 import pytest
 
 import exdbsql
-from exdbsql.engine.mvcc import index, sorted_set, table
-from exdbsql.engine.txn import index_scan
+from exdbsql.engine.mvcc import entries, grouped_entries, index, sorted_set, table
+from exdbsql.engine.txn import index_scan, overlay, short_scan
 
 DDL = "CREATE TABLE t (id integer PRIMARY KEY, a integer, b integer); CREATE INDEX t_ab ON t (a, b)"
-FILES = {module.__file__ for module in (index, sorted_set, table, index_scan)}
+FILES = {
+    module.__file__ for module in (entries, grouped_entries, index, sorted_set, table, index_scan, overlay, short_scan)
+}
 ROWS = [(i, i % 3, i // 2 % 7 or None) for i in range(24)]
 
 
 @pytest.fixture(autouse=True)
 def small_blocks(monkeypatch):
     monkeypatch.setattr(sorted_set, "BLOCK_ENTRIES", 2)
+    monkeypatch.setattr(grouped_entries, "SMALL_GROUP", 6)
 
 
 def traced(work, at_line):
@@ -54,6 +57,8 @@ def changed(database, rng, number):
 
 
 def check(reader, store, rows, reverse):
+    first = reader.range(store.indexes["t_ab"], (1,), (1,), reverse=reverse, limit=4)
+    assert [row[2] or 99 for row in first] == sorted((r[2] or 99 for r in rows if r[1] == 1), reverse=reverse)[:4]
     assert list(reader.range(store, 3, reverse=reverse)) == sorted((r for r in rows if r[0] >= 3), reverse=reverse)
     found = list(reader.range(store.indexes["t_ab"], (1,), (2,), reverse=reverse))
     assert sorted(found) == sorted(row for row in rows if row[1] >= 1)

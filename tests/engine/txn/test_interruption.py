@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from exdbsql.engine.database import Database
+from exdbsql.engine.mvcc import entries, grouped_entries, sorted_set
 from exdbsql.engine.mvcc import index as index_module
-from exdbsql.engine.mvcc import sorted_set
 from exdbsql.engine.mvcc import table as table_module
 from exdbsql.engine.mvcc import version_vectors as dots_module
 
@@ -18,9 +18,12 @@ pytestmark = pytest.mark.threads
 DDL = """
 create distributed table t (id integer primary key, tag text, code integer unique);
 create index t_tag on t (tag);
+create index t_both on t (tag, code);
 create table r (id integer primary key, tag text);
 """
-FILES = {module.__file__ for module in (table_module, index_module, sorted_set, dots_module)} | {"<generated>"}
+FILES = {
+    module.__file__ for module in (table_module, index_module, entries, grouped_entries, sorted_set, dots_module)
+} | {"<generated>"}
 
 
 class InterruptAt:
@@ -47,6 +50,7 @@ def rows(db: Database, txn: Any) -> dict[str, Any]:
         "r": sorted(txn.rows(db.tables["r"])),
         "by key": list(txn.range(t)),
         "by tag": sorted(row for tag in ("a", "b", "c") for row in txn.seek(t.indexes["t_tag"], tag)),
+        "by both": list(txn.range(t.indexes["t_both"])),
         "by code": list(txn.range(t.indexes["t_code_key"])),
     }
 

@@ -9,7 +9,7 @@ import pytest
 from exdbsql import load_dictionary
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.mvcc import sorted_set
+from exdbsql.engine.mvcc import grouped_entries, sorted_set
 from interleaving import at_each_collection, at_each_line, intruders
 
 Points = Callable[[Callable[[], None]], AbstractContextManager[None]]
@@ -37,6 +37,10 @@ READS = [
     "SELECT * FROM t ORDER BY id LIMIT 2",
     "SELECT min(id), max(name) FROM t",
     "SELECT count(*) FROM t",
+    "SELECT count(*) FROM t WHERE kind = 0 AND name > 'n1'",
+    "SELECT sum(id) FROM t WHERE kind < 2",
+    "SELECT * FROM t WHERE kind = 0 ORDER BY name LIMIT 3",
+    "SELECT * FROM t WHERE n = 0 LIMIT 50",
     "SELECT kind, sum(id), sum(n) FROM t GROUP BY kind",
     "SELECT * FROM t",
     "SELECT a.id, b.id FROM t a JOIN t b ON b.id = a.id + 2 WHERE a.kind = 0",
@@ -55,6 +59,7 @@ COMMITS = [
 @pytest.fixture
 def database(monkeypatch: pytest.MonkeyPatch) -> Iterator[Database]:
     monkeypatch.setattr(sorted_set, "BLOCK_ENTRIES", 4)  # so that blocks split, and go
+    monkeypatch.setattr(grouped_entries, "SMALL_GROUP", 5)
     with Database("interleaved", Engine(load_dictionary(SCHEMA))) as opened:
         yield opened
 

@@ -1,0 +1,345 @@
+"""The entries of a multicolumn index.
+
+A value consists of a prefix and a suffix. Each is a bare value for one column and a tuple for several. The entries with
+one prefix form a group, which is found by hashing. Most reads and changes concern one group. The suffix is usually one
+column, so they compare no tuples.
+
+| Group | Representation | Order of the suffixes |
+|---|---|---|
+| One row | ``(suffix, key)`` | |
+| Up to `SMALL_GROUP` suffixes | ``{suffix: bucket}`` | Sorted by each read |
+| Larger | ``{suffix: bucket}`` | Maintained in `suffixes` until the group is empty |
+
+One thread at a time may make changes. A new representation is complete before it is published, so a concurrent reader
+finds every entry that has not been removed (see :mod:`exdbsql.engine.mvcc.sorted_set`).
+"""
+
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping
+from sys import maxsize
+from types import FunctionType
+from typing import Any, Final
+
+from exdbsql.engine.mvcc.entries import Buckets, add_to_bucket, remove_duplicate
+from exdbsql.engine.mvcc.keys import TOP, KeyOrder, sorted_values
+from exdbsql.engine.mvcc.sorted_set import Bound, SortedBlocks, within
+from exdbsql.engine.mvcc.versions import Key
+
+SMALL_GROUP: Final = 32
+_SMALL_GROUP_OF_OBJECTS: Final = 4
+"""Replaces `SMALL_GROUP` for values that are compared by Python code, such as UUIDs."""
+
+
+class GroupedEntries(Mapping[Any, Any]):
+    """Maps tuples to buckets, in order. It has the methods of `ColumnEntries`.
+
+    Attributes:
+        split: the number of columns in the prefix.
+        head, tail: the subscripts that take the prefix and the suffix from a value.
+        groups: by prefix. A NULL in a suffix is stored as its marker.
+        prefixes: the sorted prefixes. It is empty unless `is_ordered`.
+        suffixes: the sorted suffixes of each large group.
+    """
+
+    __slots__ = (
+        "_is_wide",
+        "_order",
+        "_size",
+        "_small",
+        "groups",
+        "head",
+        "is_ordered",
+        "prefixes",
+        "split",
+        "suffixes",
+        "tail",
+    )
+
+    def __init__(self, order: KeyOrder, split: int, is_ordered: bool) -> None:
+        self._order = order
+        self._is_wide = split < order.width - 1
+        self._size = 0
+        self._small = SMALL_GROUP
+        self.split = split
+        self.head: Any = 0 if split == 1 else slice(split)
+        self.tail: Any = slice(split, None) if self._is_wide else split
+        self.groups: dict[Any, Any] = {}
+        self.prefixes = SortedBlocks()
+        self.suffixes: dict[Any, SortedBlocks] = {}
+        self.is_ordered = is_ordered
+
+    @property
+    def buckets(self) -> "GroupedEntries":
+        """The bucket of each value."""
+        return self
+
+    @property
+    def ordered(self) -> "GroupedEntries":
+        """The sorted entries."""
+        return self
+
+    # Reads
+
+    def __len__(self) -> int:
+        return self._size
+
+    def __iter__(self) -> Iterator[Any]:
+        return iter(self.batch(None, None, False, self._size + 1))
+
+    def __contains__(self, value: Any) -> bool:
+        return self.get(value) is not None
+
+    def __getitem__(self, value: Any) -> Any:
+        bucket = self.get(value)
+        if bucket is None:
+            raise KeyError(value)
+        return bucket
+
+    def get(self, value: Any, default: Any = None) -> Any:
+        """Return the bucket of a value."""
+        group = self.groups.get(value[self.head]) if type(value) is tuple else None
+        if type(group) is dict:
+            return group.get(value[self.tail], default)
+        return group[1] if group and group[0] == value[self.tail] else default
+
+    def group_batch(
+        self, prefix: Any, near: Bound, far: Bound, reverse: bool, size: int, copy: bool = False
+    ) -> tuple[Buckets, list[Any]]:
+        """Return the buckets of one group by suffix, and a `SortedBlocks.batch` of its suffixes."""
+        group = self.groups.get(prefix)
+        if type(group) is not dict:
+            if group is None:
+                return {}, []
+            group = {group[0]: group[1]}
+        elif ordered := self.suffixes.get(prefix):
+            return group, ordered.batch(near, far, reverse, size, copy)
+        found = sorted(group)
+        if near or far:
+            start, stop = (far, near) if reverse else (near, far)
+            if stop:
+                del found[(bisect_right if stop[1] else bisect_left)(found, stop[0]) :]
+            if start:
+                del found[: (bisect_right if start[1] else bisect_left)(found, start[0])]
+        return group, found[: -size - 1 : -1] if reverse else found[:size]
+
+    def batch(self, near: Bound, far: Bound, reverse: bool, size: int, copy: bool = False) -> list[Any]:
+        """Like `SortedBlocks.batch`, for whole entries."""
+        prefixes, suffixes, _ = self._read(near, far, reverse, size, copy)
+        return list(map(self._joined, prefixes, suffixes))
+
+    def bucket_batch(self, near: Bound, far: Bound, reverse: bool, size: int) -> tuple[list[Any], Any]:
+        """Return the buckets of `batch`, and its last entry."""
+        prefixes, suffixes, buckets = self._read(near, far, reverse, size, False)
+        return buckets, self._joined(prefixes[-1], suffixes[-1]) if buckets else None
+
+    def buckets_between(self, start: Bound, stop: Bound) -> list[Any]:
+        """Return all buckets of a range, in any order."""
+        start, inner_start = self._split(start, False)
+        stop, inner_stop = self._split(stop, True)
+        if start and stop and start[0] == stop[0] and start[1] < stop[1]:
+            return self._buckets_of(start[0], inner_start, inner_stop)
+        prefixes = self.prefixes.batch(start, stop, False, maxsize)
+        found = []
+        if start and inner_start and prefixes and prefixes[0] == start[0]:
+            found += self._buckets_of(prefixes.pop(0), inner_start, None)
+        if stop and inner_stop and prefixes and prefixes[-1] == stop[0]:
+            found += self._buckets_of(prefixes.pop(), None, inner_stop)
+        for group in map(self.groups.get, prefixes):
+            if type(group) is tuple:
+                found.append(group[1])
+            elif group:
+                found += group.values()
+        return found
+
+    def _buckets_of(self, prefix: Any, start: Bound, stop: Bound) -> list[Any]:
+        group = self.groups.get(prefix)
+        if type(group) is dict and not (start or stop):
+            return list(group.values())
+        group, suffixes = self.group_batch(prefix, start, stop, False, maxsize)
+        return list(map(group.get, suffixes))
+
+    def _joined(self, prefix: Any, suffix: Any) -> Any:
+        return (prefix if self.head else (prefix,)) + (suffix if self._is_wide else (suffix,))
+
+    def _split(self, bound: Bound, is_stop: bool) -> tuple[Bound, Bound]:
+        """Return the bound of the prefixes, which includes a group that it divides, and the bound within that group."""
+        if bound is None or not bound[0]:
+            return None, None
+        probe, split = bound[0], self.split
+        if len(probe) <= split or probe[split] is TOP:
+            return (probe[self.head], len(probe) > split), None
+        return (probe[self.head], is_stop), (probe[self.tail], bound[1] or len(probe) > self._order.width)
+
+    def _read(
+        self, near: Bound, far: Bound, reverse: bool, size: int, copy: bool
+    ) -> tuple[list[Any], list[Any], list[Any]]:
+        """Return the prefix, the suffix and the bucket of each entry of a batch."""
+        near, inner_near = self._split(near, reverse)
+        far, inner_far = self._split(far, not reverse)
+        prefixes: list[Any] = []
+        suffixes: list[Any] = []
+        buckets: list[Any] = []
+        while len(buckets) < size:
+            missing = size - len(buckets)
+            if near and inner_near:
+                count = 1
+                part = [near[0]] if (within(near[0], far, None) if reverse else within(near[0], None, far)) else []
+            else:
+                count = min(missing, missing * len(self.groups) // (self._size or 1) + 2)
+                part = self.prefixes.batch(near, far, reverse, count, copy)
+            for prefix in part:
+                group = self.groups.get(prefix)
+                end = inner_far if inner_far and far and prefix == far[0] else None
+                if type(group) is tuple and not (inner_near or end):
+                    prefixes.append(prefix)
+                    suffixes.append(group[0])
+                    buckets.append(group[1])
+                    missing -= 1
+                else:
+                    group, found = self.group_batch(prefix, inner_near, end, reverse, missing, copy)
+                    prefixes += [prefix] * len(found)
+                    suffixes += found
+                    buckets += map(group.get, found)
+                    missing -= len(found)
+                if not missing:
+                    break
+            if len(part) < count:
+                break
+            near, inner_near = (part[-1], not reverse), None
+        return prefixes, suffixes, buckets
+
+    # Changes
+
+    def keep_ordered(self) -> None:
+        """Sort the prefixes, and maintain their order from now on."""
+        self.prefixes.add_sorted(self._sorted_prefixes(self.groups))
+        self.is_ordered = True
+
+    def add(self, value: Any, key: Key) -> None:
+        """Add a key that has no entry."""
+        prefix, suffix = value[self.head], value[self.tail]
+        if suffix is None or (self._is_wide and None in suffix):
+            suffix = self._order.entry(value)[self.tail]
+        group = self.groups.get(prefix)
+        if group is None:
+            self.groups[prefix] = (suffix, key)
+            if self.is_ordered:
+                self.prefixes.add(self._marked(prefix))
+        else:
+            if type(group) is tuple:
+                group = self._expand(prefix, group)
+            if group.setdefault(suffix, key) is not key:
+                add_to_bucket(group, suffix, key)
+                return
+            if prefix in self.suffixes:
+                self.suffixes[prefix].add(suffix)
+            elif len(group) > self._small:
+                self._sort_group(prefix)
+        self._size += 1
+
+    def remove(self, value: Any, key: Key) -> None:
+        """Remove an entry if it exists."""
+        prefix, suffix = value[self.head], value[self.tail]
+        group = self.groups.get(prefix)
+        if group is None:
+            return
+        bucket = group.get(suffix) if type(group) is dict else group[1]
+        if bucket is not key and bucket != key:
+            if type(bucket) is dict:
+                remove_duplicate(group, suffix, key)
+            return
+        self._size -= 1
+        if type(group) is dict and len(group) > 1:
+            del group[suffix]
+            if prefix in self.suffixes:
+                self.suffixes[prefix].remove(self._order.entry(value)[self.tail] if None in value else suffix)
+        else:
+            del self.groups[prefix]
+            self.suffixes.pop(prefix, None)
+            self.prefixes.remove(self._marked(prefix))
+
+    def add_many(self, pairs: Iterable[tuple[Any, Key]]) -> None:
+        """Like `add`, for (value, key) pairs."""
+        groups, large, head, tail, added = self.groups, self.suffixes, self.head, self.tail, 0
+        new, grown = [], defaultdict(list)
+        for value, key in pairs:
+            prefix, suffix = value[head], value[tail]
+            if suffix is None or (self._is_wide and None in suffix):
+                suffix = self._order.entry(value)[self.tail]
+            group = groups.get(prefix)
+            if type(group) is not dict:
+                if group is None:
+                    groups[prefix] = (suffix, key)
+                    new.append(prefix)
+                    continue
+                group = self._expand(prefix, group)
+            bucket = group.setdefault(suffix, key)
+            if bucket is key:
+                added += 1
+                if len(group) > self._small or prefix in large:
+                    grown[prefix].append(suffix)
+            elif type(bucket) is dict:
+                bucket[key] = None
+            else:
+                group[suffix] = {bucket: None, key: None}
+        self._size += added + len(new)
+        for prefix, suffixes in grown.items():
+            if prefix not in large:
+                self._sort_group(prefix)
+            elif len(suffixes) == 1:
+                large[prefix].add(suffixes[0])
+            else:
+                large[prefix].add_sorted(self._sorted_suffixes(suffixes))
+        if self.is_ordered:
+            self.prefixes.add_sorted(self._sorted_prefixes(new))
+
+    def remove_many(self, pairs: Iterable[tuple[Any, Key]]) -> None:
+        """Like `remove`, for (value, key) pairs. Requires `is_ordered`."""
+        groups, large, head, tail, removed = self.groups, self.suffixes, self.head, self.tail, 0
+        emptied, shrunk = [], defaultdict(list)
+        for value, key in pairs:
+            prefix, suffix = value[head], value[tail]
+            group = groups.get(prefix)
+            if type(group) is dict:
+                bucket = group.get(suffix)
+                if bucket is not key and bucket != key:
+                    if type(bucket) is dict:
+                        remove_duplicate(group, suffix, key)
+                    continue
+                del group[suffix]
+                if group:
+                    removed += 1
+                    if prefix in large:
+                        shrunk[prefix].append(self._order.entry(value)[tail] if self._is_wide else suffix)
+                    continue
+                large.pop(prefix, None)
+            if group is not None:
+                del groups[prefix]
+                emptied.append(prefix)
+        self._size -= removed + len(emptied)
+        for prefix, suffixes in shrunk.items():
+            if prefix in large:
+                large[prefix].remove_sorted(self._sorted_suffixes(suffixes))
+        self.prefixes.remove_sorted(self._sorted_prefixes(emptied))
+
+    def _expand(self, prefix: Any, only: tuple[Any, Key]) -> Buckets:
+        suffix, key = only
+        if type(type(suffix).__lt__) is FunctionType and suffix is not self._order.nulls[-1]:
+            self._small = min(self._small, _SMALL_GROUP_OF_OBJECTS)
+        group = self.groups[prefix] = {suffix: key}
+        return group
+
+    def _sort_group(self, prefix: Any) -> None:
+        self.suffixes[prefix] = SortedBlocks(self._sorted_suffixes(self.groups[prefix]))
+
+    def _marked(self, prefix: Any) -> Any:
+        if self.head:
+            return self._order.entry(prefix)
+        return self._order.nulls[0] if prefix is None else prefix
+
+    def _sorted_prefixes(self, prefixes: Iterable[Any]) -> list[Any]:
+        return self._order.sorted_entries(prefixes) if self.head else sorted_values(prefixes, self._order.nulls[0])
+
+    def _sorted_suffixes(self, suffixes: Iterable[Any]) -> list[Any]:
+        return sorted(suffixes) if self._is_wide else sorted_values(suffixes, self._order.nulls[-1])

@@ -1,0 +1,101 @@
+"""Reads the first rows of an index range, if the table has not changed since the snapshot.
+
+One version comparison validates the result, so the snapshot need not be registered. All other reads use
+:mod:`exdbsql.engine.txn.index_scan`.
+"""
+
+from itertools import islice
+from typing import Any, Final
+
+from exdbsql.engine.mvcc.index import ALL_GROUPS
+from exdbsql.engine.mvcc.sorted_set import Bound
+from exdbsql.engine.txn.overlay import Overlay
+
+SHORT_RANGE: Final = 128
+"""The callers ask for at most this many rows."""
+
+
+def read_short(
+    index: Any, prefix: Any, near: Bound, far: Bound, reverse: bool, limit: int, snapshot: int, by_table: Any
+) -> list[Any] | None:
+    """Return the first `limit` visible rows from `near` towards `far`, or None if the table has changed.
+
+    With the `prefix` of a group (:mod:`exdbsql.engine.mvcc.grouped_entries`), the bounds apply to its suffixes. With
+    `ALL_GROUPS`, they apply to whole entries.
+    """
+    store = index.store
+    version = store.changed_at
+    if version > snapshot:
+        return None
+    rows = store.rows
+    try:
+        if store in by_table:
+            found = _with_writes(index, prefix, near, far, reverse, limit, version, by_table[store])
+        elif prefix is ALL_GROUPS and index.is_primary and index.width == 1:
+            found = [*map(rows.get, index.sorted_part.batch(near, far, reverse, limit))]
+        else:
+            if prefix is ALL_GROUPS:
+                buckets = index.entries.bucket_batch(near, far, reverse, limit)[0]
+            else:
+                group, suffixes = index.entries.group_batch(prefix, near, far, reverse, limit)
+                buckets = map(group.get, suffixes)
+            found = []
+            for bucket in buckets:
+                if type(bucket) is not dict:
+                    found.append(rows[bucket])
+                elif len(found) < limit:
+                    found += map(rows.get, bucket if len(bucket) < limit else islice(bucket, limit))
+    except (KeyError, RuntimeError, TypeError):
+        if store.changed_at <= snapshot:
+            raise
+        return None  # a concurrent commit deleted a row, resized a bucket or moved a row out of the index
+    if store.changed_at > snapshot:
+        return None
+    return found if len(found) <= limit else found[:limit]
+
+
+def _with_writes(
+    index: Any, prefix: Any, near: Bound, far: Bound, reverse: bool, limit: int, version: int, overlay: Overlay
+) -> list[Any]:
+    """Merge the first committed rows that the transaction has not written with the first of its own."""
+    own = overlay.first_rows(index, prefix, near, far, reverse, limit)
+    store, writes = index.store, overlay.writes
+    rows = store.rows
+    origin = hidden = None
+    if overlay.indexed:
+        origin = (index, prefix, near, reverse, version)
+        near = overlay.skips.get(origin, near)
+        size = 2 * limit
+    else:
+        size = limit + len(writes)
+    found: list[Any] = []
+    while True:
+        if prefix is ALL_GROUPS:
+            buckets = None if index.is_primary else index.buckets
+            entries = index.sorted_part.batch(near, far, reverse, size)
+        else:
+            buckets, entries = index.entries.group_batch(prefix, near, far, reverse, size)
+        for entry in entries:
+            key = entry if buckets is None else buckets[entry]
+            if type(key) is dict:
+                found += map(rows.__getitem__, overlay.first_unwritten(key, limit, version))
+            elif key not in writes:
+                found.append(rows[key])
+            if not found:
+                hidden = entry
+            elif len(found) >= limit:
+                break
+        else:
+            if len(entries) == size:
+                near, size = (entries[-1], not reverse), 2 * size
+                continue
+        break
+    if hidden is not None and origin and store.changed_at == version:
+        overlay.skips[origin] = (hidden, not reverse)
+    if not own:
+        return found
+    found += own
+    try:
+        return sorted(found, key=index.value_of, reverse=reverse)
+    except TypeError:  # a NULL
+        return sorted(found, key=index.entry_of, reverse=reverse)

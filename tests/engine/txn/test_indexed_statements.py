@@ -1,0 +1,98 @@
+"""Repeated statements over indexes of many shapes, against sqlite3, with own writes and concurrent commits."""
+
+import sqlite3
+from contextlib import closing
+from random import Random
+
+import pytest
+
+from exdbsql.database.database import Database
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.mvcc import grouped_entries, sorted_set
+from exdbsql.schema.model.dictionary import Dictionary
+
+INDEXES = [
+    "(a, b)",
+    "(a)",
+    "(a, b, c)",
+    "(a, b DESC)",
+    "(a, b NULLS FIRST)",
+    "(a, b) WHERE c > 2",
+    "(a, id)",
+    "(a, b, id)",
+]
+KEYS = [", PRIMARY KEY (id)", "", ", PRIMARY KEY (c, id)"]
+CONDITIONS = [
+    *["true", "a = ?", "a = ? AND b = ?", "a = ? AND b > ?", "a = ? AND b <= ?", "a >= ?", "a < ?", "c = ?"],
+    *["a = ? AND b IS NOT NULL", "a = ? AND c > 2", "a = ? AND b = ? AND c < ?", "id > ?", "c = ? AND id >= ?"],
+    *["a BETWEEN ? AND ?", "id > ? AND id % 3 = 1", "a = ? AND b IS NULL"],
+]
+QUERIES = [
+    "SELECT * FROM t WHERE {}",
+    "SELECT count(*) FROM t WHERE {}",
+    "SELECT count(b), sum(c), min(b), max(b), count(*) FROM t WHERE {}",
+    "SELECT max(b) FROM t WHERE {}",
+    "SELECT 1 FROM t WHERE {} LIMIT 3",
+    "SELECT b FROM t WHERE {} ORDER BY b NULLS LAST LIMIT 1",
+    "SELECT b FROM t WHERE {} ORDER BY b DESC NULLS FIRST LIMIT 5",
+    "SELECT b FROM t WHERE {} ORDER BY b NULLS FIRST LIMIT 4",
+    "SELECT a, b FROM t WHERE {} ORDER BY a NULLS LAST, b NULLS LAST LIMIT 20",
+    "SELECT a FROM t WHERE {} ORDER BY a DESC NULLS FIRST LIMIT 7",
+    "SELECT * FROM t WHERE {} ORDER BY id DESC LIMIT 3",
+]
+CHANGES = [
+    "UPDATE t SET a = ?, b = ? WHERE id = ? * 7",
+    "UPDATE t SET b = b + 1 WHERE id % 5 = ? AND id < 250",
+    "UPDATE t SET a = ? WHERE a = ? AND b < 4",
+    "DELETE FROM t WHERE id % 23 = ? AND id > 3",
+    "DELETE FROM t WHERE a = ? AND b = ?",
+]
+
+
+@pytest.mark.parametrize("seed", [0, 1, 2, *(pytest.param(n, marks=pytest.mark.slow) for n in range(3, 24))])
+def test_answers_equal_those_of_sqlite(monkeypatch, seed):
+    monkeypatch.setattr(sorted_set, "BLOCK_ENTRIES", 4)
+    monkeypatch.setattr(grouped_entries, "SMALL_GROUP", 6)
+    rng = Random(seed)
+
+    def values(count):
+        return rng.choices([None, 0, 1, 1, 1, 2, 2, 3, rng.randrange(12), rng.randrange(12)], k=count)
+
+    def both(sql, parameters=None):
+        parameters = parameters or values(sql.count("?"))
+        mine, other = ours.execute(sql, parameters), theirs.execute(sql, parameters)
+        if sql.startswith("SELECT"):
+            key = (lambda row: 0) if "ORDER" in sql else repr
+            assert sorted(mine.fetchall(), key=key) == sorted(other.fetchall(), key=key), (sql, parameters)
+
+    def insert(ids):
+        for key in ids:
+            both("INSERT INTO t VALUES (?, ?, ?, ?)", [key, *values(2), rng.randrange(6)])
+
+    def compare():
+        for query in queries:
+            both(query)
+
+    queries = [rng.choice(QUERIES).format(rng.choice(CONDITIONS)) for _ in range(40)]
+    with (
+        Database("indexed", Engine(Dictionary())) as database,
+        closing(sqlite3.connect(":memory:", isolation_level=None)) as theirs,
+    ):
+        ours, writer = database.connect(), database.connect()
+        ours.autocommit = writer.autocommit = True
+        both(f"CREATE TABLE t (id integer, a integer, b integer, c integer{KEYS[seed % len(KEYS)]})")
+        ours.execute(f"CREATE INDEX ON t {INDEXES[seed % len(INDEXES)]}")
+        insert(range(rng.choice((40, 500))))
+        for turn in range(4):
+            compare()
+            both("BEGIN")
+            insert(range(1000 + 10 * turn, 1003 + 10 * turn))
+            compare()
+            both("SAVEPOINT s")
+            if turn == 3:
+                writer.execute("DELETE FROM t WHERE id % 2 = 0")
+            for change in [*rng.sample(CHANGES, 3), "ROLLBACK TO s", rng.choice(CHANGES)]:
+                both(change)
+                compare()
+            both("ROLLBACK" if turn == 3 else "COMMIT")
+            database.engine.tables["t"].check()
