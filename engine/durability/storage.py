@@ -27,6 +27,7 @@ class Storage:
 
     Attributes:
         engine: the database.
+        schema: the start-up schema from which it was created, as SQL.
     """
 
     def __init__(self, folder: Path, memory_limit: int | None = None, debug: bool = False) -> None:
@@ -34,7 +35,7 @@ class Storage:
         self.engine = Database(Dictionary(), memory_limit=memory_limit, debug=debug)
         self._log = WriteAheadLog(folder)
         self._checkpoints = Checkpoints(self._log)
-        self._schema = ""
+        self.schema = ""
 
     @classmethod
     def open(
@@ -71,7 +72,7 @@ class Storage:
     # ---- starting ----
 
     def _found(self, schema: Dictionary, seed: Seed | None) -> None:
-        self._schema = schema.to_sql()
+        self.schema = schema.to_sql()
         self.engine = Database(schema, memory_limit=self.engine.memory_limit, debug=self.engine.is_debug)
         if seed is not None:
             seed.load(self.engine)
@@ -81,14 +82,14 @@ class Storage:
 
     def _restore(self, schema: Dictionary | None) -> None:
         chunks = self._log.checkpoint()
-        (self._schema,) = unpack(next(chunks, b"\x91\xa0"))
+        (self.schema,) = unpack(next(chunks, b"\x91\xa0"))
         load(self.engine, chunks)
         replay = Replay(self.engine)
         for record in self._log.records():
             replay.play(read(record))
         self.engine.row_ids.follow(self.engine.tables.values())
         if schema is not None:
-            mismatch = schema_mismatch(self._schema, self.engine.dictionary, schema, self._log.folder)
+            mismatch = schema_mismatch(self.schema, self.engine.dictionary, schema, self._log.folder)
             if mismatch is not None:
                 raise mismatch
         self._attach()
@@ -143,7 +144,7 @@ class Storage:
         with self.engine.commit_lock:
             file = self._log.begin_segment()
             records = image(self.engine)
-        return file, pack([self._schema]), records
+        return file, pack([self.schema]), records
 
     # ---- the end ----
 

@@ -31,7 +31,7 @@ import os
 import re
 import sys
 import zlib
-from collections.abc import Iterator
+from collections.abc import Callable, Generator, Iterator
 from pathlib import Path
 from struct import Struct
 from typing import Final
@@ -64,6 +64,8 @@ MAX_RECORD: Final = 2**32 - 1
 _SEGMENT: Final = ".wal"
 _CHECKPOINT: Final = ".checkpoint"
 _UNFINISHED: Final = ".new"
+RESTORING: Final = "restore-in-progress"
+"""A directory with a file of this name is incomplete."""
 _OPEN_FLAGS: Final = os.O_RDWR | os.O_CREAT | getattr(os, "O_BINARY", 0)
 _sync_file: Final = sync_data
 
@@ -91,46 +93,14 @@ def io_error(path: Path, problem: OSError, hint: str | None = None) -> Operation
     return OperationalError(f"{path}: {problem.strerror or problem}", sqlstate=state, hint=hint)
 
 
-class WriteAheadLog:
-    """The log of one database. The caller serializes appends. Any thread may sync.
+class _LogFiles:
+    """Reads the files of a data directory."""
 
-    Attributes:
-        folder: the data directory.
-        format_version: the record format.
-        end: the total bytes appended since the log was opened.
-        size: the bytes in the segments that recovery would read.
-        checkpoint_size: the bytes in the newest checkpoint.
-    """
-
-    def __init__(self, folder: Path, format_version: int = FORMAT) -> None:
-        """Take possession of the folder, which is made where there is none; then `checkpoint` and `records` read it.
-
-        Args:
-            folder: of this database alone.
-            format_version: the format of its records; files of another one are refused.
-
-        Raises:
-            OperationalError: 55006, another process has it; 58030, the file system refuses.
-        """
+    def __init__(self, folder: Path, format_version: int) -> None:
         self.folder = folder
         self.format_version = format_version
-        self.end = self.size = self.checkpoint_size = 0
-        self._synced = 0
-        self._file = -1
+        self.size = self.checkpoint_size = 0
         self._number = self._number_read = 0
-        self._length = 0
-        self._syncing = new_lock()
-        self._failure: OperationalError | None = None
-        self._lock = -1
-        try:
-            _make_folder(folder)
-            self._lock = _locked(folder / "lock")
-            for unfinished in folder.glob(f"*{_UNFINISHED}"):
-                unfinished.unlink()
-        except OSError as problem:
-            raise _unusable(folder, problem) from problem
-
-    # ---- what a start reads ----
 
     @property
     def is_new(self) -> bool:
@@ -156,12 +126,8 @@ class WriteAheadLog:
                 raise self._damaged(path, f"the record at byte {end} is corrupt")
             yield record
 
-    def records(self) -> Iterator[bytes]:
-        """After `checkpoint`: the records since, in order. When all are read, the log takes new ones.
-
-        Raises:
-            OperationalError: XX001, a segment is missing or damaged; 58030.
-        """
+    def _read_segments(self, on_torn_write: Callable[[Path, int], None]) -> Generator[bytes, None, int]:
+        """Yield the records after the checkpoint, and return the number of the last segment."""
         newest = max([self._number, *self._numbers(_SEGMENT)])
         for number in range(self._number, newest + 1):
             path = self._path(number, _SEGMENT)
@@ -171,10 +137,115 @@ class WriteAheadLog:
                 if record is not None:
                     yield record
                 elif number == newest and not _was_synced(path, end):
-                    self._cut_off(path, end)
+                    on_torn_write(path, end)
                 else:
                     raise self._damaged(path, f"the record at byte {end} is corrupt")
             self.size += path.stat().st_size
+        return newest
+
+    def _damaged(self, path: Path, what: str) -> OperationalError:
+        # A copy of a member's folder lacks what the node has promised the others since.
+        way = (
+            "Restore the folder from a copy."
+            if self.format_version == FORMAT
+            else "Start the node with an empty folder, not with an older copy: it receives the rows from the other nodes."
+        )
+        return OperationalError(f"{path}: {what}", sqlstate=states.DATA_CORRUPTED, hint=f"Nothing was changed. {way}")
+
+    def _numbers(self, suffix: str) -> list[int]:
+        names = (re.fullmatch(rf"(\d+){re.escape(suffix)}", path.name) for path in self.folder.iterdir())
+        return sorted(int(found[1]) for found in names if found)
+
+    def _path(self, number: int, suffix: str) -> Path:
+        return self.folder / f"{number:012}{suffix}"
+
+
+class LogReader(_LogFiles):
+    """Reads the log of a standalone database or a node without locking or changing it.
+
+    Attributes:
+        checkpoint_path: the newest checkpoint when the reader was created.
+        warnings: describes an incomplete write at the end of the log.
+    """
+
+    def __init__(self, folder: Path) -> None:
+        super().__init__(folder, FORMAT)
+        self.warnings: list[str] = []
+        self.checkpoint_path = self._newest_checkpoint()
+        with contextlib.suppress(OSError), self.checkpoint_path.open("rb") as file:
+            if file.read(_HEADER.size) == _HEADER.pack(MAGIC, NODE_FORMAT):
+                self.format_version = NODE_FORMAT
+
+    @property
+    def is_superseded(self) -> bool:
+        """Whether a newer checkpoint has appeared, so that files may have been deleted."""
+        return self._newest_checkpoint() != self.checkpoint_path
+
+    @property
+    def stored_bytes(self) -> int:
+        """The size of the checkpoints and segments."""
+        return sum(self._path(n, kind).stat().st_size for kind in (_CHECKPOINT, _SEGMENT) for n in self._numbers(kind))
+
+    def records(self) -> Iterator[bytes]:
+        """After `checkpoint`: the later records. Errors are those of :meth:`WriteAheadLog.records`."""
+        return self._read_segments(self._note_torn_write)
+
+    def _note_torn_write(self, path: Path, place: int) -> None:
+        self.warnings.append(f"{path}: the last write, at byte {place}, is incomplete; recovery would discard it")
+
+    def _newest_checkpoint(self) -> Path:
+        return self._path(max(self._numbers(_CHECKPOINT), default=0), _CHECKPOINT)
+
+
+class WriteAheadLog(_LogFiles):
+    """The log of one database. The caller serializes appends. Any thread may sync.
+
+    Attributes:
+        folder: the data directory.
+        format_version: the record format.
+        end: the total bytes appended since the log was opened.
+        size: the bytes in the segments that recovery would read.
+        checkpoint_size: the bytes in the newest checkpoint.
+    """
+
+    def __init__(self, folder: Path, format_version: int = FORMAT, *, is_restoring: bool = False) -> None:
+        """Take possession of the folder, which is made where there is none; then `checkpoint` and `records` read it.
+
+        Args:
+            folder: of this database alone.
+            format_version: the format of its records; files of another one are refused.
+            is_restoring: the caller is writing a backup into the folder.
+
+        Raises:
+            OperationalError: 55006, another process has it; 58030, the file system refuses.
+        """
+        super().__init__(folder, format_version)
+        if not is_restoring:
+            refuse_unfinished_restore(folder)
+        self.end = 0
+        self._synced = 0
+        self._file = -1
+        self._length = 0
+        self._syncing = new_lock()
+        self._failure: OperationalError | None = None
+        self._lock = -1
+        try:
+            make_folder(folder)
+            self._lock = _locked(folder / "lock")
+            for unfinished in folder.glob(f"*{_UNFINISHED}"):
+                unfinished.unlink()
+        except OSError as problem:
+            raise _unusable(folder, problem) from problem
+
+    # ---- what a start reads ----
+
+    def records(self) -> Iterator[bytes]:
+        """After `checkpoint`: the records since, in order. When all are read, the log takes new ones.
+
+        Raises:
+            OperationalError: XX001, a segment is missing or damaged; 58030.
+        """
+        newest = yield from self._read_segments(self._cut_off)
         self._continue(newest)
         try:
             _sync_file(self._file)  # a crash of the process alone leaves what was never synced
@@ -190,15 +261,6 @@ class WriteAheadLog:
             os.truncate(path, length)
         except OSError as problem:
             raise io_error(path, problem) from problem
-
-    def _damaged(self, path: Path, what: str) -> OperationalError:
-        # A copy of a member's folder lacks what the node has promised the others since.
-        way = (
-            "Restore the folder from a copy."
-            if self.format_version == FORMAT
-            else "Start the node with an empty folder, not with an older copy: it receives the rows from the other nodes."
-        )
-        return OperationalError(f"{path}: {what}", sqlstate=states.DATA_CORRUPTED, hint=f"Nothing was changed. {way}")
 
     def begin_first_segment(self) -> None:
         """Start the log of a new database. A checkpoint must be written next."""
@@ -374,13 +436,6 @@ class WriteAheadLog:
                 if former < number:
                     self._path(former, suffix).unlink(missing_ok=True)
 
-    def _numbers(self, suffix: str) -> list[int]:
-        names = (re.fullmatch(rf"(\d+){re.escape(suffix)}", path.name) for path in self.folder.iterdir())
-        return sorted(int(found[1]) for found in names if found)
-
-    def _path(self, number: int, suffix: str) -> Path:
-        return self.folder / f"{number:012}{suffix}"
-
 
 class CheckpointFile:
     """A checkpoint that is being written incrementally; see rule 4."""
@@ -437,9 +492,19 @@ class CheckpointFile:
             self._aside.unlink(missing_ok=True)
 
 
+def refuse_unfinished_restore(folder: Path) -> None:
+    """Raise OperationalError (55000) if a restore into the directory is running or was interrupted."""
+    if os.path.exists(folder / RESTORING):
+        raise OperationalError(
+            f"directory {folder} contains an unfinished restore",
+            sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE,
+            hint="Unless the restore is still running, empty the directory and restore again.",
+        )
+
+
 def is_free(folder: Path) -> bool:
     """Whether a directory is empty or holds a database, possibly a partly initialized one."""
-    names = {path.name for path in folder.iterdir()} - {"lock", "lost+found"}
+    names = {path.name for path in folder.iterdir()} - {"lock", "lost+found", RESTORING}
     return not names or any(re.fullmatch(r"\d+\.(wal|checkpoint)(\.new)?", name) for name in names)
 
 
@@ -467,10 +532,10 @@ def _write_at(descriptor: int, data: bytes | memoryview, offset: int) -> int:
     return os.write(descriptor, data)
 
 
-def _make_folder(folder: Path) -> None:
+def make_folder(folder: Path) -> None:
     """Make it where there is none, and have its name survive a crash of the machine."""
     if not folder.is_dir():
-        _make_folder(folder.parent)
+        make_folder(folder.parent)
         try:
             folder.mkdir(exist_ok=True)
         except FileExistsError:
@@ -561,6 +626,9 @@ def _was_synced(path: Path, place: int) -> bool:
     with path.open("rb") as file:
         file.seek(place)
         rest = file.read()
+    length = _length_of(rest[:_AHEAD])
+    if length >= 0 and _is_whole(rest[:_AHEAD], memoryview(rest)[_AHEAD : _AHEAD + length]):
+        return False  # a running database has completed the record since it was read
     found = rest.find(_MARK, 1)
     while found >= 0:
         frame, behind = rest[found : found + _AHEAD], found + _AHEAD

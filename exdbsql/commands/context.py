@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 from exdbsql.schema.model.search_path import Names
 
 if TYPE_CHECKING:
+    from exdbsql.backup.source import BackupSource
     from exdbsql.commands.cluster_calls import NodeCalls
     from exdbsql.commands.control import Modes
     from exdbsql.commands.copy.copy_in import CopyIn
@@ -214,6 +215,7 @@ class CommandDatabase(Protocol):
     engine: Engine
     statements: StatementCache
     replication: Replication | None
+    backups: BackupSource
 
     def require_quorum(self) -> None:
         """Raise an error if the node cannot write to replicated tables."""

@@ -130,6 +130,10 @@ class ClusterCalls(Protocol):
         """Wait until the node has everything that was committed anywhere by now; NoQuorumError where that cannot be known."""
         ...
 
+    def backup(self, step: str) -> Any:
+        """Run one step of a backup (:mod:`exdbsql.backup.source`). This also works without a cluster."""
+        ...
+
 
 class SessionInterface(Protocol):
     """One session: its transaction, its settings, its statements. One thread at a time, except `cancel`."""

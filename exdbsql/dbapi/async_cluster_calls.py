@@ -12,6 +12,9 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine, Sequence
 from typing import Any, TypeVar
 
+from exdbsql.backup.files import PathName
+from exdbsql.backup.information import BackupInfo, Progress
+from exdbsql.backup.source import canceled
 from exdbsql.cluster.information import ClusterInfo, ExchangeReport, NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
 from exdbsql.dbapi.connection import Connection
@@ -93,6 +96,21 @@ class AsyncClusterCalls(ABC):
     async def transaction_status(self, transaction_id: str) -> str:
         """As :meth:`Connection.transaction_status`."""
         return await self._call(lambda: self._connection.transaction_status(transaction_id))
+
+    async def backup(self, path: PathName, *, all_nodes: bool = False, progress: Progress | None = None) -> BackupInfo:
+        """As :meth:`Connection.backup`. `progress` runs in another thread. Cancelling the task stops the backup."""
+        abandoned = threading.Event()
+
+        def report(done: int, total: int) -> None:
+            if progress is not None:
+                progress(done, total)
+            if abandoned.is_set():
+                raise canceled()
+
+        try:
+            return await self._call(lambda: self._connection.backup(path, all_nodes=all_nodes, progress=report))
+        finally:
+            abandoned.set()
 
     @abstractmethod
     def _check_loop(self) -> None:

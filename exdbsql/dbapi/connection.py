@@ -16,6 +16,10 @@ from collections.abc import Callable, Sequence
 from types import TracebackType
 from typing import Any, NoReturn, Self, TypeVar
 
+from exdbsql.backup.files import PathName
+from exdbsql.backup.information import BackupInfo, Progress
+from exdbsql.backup.source import canceled
+from exdbsql.backup.writer import write_backup
 from exdbsql.cluster.information import ClusterInfo, ExchangeReport, NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
 from exdbsql.common.call_arguments import (
@@ -66,6 +70,7 @@ class Connection:
     def __init__(self, session: SessionInterface, *, plain_values: bool = False) -> None:
         self._closed = False
         self._session = session
+        self._cancellations = 0
         self._unread: deque[Notification] = deque()
         self.row_factory: RowFactory = tuple_row
         self.plain_values = plain_values
@@ -213,9 +218,35 @@ class Connection:
     def cancel(self) -> None:
         """Cancel the running statement from another thread. The statement raises OperationalError (57014)."""
         self._check_open()
+        self._cancellations += 1
         self._session.cancel()
 
     interrupt = cancel
+
+    def backup(self, path: PathName, *, all_nodes: bool = False, progress: Progress | None = None) -> BackupInfo:
+        """Write a backup of all committed data to a file on this machine. It requires a superuser.
+
+        The backup has its own snapshot and does not affect the open transaction.
+
+        Args:
+            path: the file. An earlier backup there is replaced once the new one is complete.
+            all_nodes: include the LOCAL and DISTRIBUTED rows of every member, not only of the connected node.
+            progress: receives the number of rows written and the total.
+
+        Raises:
+            OperationalError: the file cannot be written (53100, 58030) or is not a backup (55000), or `cancel` was
+                called (57014).
+            ClusterError: `all_nodes` is set, and a member is not reachable.
+        """
+        cancellations = self._cancellations
+
+        def report(done: int, total: int) -> None:
+            if progress is not None:
+                progress(done, total)
+            if self._cancellations != cancellations:
+                raise canceled()
+
+        return write_backup(self._cluster.backup, path, all_nodes, report)
 
     def run_transaction(
         self,

@@ -50,6 +50,8 @@ def serve_call(calls: ClusterCalls, name: str, arguments: list[Any]) -> Any:
             return calls.transaction_status(transaction_id)
         case "catch_up", []:
             return calls.catch_up()
+        case "backup", [str(step)]:
+            return calls.backup(step)
     raise ProtocolError(f"unknown cluster call {name!r} or invalid arguments")
 
 
@@ -163,6 +165,16 @@ class RemoteCalls:
     def catch_up(self) -> None:
         """Have the node get what was committed anywhere by now."""
         self._call("catch_up", [])
+
+    def backup(self, step: str) -> Any:
+        """Run one step of a backup."""
+        try:
+            return self._call("backup", [step])
+        except ProtocolError as error:
+            if "'backup'" not in error.message:
+                raise
+            hint = "Upgrade the server, or stop it and copy its directory."
+            raise NotSupportedError("this version of the server cannot write backups", hint=hint) from error
 
 
 _T = TypeVar("_T")

@@ -11,6 +11,7 @@ A command is the byte "T" followed by a token and a write set, or one of these m
   (:mod:`exdbsql.engine.ddl.ddl_commits`).
 - ``["notify", database, pid, channels and payloads, command]``: a transaction that sends notifications if it commits.
 - ``["take", id, number]``, ``["set", id, value]``: sequence operations (:mod:`exdbsql.engine.txn.sequences`).
+- ``["backup", token]``: the position of a backup (:mod:`exdbsql.replication.backup_marks`).
 - ``["close", name, node, incarnation, ended incarnations]``: closes a commit ID
   (:mod:`exdbsql.replication.commit_ids`).
 
@@ -31,6 +32,7 @@ from exdbsql.engine.replication.replicated_state import position_of
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.replication import commit_ids, early_data
+from exdbsql.replication.backup_marks import MARK, BackupMarks
 from exdbsql.replication.detachment import KeptTables
 from exdbsql.replication.node_local_writes import OWN_PART, LocalWriteTokens, command_in
 from exdbsql.replication.node_storage import NodeStorage
@@ -71,6 +73,7 @@ class ReplicatedStateMachine:
         early: the rows that this node sent before committing, or None.
         broker: receives the notifications of committed transactions in log order.
         named: the IDs of recent commits.
+        backup_marks: the snapshots of backups of all nodes.
     """
 
     def __init__(
@@ -85,6 +88,7 @@ class ReplicatedStateMachine:
         self.early: early_data.EarlyData | None = None
         self.named = commit_ids.CommitRegistry()
         self.broker = NotificationBroker()
+        self.backup_marks = BackupMarks(engine)
         self._engine = engine
         self._node_id = node_id
         self._prepared = prepared
@@ -158,6 +162,10 @@ class ReplicatedStateMachine:
                 return self._noted(index, token, self._engine.apply_write_set(index, origin.node_id, whole, prepared))
             case [str(kind), bytes(name), int(node_id), int(incarnation), list(over)] if kind == CLOSE:
                 self.named.close(name, (node_id, incarnation), over)
+                return Part()
+            case [str(kind), bytes(token)] if kind == MARK:
+                if not self._kept:  # otherwise the tables lack rows, and the backup fails
+                    self.backup_marks.reached(token)
                 return Part()
             case [str(kind), int(sequence_id), int(number)] if kind == TAKE:
                 return self._engine.apply_sequence_take(index, sequence_id, number)

@@ -4,6 +4,7 @@ Row hashes are added, so order does not matter and duplicates do not cancel as t
 bits, so an accidental collision has probability 2^-128.
 """
 
+from collections.abc import Iterable, Sequence
 from hashlib import blake2b
 from typing import Any
 
@@ -24,10 +25,17 @@ def table_digest(transaction: Transaction, name: str) -> str:
     if not store.definition.is_temporary:
         transaction.below.access.require_use(transaction.given_values.current_user, ObjectKey("table", name), "SELECT")
     rows = transaction.rows(store)
-    total = 0
-    for row in rows:
-        total += int.from_bytes(blake2b(pack(list(row)), digest_size=_BITS // 8).digest(), "big")
-    return f"{total % (1 << _BITS):032x}-{len(rows)}"
+    return digest_text(hash_sum(rows), len(rows))
+
+
+def hash_sum(rows: Iterable[Sequence[Any]]) -> int:
+    """The sum of the hashes of some rows."""
+    return sum(int.from_bytes(blake2b(pack(list(row)), digest_size=_BITS // 8).digest(), "big") for row in rows)
+
+
+def digest_text(total: int, count: int) -> str:
+    """The digest of `count` rows with this sum of hashes."""
+    return f"{total % (1 << _BITS):032x}-{count}"
 
 
 NAMES: dict[str, Any] = {"table_digest": table_digest}

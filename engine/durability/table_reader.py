@@ -1,0 +1,79 @@
+"""Encodes a table at a snapshot in small steps, without copying its rows.
+
+A table with a primary key is read through that index. Other tables have no order that survives a commit, so their row
+ids are listed first, which takes 8 bytes per row.
+"""
+
+from collections.abc import Iterator
+from typing import Final
+
+from exdbsql.engine.mvcc.gc_tuning import untrack
+from exdbsql.engine.mvcc.sorted_set import Bound
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn.index_scan import collect
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.types.codec import pack
+from exdbsql.schema.types.value_size import rows_fit
+
+LISTED_ROWS: Final = 100_000
+"""The keys of any table up to this size are listed, which takes a millisecond and keeps the order of its rows."""
+
+_Batch = tuple[list[Key] | None, list[Row]]
+
+
+def row_chunks(
+    transaction: Transaction, store: TableStore, max_rows: int, max_bytes: int
+) -> Iterator[tuple[bytes, int]]:
+    """Yield the "rows" chunks of an image, each with its number of rows. The transaction has written nothing."""
+    if store.primary is not None and len(store.rows) > LISTED_ROWS:
+        batches = _by_index(transaction, store, max_rows)
+    else:
+        batches = _by_key_list(transaction.snapshot, store, max_rows)
+    for keys, rows in batches:
+        if rows:
+            yield from _packed(store.definition.id, keys if store.primary is None else None, rows, max_bytes)
+
+
+def _by_index(transaction: Transaction, store: TableStore, size: int) -> Iterator[_Batch]:
+    assert store.primary is not None
+    after: Bound = None
+    while True:
+        rows, after = collect(transaction, store.primary, after, None, False, False, size)
+        yield None, rows
+        if after is None:
+            return
+
+
+def _by_key_list(snapshot: int, store: TableStore, size: int) -> Iterator[_Batch]:
+    keys = list(store.rows)
+    untrack(keys)
+    # A key that was deleted between the snapshot and the list has a chain.
+    unlisted = set(store.chains) if store.changed_at > snapshot else set()
+    keys.reverse()
+    while keys:
+        some = keys[: -size - 1 : -1]
+        del keys[-size:]
+        if unlisted:
+            unlisted.difference_update(some)
+        yield _visible(snapshot, store, some)
+    while unlisted:
+        yield _visible(snapshot, store, [unlisted.pop() for _ in range(min(size, len(unlisted)))])
+
+
+def _visible(snapshot: int, store: TableStore, keys: list[Key]) -> _Batch:
+    rows = list(map(store.rows.get, keys))
+    if store.changed_at > snapshot:
+        chains = store.chains
+        rows = [store.row_at(key, row, snapshot) if key in chains else row for key, row in zip(keys, rows, strict=True)]
+        keys = [key for key, row in zip(keys, rows, strict=True) if row is not None]
+    return keys, [row for row in rows if row is not None]
+
+
+def _packed(table_id: int, keys: list[Key] | None, rows: list[Row], max_bytes: int) -> Iterator[tuple[bytes, int]]:
+    if len(rows) == 1 or rows_fit(rows, max_bytes):
+        yield pack(["rows", table_id, keys, rows]), len(rows)
+        return
+    middle = len(rows) // 2
+    for half in (slice(middle), slice(middle, None)):
+        yield from _packed(table_id, None if keys is None else keys[half], rows[half], max_bytes)

@@ -1,0 +1,67 @@
+"""Creates private files that appear complete or not at all."""
+
+import errno
+import os
+import secrets
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import Final
+
+from exdbsql.engine.log.wal import io_error
+from exdbsql.schema.base.disk_sync import sync_data, sync_file, sync_folder
+from exdbsql.schema.errors import InvalidParameterError
+
+UNFINISHED: Final = ".partial"
+SYNC_BYTES: Final = 4 << 20
+"""Data is synced in steps of this size, because one large sync would delay the log's syncs on the same disk."""
+
+PathName = str | os.PathLike[str]
+
+
+def as_path(name: PathName) -> Path:
+    """Check a path that the application gave."""
+    if not isinstance(name, str | os.PathLike) or not os.fspath(name) or "\0" in os.fspath(name):
+        raise InvalidParameterError(f"expected a path, got {name!r}")
+    return Path(os.path.expanduser(name))
+
+
+@contextmanager
+def file_errors(path: Path) -> Iterator[None]:
+    """Convert an OSError to SQLSTATE 53100 or 58030."""
+    try:
+        yield
+    except OSError as problem:
+        raise io_error(path, problem) from problem
+
+
+@contextmanager
+def atomic_file(path: Path) -> Iterator[Callable[[bytes], None]]:
+    """Yield a function that appends to a temporary file. The file replaces `path` if the block succeeds."""
+    final = Path(os.path.realpath(path))
+    temporary = final.with_name(f"{final.name}.{secrets.token_hex(4)}{UNFINISHED}")
+    unsynced = 0
+
+    def write(data: bytes) -> None:
+        nonlocal unsynced
+        rest = memoryview(data)
+        while rest:
+            rest = rest[file.write(rest) :]
+        unsynced += len(data)
+        if unsynced >= SYNC_BYTES:
+            sync_data(file.fileno())
+            unsynced = 0
+
+    try:
+        with file_errors(path):
+            if path.exists() and not path.is_file():
+                raise OSError(errno.EINVAL, "not a regular file")
+            with open(temporary, "xb", buffering=0, opener=lambda name, flags: os.open(name, flags, 0o600)) as file:
+                yield write
+                sync_file(file.fileno())
+            temporary.replace(final)
+            sync_folder(final.parent)
+    except BaseException:
+        with suppress(OSError):
+            temporary.unlink()
+        raise

@@ -1,0 +1,144 @@
+"""Writes data directories from a backup, without loading its rows."""
+
+import hashlib
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+from exdbsql.backup.file_format import BackupFile, open_backup
+from exdbsql.backup.files import file_errors
+from exdbsql.backup.in_memory import stage, staged_folder
+from exdbsql.backup.information import BackupInfo, Progress
+from exdbsql.backup.initial_state import node_checkpoint, standalone_checkpoint
+from exdbsql.cluster.parameters import ClusterParams, ModeMask
+from exdbsql.cluster.replica.membership_file import MembershipFile
+from exdbsql.engine.log.wal import FORMAT, NODE_FORMAT, RESTORING, WriteAheadLog, make_folder, refuse_unfinished_restore
+from exdbsql.schema.base.disk_sync import sync_folder
+from exdbsql.schema.ddl.files import canonical
+from exdbsql.schema.errors import InvalidParameterError, OperationalError
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
+
+
+@dataclass(frozen=True, slots=True)
+class Destination:
+    """A database to create, described by the arguments with which it will be opened."""
+
+    state_dir: Path
+    schema: Dictionary | None = None
+    params: ClusterParams | None = None
+    is_disk: bool = True
+
+    @property
+    def folder(self) -> Path:
+        """The directory that receives the data."""
+        if not self.is_disk:
+            return staged_folder(self.state_dir, self.params)
+        return self.state_dir if self.params is None else self.state_dir / f"node-{self.params.nodeId}"
+
+
+def restore_backup(
+    path: Path, destinations: Sequence[Destination], token: str, node: int | None, progress: Progress | None
+) -> BackupInfo:
+    """Create all destinations, or none. See :func:`exdbsql.restore`."""
+    for destination in destinations:
+        _check(destination, token, node)
+    with open_backup(path, progress) as backup, ExitStack() as folders:
+        info = backup.manifest.info
+        if node is not None and node not in info.nodes:
+            known = ", ".join(map(str, info.nodes))
+            raise InvalidParameterError(f"the backup has no rows of node {node}", hint=f"It has these nodes: {known}.")
+        for destination in destinations:
+            folders.enter_context(_new_folder(destination.folder))
+            _write(backup, destination, token, info.node_id if node is None else node)
+    return info
+
+
+def _check(destination: Destination, token: str, node: int | None) -> None:
+    params = destination.params
+    _require_empty(destination.folder)
+    if params is None:
+        return
+    if not isinstance(token, str) or not token:
+        raise InvalidParameterError("token: restoring a cluster needs a new text that is the same on all nodes")
+    if node is not None:
+        raise InvalidParameterError("node: each member of a cluster receives its own rows")
+    if params.mode_mask & ModeMask.START_DETACHED:
+        raise InvalidParameterError("a restored node cannot start detached")
+    marker = MembershipFile(destination.state_dir, params.nodeId).path
+    with file_errors(marker):
+        if marker.exists():
+            raise _occupied(f"{marker} exists, so node {params.nodeId} belongs to a cluster")
+
+
+def _require_empty(folder: Path) -> None:
+    with file_errors(folder):
+        refuse_unfinished_restore(folder)
+        if folder.exists() and _contents(folder):
+            raise _occupied(f"directory {folder} is not empty")
+
+
+def _contents(folder: Path) -> list[Path]:
+    return [path for path in folder.iterdir() if path.name != "lost+found"]
+
+
+def _occupied(message: str) -> OperationalError:
+    hint = "A restore never overwrites data. Use an empty or new directory."
+    return OperationalError(message, sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE, hint=hint)
+
+
+@contextmanager
+def _new_folder(folder: Path) -> Iterator[None]:
+    """Mark a directory as incomplete while the block fills it. It may be a mount point, so it is not renamed."""
+    marker = folder / RESTORING
+    with file_errors(folder):
+        _require_empty(folder)
+        is_new = not folder.exists()
+        make_folder(folder)
+        marker.touch(0o600, exist_ok=False)
+        if _contents(folder) != [marker]:  # a database was opened there meanwhile
+            marker.unlink()
+            raise _occupied(f"directory {folder} is not empty")
+        try:
+            sync_folder(folder)
+            yield
+            marker.unlink()
+            sync_folder(folder)
+        except BaseException:
+            with suppress(OSError):
+                for path in sorted(_contents(folder), key=marker.__eq__):
+                    path.unlink()
+                if is_new:
+                    folder.rmdir()
+            raise
+
+
+def _write(backup: BackupFile, destination: Destination, token: str, node: int) -> None:
+    params, folder = destination.params, destination.folder
+    cluster_id = 0 if params is None else _cluster_id(backup, params, token)
+    if not destination.is_disk:
+        stage(backup, folder, cluster_id, node if params is None else params.nodeId)
+    elif params is None:
+        _write_checkpoint(folder, FORMAT, standalone_checkpoint(backup, node, destination.schema))
+    else:
+        schema = canonical(destination.schema or Dictionary())
+        _write_checkpoint(folder, NODE_FORMAT, node_checkpoint(backup, params, schema, cluster_id))
+
+
+def _cluster_id(backup: BackupFile, params: ClusterParams, token: str) -> int:
+    """Nodes get the same ID only if they start from the same rows and ranks, in the same restore."""
+    facts = repr((backup.digest, [node.qrank for node in params.nodes], token))
+    return int.from_bytes(hashlib.sha256(facts.encode()).digest()[:8]) or 1
+
+
+def _write_checkpoint(folder: Path, format_version: int, records: Iterable[bytes]) -> None:
+    with ExitStack() as stack:
+        log = WriteAheadLog(folder, format_version, is_restoring=True)
+        stack.callback(log.close)
+        log.begin_first_segment()
+        file = log.begin_segment()
+        stack.callback(file.abandon)
+        for record in records:
+            file.write(record)
+        file.finish()

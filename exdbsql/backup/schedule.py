@@ -1,0 +1,141 @@
+"""Writes backups at a fixed interval in a background thread, and deletes old ones.
+
+A file name ends with a *generation*, which changes when the database may have started empty. The last backup of each
+earlier generation is kept, so backups of an empty database cannot displace the ones that are needed to restore it.
+"""
+
+import logging
+import re
+import secrets
+import threading
+import time
+from dataclasses import replace
+from datetime import UTC, datetime
+from functools import partial
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from exdbsql.backup.files import UNFINISHED, file_errors
+from exdbsql.backup.information import ScheduleStatus
+from exdbsql.backup.source import BackupSource, canceled
+from exdbsql.backup.writer import write_backup
+from exdbsql.engine.log.wal import make_folder
+from exdbsql.schema.base.disk_sync import sync_folder
+from exdbsql.schema.errors import Error
+
+log = logging.getLogger("exdbsql.backup")
+
+RETRY_S: Final = 60.0
+START_S: Final = 10.0
+"""The delay of an overdue backup, in which the other nodes can start."""
+_STOP_S: Final = 5.0
+_TIME: Final = "%Y%m%dT%H%M%S.%fZ"
+
+
+class _Stored(NamedTuple):
+    time: float
+    generation: str
+    path: Path
+
+
+class BackupSchedule:
+    """The scheduled backups of one node. It touches only files whose names it could have chosen.
+
+    Args:
+        name: the start of the file names.
+        keep: the number of backups to retain.
+        is_durable: whether the database survives a restart.
+
+    Raises:
+        OperationalError: the directory cannot be created or read.
+    """
+
+    def __init__(
+        self,
+        source: BackupSource,
+        folder: Path,
+        name: str,
+        *,
+        interval_s: float,
+        keep: int,
+        all_nodes: bool,
+        is_durable: bool,
+    ) -> None:
+        self._source, self._folder, self._name = source, folder, re.sub(r"[^\w-]", "_", name)
+        self._interval_s, self._keep, self._all_nodes = interval_s, keep, all_nodes
+        self._generation = 0 if is_durable else secrets.randbits(64)
+        self._stopped = threading.Event()
+        self._thread = threading.Thread(target=self._run, name="exdbsql-backup", daemon=True)
+        with file_errors(folder):
+            make_folder(folder)
+            stored = self._stored()
+        self._set(ScheduleStatus(stored[-1].time, str(stored[-1].path)) if stored else ScheduleStatus())
+
+    def __enter__(self) -> None:
+        """Start the thread. The first backup is due one interval after the newest file."""
+        self._thread.start()
+
+    def __exit__(self, *exception: object) -> None:
+        """Cancel a running backup and end the thread."""
+        self._stopped.set()
+        self._thread.join(_STOP_S)
+
+    def run_once(self) -> bool:
+        """Write a backup and apply the retention. Return whether both succeeded."""
+        try:
+            with file_errors(self._folder):
+                path = self._write()
+                self._delete_old(path)
+        except Exception as error:  # noqa: BLE001 - no failure may end the schedule
+            if not self._stopped.is_set():
+                reason = error.message if isinstance(error, Error) else repr(error)
+                log.error("scheduled backup failed: %s", reason)
+                failures = self._status.failures + 1
+                self._set(replace(self._status, last_failure=time.time(), last_error=reason, failures=failures))
+            return False
+        log.info("wrote backup %s", path)
+        successes = self._status.successes + 1
+        self._set(replace(self._status, last_success=time.time(), last_file=str(path), successes=successes))
+        return True
+
+    def _set(self, status: ScheduleStatus) -> None:
+        self._status = self._source.schedule = status
+
+    def _run(self) -> None:
+        delay = max((self._status.last_success or 0) + self._interval_s - time.time(), START_S)
+        while not self._stopped.wait(min(delay, self._interval_s)):
+            due = time.monotonic() + self._interval_s
+            delay = due - time.monotonic() if self.run_once() else RETRY_S
+
+    def _write(self) -> Path:
+        make_folder(self._folder)
+        for leftover in self._folder.glob(f"{self._name}{UNFINISHED}*"):
+            leftover.unlink()
+        unnamed = self._folder / f"{self._name}{UNFINISHED}"
+        info = write_backup(partial(self._source.step, self), unnamed, self._all_nodes, self._check_stop)
+        generation = info.cluster_id or self._generation
+        path = unnamed.replace(self._folder / f"{self._name}-{info.created_at:{_TIME}}-{generation:016x}.backup")
+        sync_folder(self._folder)
+        if not info.is_current:
+            log.warning("backup %s may lack recent commits, because the node has no quorum", path)
+        return path
+
+    def _check_stop(self, done: int, total: int) -> None:
+        if self._stopped.is_set():
+            raise canceled()
+
+    def _stored(self) -> list[_Stored]:
+        """The backups in the directory, oldest first."""
+        stored = []
+        for path in self._folder.iterdir():
+            if found := re.fullmatch(rf"{self._name}-(\d{{8}}T\d{{6}}\.\d{{6}}Z)-([0-9a-f]{{16}})\.backup", path.name):
+                made = datetime.strptime(found[1], _TIME).replace(tzinfo=UTC)
+                stored.append(_Stored(made.timestamp(), found[2], path))
+        return sorted(stored)
+
+    def _delete_old(self, newest: Path) -> None:
+        stored = sorted(self._stored(), key=lambda one: one.path == newest)  # the clock may have been set back
+        last_of = {one.generation: one for one in stored}
+        for one in stored[: -self._keep]:
+            if one is not last_of[one.generation]:
+                one.path.unlink(missing_ok=True)

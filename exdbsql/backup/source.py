@@ -1,0 +1,192 @@
+"""The database's side of a backup: takes the snapshot and produces the file in pieces, as the client asks for them."""
+
+import secrets
+from collections.abc import Generator, Iterable, Iterator
+from contextlib import ExitStack, closing, suppress
+from datetime import UTC, datetime
+from typing import Any, Final
+
+from exdbsql.backup.file_format import MANIFEST, REPLICATED, Manifest, chunk_summary, encode, info_to_bytes
+from exdbsql.backup.information import BackupInfo, ScheduleStatus
+from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.durability.image import OWN, image
+from exdbsql.engine.mvcc.atomic import copy_of
+from exdbsql.replication.backup_marks import MARK, missed_mark
+from exdbsql.replication.replicator import Replication
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import BusyError, ClusterError, Error, InternalError, OperationalError, ProtocolError
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.types.codec import pack
+
+PIECE_BYTES: Final = 60 * 1024
+"""A reply with this much data fits into the smallest `max_frame_size`."""
+PEER_TIMEOUT_S: Final = 60.0
+CATCH_UP_S: Final = 10.0
+
+
+class BackupSource:
+    """The running backups of a database, at most one per session.
+
+    Attributes:
+        schema: the start-up schema, or its SQL. A restored folder accepts it.
+        schedule: the status of scheduled backups, or None if none are configured.
+    """
+
+    def __init__(self, engine: Engine, replication: Replication | None) -> None:
+        self.schema: Dictionary | str = engine.dictionary
+        self.schedule: ScheduleStatus | None = None
+        self._engine = engine
+        self._replication = replication
+        self._streams: dict[object, Generator[Any, None, None]] = {}
+
+    def step(self, session: object, step: str) -> Any:
+        """Serve a request of :func:`exdbsql.backup.writer.write_backup`.
+
+        "begin" and "begin all" return the encoded BackupInfo. "read" returns a piece of the file and the number of rows
+        so far, or None at the end. "end" releases the snapshot.
+        """
+        if step == "end":
+            return self.end(session)
+        if step in ("begin", "begin all"):
+            if session in self._streams:
+                raise BusyError("this connection is already running a backup")
+            self._streams[session] = self._stream(all_nodes=step == "begin all")
+        elif step != "read":
+            raise ProtocolError(f"unknown backup step {step!r}")
+        stream = self._streams.get(session)
+        if stream is None:
+            raise canceled()
+        return next(stream, None)
+
+    def end(self, session: object) -> None:
+        """Stop the session's backup, if any. Any thread may call this."""
+        stream = self._streams.pop(session, None)
+        if stream is not None:
+            with suppress(ValueError):  # another thread is in a step, and drops the stream afterwards
+                stream.close()
+
+    def _stream(self, *, all_nodes: bool) -> Generator[Any, None, None]:
+        with ExitStack() as stack:
+            snapshot = _Snapshot(self._engine, stack)
+            if self._replication is None:
+                snapshot.capture()
+            elif all_nodes:
+                snapshot.capture_all_nodes(self._replication)
+            else:
+                snapshot.capture_node(self._replication)
+            manifest = snapshot.manifest(self.schema if isinstance(self.schema, str) else self.schema.to_sql())
+            yield info_to_bytes(manifest.info)
+            for piece in _in_pieces(encode(snapshot.records(manifest))):
+                yield [piece, snapshot.rows_read]
+
+
+def canceled() -> OperationalError:
+    """The error of a canceled backup."""
+    return OperationalError("canceling backup due to user request", sqlstate=sqlstate.QUERY_CANCELED)
+
+
+class _Snapshot:
+    """The contents of one backup. Closing `stack` releases them on all nodes."""
+
+    def __init__(self, engine: Engine, stack: ExitStack) -> None:
+        self.rows_read = 0
+        self._engine = engine
+        self._stack = stack
+        self._sections: dict[int, Iterable[bytes]] = {}
+        self._cluster_id = 0
+        self._is_current = True
+
+    def capture(self) -> None:
+        engine = self._engine
+        with engine.commit_lock:
+            for section, kinds in ((REPLICATED, {TableKind.REPLICATED}), (engine.node_id, OWN)):
+                self._sections[section] = self._stack.enter_context(closing(image(engine, kinds)))
+            self._rows = sum(len(store.rows) for store in engine.tables.values())
+            self._dictionary, self._position = engine.dictionary, engine.applied_position
+            self._sequences = sorted(copy_of(engine.sequences.upcoming).items())
+            self._time = datetime.now(UTC)
+
+    def capture_node(self, replication: Replication) -> None:
+        """Catch up if possible. The rows of a node without a quorum are still worth saving."""
+        node = replication.node
+        node.refuse_in_callback("backup()")
+        replication.wait_ready()
+        self._is_current = False
+        if not replication.is_detached:
+            with suppress(ClusterError):
+                node.require_quorum()
+                node.read_mark(CATCH_UP_S)
+                self._is_current = True
+        self._cluster_id = node.cluster_state().cluster_id
+        self.capture()
+
+    def capture_all_nodes(self, replication: Replication) -> None:
+        """See :mod:`exdbsql.replication.backup_marks`."""
+        node, token = replication.node, secrets.token_bytes(16)
+        node.refuse_in_callback("backup()")
+        if replication.is_detached:
+            raise ClusterError("a detached node cannot back up all nodes")
+        replication.require_quorum()
+        peers = [member.node_id for member in node.quorum_report().members if not member.is_self]
+        for peer in peers:
+            self._stack.callback(node.send_to_peer, peer, ["end", token])
+            _ask(node, peer, "expect", token)
+        expected = replication.log.backup_marks.expected
+        self._stack.callback(expected.pop, token, None)
+        expected[token] = self.capture
+        if isinstance(outcome := node.ask(pack([MARK, token])), Error):
+            raise ClusterError(f"cannot back up all nodes: {outcome.message}") from outcome
+        if node.node_id not in self._sections:
+            raise missed_mark()
+        node.wait_applied_everywhere(PEER_TIMEOUT_S)
+        self._cluster_id = node.cluster_state().cluster_id
+        for peer in peers:
+            self._rows += _ask(node, peer, "count", token)
+            self._sections[peer] = _peer_chunks(node, peer, token)
+
+    def manifest(self, schema: str) -> Manifest:
+        engine, nodes = self._engine, tuple(sorted(self._sections.keys() - {REPLICATED}))
+        place = self._cluster_id, self._position, engine.node_id
+        info = BackupInfo(engine.name, self._time, self._rows, *place, nodes, self._is_current)
+        return Manifest(info, schema, self._dictionary, self._sequences)
+
+    def records(self, manifest: Manifest) -> Iterator[tuple[int, bytes]]:
+        yield MANIFEST, manifest.to_bytes()
+        for section, chunks in reversed(self._sections.items()):  # the other nodes are released first
+            for chunk in chunks:
+                kind, rows = chunk_summary(chunk)
+                self.rows_read += rows
+                if kind not in ("head", "end"):
+                    yield section, chunk
+        if self.rows_read != self._rows:
+            raise InternalError(f"the backup read {self.rows_read} rows, but its snapshot has {self._rows}")
+
+
+def _ask(node: Any, peer: int, step: str, token: bytes) -> Any:
+    request = node.send_to_peer(peer, [step, token])
+    result = request.result if request.wait(PEER_TIMEOUT_S) else ClusterError(f"node {peer} does not answer")
+    if isinstance(result, Error):
+        hint = "Retry when every member is ready, or back up only this node."
+        raise ClusterError(f"cannot back up all nodes: {result.message}", hint=hint) from result
+    return result
+
+
+def _peer_chunks(node: Any, peer: int, token: bytes) -> Iterator[bytes]:
+    pieces = []
+    while (reply := _ask(node, peer, "read", token)) is not None:
+        piece, ends_chunk = reply
+        pieces.append(piece)
+        if ends_chunk:
+            yield b"".join(pieces)
+            pieces.clear()
+
+
+def _in_pieces(parts: Iterable[bytes]) -> Iterator[bytes]:
+    buffer = bytearray()
+    for part in parts:
+        buffer += part
+        while len(buffer) >= PIECE_BYTES:
+            yield bytes(buffer[:PIECE_BYTES])
+            del buffer[:PIECE_BYTES]
+    yield bytes(buffer)

@@ -1,0 +1,148 @@
+"""Finds damage in a backup or a data directory. It only reads, and keeps no rows in memory."""
+
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from exdbsql.backup.file_format import REPLICATED, open_backup
+from exdbsql.backup.files import PathName, as_path, file_errors
+from exdbsql.backup.in_memory import BACKUP
+from exdbsql.backup.information import BackupInfo, Progress
+from exdbsql.cluster.replica.membership_file import MembershipFile
+from exdbsql.engine.log.wal import LogReader, refuse_unfinished_restore
+from exdbsql.engine.query.runtime.digests import digest_text, hash_sum
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, split_name
+from exdbsql.schema.errors import Error, OperationalError, ProtocolError
+from exdbsql.schema.model.table import Table, TableKind
+from exdbsql.schema.sqlstate import DATA_CORRUPTED, UNDEFINED_FILE
+from exdbsql.schema.types.codec import unpack_tuples
+
+
+@dataclass(slots=True)
+class Verification:
+    """The result of a check that found no damage.
+
+    Attributes:
+        backup: the description of a backup file, or None for a directory.
+        checked: the files and data directories that were read.
+        warnings: findings that a crash can also cause.
+        digests: the results of ``table_digest`` by table and node. The node of a replicated table is None.
+    """
+
+    backup: BackupInfo | None = None
+    checked: list[Path] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
+    digests: dict[tuple[str, int | None], str] = field(default_factory=dict)
+
+
+def verify(path: PathName, *, digests: bool = False, progress: Progress | None = None) -> Verification:
+    """Check a backup file, a data directory or a node's state directory, without changing it.
+
+    Args:
+        path: the file or directory. The database may be running.
+        digests: also compute the table digests of a backup.
+        progress: receives rows for a backup, and bytes for a directory.
+
+    Raises:
+        OperationalError: something is damaged (XX001) or unreadable (58030), or there is no database (58P01).
+    """
+    path = as_path(path)
+    with file_errors(path):
+        return _verify_folder(path, progress) if path.is_dir() else _verify_backup(path, digests, progress)
+
+
+@contextmanager
+def _decoding(path: Path) -> Iterator[None]:
+    try:
+        yield
+    except (ProtocolError, LookupError, TypeError, ValueError) as problem:
+        raise OperationalError(f"{path} is damaged: {problem}", sqlstate=DATA_CORRUPTED) from problem
+
+
+def _verify_backup(path: Path, with_digests: bool, progress: Progress | None) -> Verification:
+    with open_backup(path, progress) as backup, _decoding(path):
+        info, total = backup.manifest.info, 0
+        result = Verification(info, [path])
+        for node in (None, *info.nodes):
+            every = backup.manifest.dictionary.tables.values()
+            tables = {one.id: one for one in every if (one.kind is TableKind.REPLICATED) == (node is None)}
+            sums, counts = dict.fromkeys(tables, 0), dict.fromkeys(tables, 0)
+            for chunk, count in backup.chunks(REPLICATED if node is None else node):
+                kind, table_id, *parts = unpack_tuples(chunk)
+                if kind == "rows":
+                    _check_rows(tables[table_id], *parts)
+                    counts[table_id] += count
+                    sums[table_id] += hash_sum(parts[1]) if with_digests else 0
+            total += sum(counts.values())
+            if with_digests:
+                result.digests |= {(_name(one), node): digest_text(sums[i], counts[i]) for i, one in tables.items()}
+        if total != info.rows:
+            raise ValueError(f"it has {total} rows instead of {info.rows}")
+    return result
+
+
+def _check_rows(table: Table, keys: Any, rows: Any) -> None:
+    if set(map(len, rows)) != {len(table.columns)} or (table.primary_key is None and len(keys) != len(rows)):
+        raise ValueError(f"the rows of {_name(table)} do not match its definition")
+
+
+def _name(table: Table) -> str:
+    database, schema, name = split_name(table.name)
+    return ".".join(filter(None, (database, schema if database or schema != PUBLIC_SCHEMA else "", name)))
+
+
+def _verify_folder(folder: Path, progress: Progress | None) -> Verification:
+    result = Verification()
+    _verify_data(folder, result, progress)
+    for path in sorted(folder.iterdir()):
+        if re.fullmatch(r"node-\d+", path.name):
+            _verify_data(path, result, progress)
+        elif re.fullmatch(r"restored(-\d+)?", path.name):
+            refuse_unfinished_restore(path)
+            result.checked += _verify_backup(path / BACKUP, False, None).checked
+        elif marker := re.fullmatch(r"node-(\d+)\.marker\.json", path.name):
+            MembershipFile(folder, int(marker[1])).read()
+            result.checked.append(path)
+    if not result.checked:
+        raise OperationalError(f"directory {folder} contains no database", sqlstate=UNDEFINED_FILE)
+    return result
+
+
+def _verify_data(folder: Path, result: Verification, progress: Progress | None) -> None:
+    refuse_unfinished_restore(folder)
+    while True:
+        reader = LogReader(folder)
+        try:
+            if not reader.is_new:
+                _read_data(reader, progress)
+                result.checked.append(folder)
+                result.warnings += reader.warnings
+            return
+        except (Error, OSError):
+            if not reader.is_superseded:  # by a checkpoint of the running database
+                raise
+
+
+def _read_data(reader: LogReader, progress: Progress | None) -> None:
+    done, total = 0, reader.stored_bytes
+
+    def decoded(records: Iterator[bytes]) -> Iterator[Any]:
+        nonlocal done
+        for record in records:
+            yield unpack_tuples(record)
+            done += len(record)
+            if progress is not None:
+                progress(min(done, total), total)
+
+    with _decoding(reader.checkpoint_path):
+        rows, last = 0, None
+        for last in decoded(reader.checkpoint()):
+            rows += len(last[3]) if last[0] == "rows" else 0
+        if last != ("end", rows):
+            raise ValueError("the checkpoint is incomplete")
+    with _decoding(reader.folder):
+        for _ in decoded(reader.records()):
+            pass
