@@ -23,6 +23,7 @@ The content after the kind is:
 - LOCKS: a packet of cluster/locks/channel.py. It is sent only to nodes of feature level 1.
 - PROGRESS: the sender's version, commit index and applied position. It is sent only to nodes of feature level 1.
 - EXCHANGE: see cluster/exchange/frames.py.
+- PEER_CALL, PEER_REPLY: see cluster/host/peer_calls.py.
 - DISCOVER: nothing. It is sent instead of HELLO.
 - MEMBERS: the reply to DISCOVER: node id, cluster id and a list of (node id, address, rank).
 """
@@ -44,6 +45,8 @@ REACH: Final = 15
 LOCKS: Final = 16
 PROGRESS: Final = 17
 EXCHANGE: Final = 30
+PEER_CALL: Final = 35
+PEER_REPLY: Final = 36
 DISCOVER: Final = 40
 MEMBERS: Final = 41
 
