@@ -12,7 +12,7 @@ from exdbsql.session.session import Session
 SERVER_VERSION: Final = "15.0"
 EXTENSION_PREFIX: Final = "_pq_."
 
-_DEFAULTS: Final = {"default_transaction_isolation": READ_COMMITTED, "row_locks": "wait"}
+CLIENT_DEFAULTS: Final = {"default_transaction_isolation": READ_COMMITTED, "row_locks": "wait"}
 _NOT_SETTINGS: Final = ("user", "database", "options", "replication")
 _REPORTED: Final = (
     *("application_name", "client_encoding", "DateStyle", "default_transaction_read_only", "integer_datetimes"),
@@ -25,7 +25,7 @@ def apply_startup(session: Session, parameters: Mapping[str, str]) -> None:
     """Set the session's defaults. The client's values override the role's, which override the protocol's."""
     if parameters.get("replication", "off").lower() not in ("off", "false", "no", "0"):
         raise NotSupportedError("replication connections are not supported")
-    given = dict(_options(parameters.get("options", "")))
+    given = dict(parse_options(parameters.get("options", "")))
     for name, value in parameters.items():
         if name not in _NOT_SETTINGS and not name.startswith(EXTENSION_PREFIX):
             given[name.lower()] = value
@@ -34,12 +34,12 @@ def apply_startup(session: Session, parameters: Mapping[str, str]) -> None:
     for name in ("session_authorization", "role"):
         if name in given:
             settings.set(name, given.pop(name))  # unlike set_defaults, this checks the membership
-    settings.set_defaults({name: value for name, value in _DEFAULTS.items() if name not in of_role} | given)
+    settings.set_defaults({name: value for name, value in CLIENT_DEFAULTS.items() if name not in of_role} | given)
     settings.report_version(SERVER_VERSION)
     session.autocommit = True
 
 
-def _options(text: str) -> Iterator[tuple[str, str]]:
+def parse_options(text: str) -> Iterator[tuple[str, str]]:
     """Read ``-c name=value`` and ``--name=value``. A backslash escapes the next character."""
     words = (re.sub(r"\\(.)", r"\1", word) for word in re.findall(r"(?:\\.|\S)+", text))
     for word in words:
