@@ -129,6 +129,11 @@ class SharedDatabase:
         return self._service is not None
 
     @property
+    def owned_database(self) -> Database | None:
+        """The underlying database in the process that owns it; otherwise None."""
+        return None if self._service is None else self._service.database
+
+    @property
     def dictionary(self) -> Dictionary:
         """The dictionary as it is now. An attached process asks for it, with the errors of `connect`."""
         self._check_open()
