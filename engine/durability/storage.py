@@ -116,6 +116,11 @@ class Storage:
 
     # ---- commits ----
 
+    @property
+    def is_failing(self) -> bool:
+        """Whether the log cannot be written."""
+        return self._log.is_failing
+
     def settle(self, *, wait: bool = True) -> None:
         """Wait until all commits are on disk, and advance a checkpoint if one is due. The caller holds no lock.
 

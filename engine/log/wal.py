@@ -34,6 +34,7 @@ import zlib
 from collections.abc import Callable, Generator, Iterator
 from pathlib import Path
 from struct import Struct
+from time import monotonic
 from typing import Final
 
 from exdbsql.schema import sqlstate as states
@@ -53,6 +54,8 @@ FORMAT: Final = 1
 """In the header of each file: what its records are."""
 NODE_FORMAT: Final = 3
 """The same of a node of a cluster, which has other records (:mod:`exdbsql.replication.node_storage`); they were of formats 1 and 2 formerly."""
+REFUSED_WRITE_S: Final = 10.0
+"""How long a refused write counts as a failure. It expires, because a database that is not ready gets no writes."""
 _HEADER: Final = Struct(">8sI")
 _FRAME: Final = Struct(">4sIQ")
 """Before a record: a mark to find it by behind a damage, its length, and up to where its segment had been synced when it was written."""
@@ -228,6 +231,7 @@ class WriteAheadLog(_LogFiles):
         self._length = 0
         self._syncing = new_lock()
         self._failure: OperationalError | None = None
+        self._refused_until = 0.0
         self._lock = -1
         try:
             make_folder(folder)
@@ -293,9 +297,15 @@ class WriteAheadLog(_LogFiles):
         except BaseException as problem:
             self._take_back(length)
             if isinstance(problem, OSError):
+                self._refused_until = monotonic() + REFUSED_WRITE_S
                 hint = "Nothing was committed. Free disk space, and run the transaction again."
                 raise io_error(self._path(self._number, _SEGMENT), problem, hint) from problem
             raise
+
+    @property
+    def is_failing(self) -> bool:
+        """Whether the log has failed for good, or the file system has recently refused a write."""
+        return self._failure is not None or monotonic() < self._refused_until
 
     def _refuse_where_over(self) -> None:
         if self._failure is not None:
