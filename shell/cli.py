@@ -15,6 +15,7 @@ from typing import Any
 import click
 
 from exdbsql.shell.render.settings import FORMATS
+from exdbsql.shell.subcommands.backup import backup, restore, verify
 from exdbsql.shell.subcommands.exits import or_exit
 
 _BUILD = " (compiled)" if find_spec("exdbsql__mypyc") else ""
@@ -205,6 +206,10 @@ def _peer_credentials(path: Path) -> dict[str, Any]:
     params = config.cluster.parameters(resolve=config.resolve)
     return {"ssl_params": (params.nwparams or {}).get("ssl_params"), "secret": params.secret}
 
+
+main.add_command(backup)
+main.add_command(restore)
+main.add_command(verify)
 
 if __name__ == "__main__":
     main()

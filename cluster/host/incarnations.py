@@ -3,6 +3,7 @@
 from collections.abc import Callable
 
 from exdbsql.cluster.core.ready import Saved
+from exdbsql.cluster.host.peer_calls import PeerService
 from exdbsql.cluster.host.runtime import Runtime
 from exdbsql.cluster.parameters import ClusterParams
 from exdbsql.cluster.replica.disk import LogDisk
@@ -30,6 +31,8 @@ class RuntimeFactory:
         disk: LogDisk | None,
         *,
         debug: bool,
+        restored: Saved | None = None,
+        peer_service: PeerService | None = None,
     ) -> None:
         self.params = params
         self._machine = machine
@@ -40,6 +43,8 @@ class RuntimeFactory:
         self._disk = disk
         self._debug = debug
         self._has_read = False
+        self._restored = restored
+        self._peer_service = peer_service
 
     def begin(
         self, on_change: Callable[[], None], resumed: Runtime | None = None, *, founds: bool | None = None
@@ -48,7 +53,7 @@ class RuntimeFactory:
 
         For `on_change` and `founds`, see :class:`Runtime`.
         """
-        return Runtime(
+        runtime = Runtime(
             self.params,
             self._machine,
             self._store,
@@ -61,6 +66,9 @@ class RuntimeFactory:
             None if resumed is not None else self._read_disk(),
             founds,
         )
+        if self._peer_service is not None:
+            runtime.peer_calls.service = self._peer_service
+        return runtime
 
     def _read_disk(self) -> Saved | None:
         """What the node's first incarnation in a cluster begins with.
@@ -69,7 +77,8 @@ class RuntimeFactory:
         not the log of this one.
         """
         if self._disk is None:
-            return None
+            restored, self._restored = self._restored, None
+            return restored
         if self._has_read:
             self._disk.erase()
             return None

@@ -116,7 +116,10 @@ class BackupFile:
         if section == REPLICATED:
             self._rows_read = 0
         for chunk in self._contents(section):
-            _, rows = chunk_summary(chunk)
+            try:
+                _, rows = chunk_summary(chunk)
+            except (ValueError, msgpack.UnpackException) as problem:
+                raise self.damaged("a chunk cannot be read") from problem
             yield chunk, rows
             self._rows_read += rows
             if self._progress is not None:

@@ -21,20 +21,22 @@ def write_backup(step: Step, name: PathName, all_nodes: bool, progress: Progress
     path = as_path(name)
     _refuse_other_file(path)
     with atomic_file(path) as write:
-        is_own = True
+        is_refused = False
         try:
-            return _receive(step, write, all_nodes, progress)
-        except BusyError:
-            is_own = False
-            raise
+            try:
+                info = info_from_bytes(step("begin all" if all_nodes else "begin"))
+            except BusyError:  # the running backup is another caller's
+                is_refused = True
+                raise
+            _receive(step, write, info, progress)
         finally:
-            if is_own:
+            if not is_refused:
                 with suppress(Error):  # a lost session has released its snapshot
                     step("end")
+    return info
 
 
-def _receive(step: Step, write: Callable[[bytes], None], all_nodes: bool, progress: Progress | None) -> BackupInfo:
-    info = info_from_bytes(step("begin all" if all_nodes else "begin"))
+def _receive(step: Step, write: Callable[[bytes], None], info: BackupInfo, progress: Progress | None) -> None:
     digest, tail = hashlib.sha256(), b""
     if progress is not None:
         progress(0, info.rows)
@@ -48,7 +50,6 @@ def _receive(step: Step, write: Callable[[bytes], None], all_nodes: bool, progre
             progress(rows, info.rows)
     if tail != digest.digest():
         raise OperationalError("the backup arrived incomplete or damaged", sqlstate=sqlstate.DATA_CORRUPTED)
-    return info
 
 
 def _refuse_other_file(path: Path) -> None:

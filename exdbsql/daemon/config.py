@@ -123,6 +123,33 @@ class SqlSection(_Section):
         return self
 
 
+class BackupSection(_Section):
+    """``[backup]``: scheduled backups."""
+
+    directory: str = Field(min_length=1)
+    interval: str = "1d"
+    keep: int = Field(default=7, ge=1)
+    all_nodes: bool = False
+
+    @field_validator("interval")
+    @classmethod
+    def _is_duration(cls, text: str) -> str:
+        _seconds(text)
+        return text
+
+    @property
+    def interval_s(self) -> int:
+        """The interval in seconds."""
+        return _seconds(self.interval)
+
+
+def _seconds(duration: str) -> int:
+    found = re.fullmatch(r"([1-9][0-9]{0,4}) ?(s|min|h|d)", duration)
+    if found is None:
+        raise ValueError(f'expected a duration such as "30s", "15min", "6h" or "1d", not {duration!r}')
+    return int(found[1]) * {"s": 1, "min": 60, "h": 3600, "d": 86400}[found[2]]
+
+
 class NodeSection(_Section):
     """One entry of ``cluster.nodes``; its place in the list is the node's id."""
 
@@ -243,6 +270,7 @@ class NodeConfig(_Section):
     database: DatabaseSection
     sql: SqlSection = SqlSection()
     cluster: ClusterSection | None = None
+    backup: BackupSection | None = None
     path: Path = Field(default=Path("node.toml"), exclude=True)
 
     def resolve(self, name: str) -> Path:
@@ -341,6 +369,7 @@ _SECTIONS: dict[tuple[str, ...], type[_Section]] = {
     (): NodeConfig,
     ("database",): DatabaseSection,
     ("sql",): SqlSection,
+    ("backup",): BackupSection,
     ("cluster",): ClusterSection,
     ("cluster", "nodes"): NodeSection,
     ("cluster", "window"): WindowSection,

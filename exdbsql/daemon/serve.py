@@ -11,12 +11,13 @@ import signal
 import sys
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from queue import Empty, SimpleQueue
 from types import FrameType
 from typing import Any, Final
 
 from exdbsql.api import open_durable, open_in_memory
+from exdbsql.backup.schedule import BackupSchedule
 from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.threads.switch_interval import switch_interval
 from exdbsql.common.address import parse_address
@@ -70,6 +71,7 @@ class NodeProcess:
         self._failure: BaseException | None = None
         policy = auth_policy(config)
         self.database = open_configured(config, self._notify)
+        self._backups = _backup_schedule(config, self.database)
         self.service = SqlService(
             self.database,
             parse_address(config.sql.listen, lowest_port=0),
@@ -102,7 +104,8 @@ class NodeProcess:
             if self.database.replication is not None:
                 listener.start()
             try:
-                self._wait_for_end()
+                with self._backups or nullcontext():
+                    self._wait_for_end()
             finally:
                 self.service.stop()
                 self.database.close()
@@ -147,6 +150,21 @@ class NodeProcess:
 
     def _notify(self, code: int, node: NodeInfo) -> None:
         self._say(f"node {node.node_id} at {node.addr} {'connected' if code == 0 else 'disconnected'}")
+
+
+def _backup_schedule(config: NodeConfig, database: Database) -> BackupSchedule | None:
+    section = config.backup
+    if section is None:
+        return None
+    return BackupSchedule(
+        database.backups,
+        config.resolve(section.directory),
+        database.name if database.node_id is None else f"{database.name}-node{database.node_id}",
+        interval_s=section.interval_s,
+        keep=section.keep,
+        all_nodes=section.all_nodes,
+        is_durable=config.database.is_disk,
+    )
 
 
 def open_configured(config: NodeConfig, notify: Callable[[int, NodeInfo], None] | None = None) -> Database:

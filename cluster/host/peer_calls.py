@@ -1,0 +1,75 @@
+"""Requests from one node to another, outside the log. They need feature level 1 on the receiver.
+
+A request is ``[PEER_CALL, number, arguments]``. The reply uses a bulk connection, and is ``[PEER_REPLY, number, lane,
+result, error message or None]``.
+"""
+
+import itertools
+from collections.abc import Callable
+from typing import Any, Final, Protocol
+
+from exdbsql.cluster.transport.frames import PEER_CALL, PEER_REPLY
+from exdbsql.cluster.transport.wire import Frame
+from exdbsql.schema.errors import ClusterError, Error, ProtocolError
+
+_LANE: Final = "call"
+
+Send = Callable[[int, Frame], bool]
+
+
+class PeerService(Protocol):
+    """Answers the requests of other nodes in the listener thread."""
+
+    def answer(self, node_id: int, arguments: list[Any]) -> Any:
+        """Return the result without waiting, or raise an Error."""
+        ...
+
+    def peer_lost(self, node_id: int) -> None:
+        """Release what is held for a node."""
+        ...
+
+
+class PeerCalls:
+    """The pending requests of one incarnation. Only the listener thread uses it."""
+
+    def __init__(self, send_control: Send, send_bulk: Send) -> None:
+        self.service: PeerService | None = None
+        self._send_control = send_control
+        self._send_bulk = send_bulk
+        self._numbers = itertools.count()
+        self._pending: dict[int, dict[int, Callable[[object], None]]] = {}
+
+    def call(self, node_id: int, arguments: list[Any], settle: Callable[[object], None]) -> None:
+        """Send a request. `settle` receives the result or a ClusterError."""
+        number = next(self._numbers)
+        self._pending.setdefault(node_id, {})[number] = settle
+        if not self._send_control(node_id, [PEER_CALL, number, arguments]):
+            self.peer_lost(node_id)
+
+    def received(self, node_id: int, frame: Frame) -> None:
+        """Handle a request or a reply. Raises ProtocolError if it is malformed."""
+        pending = self._pending.setdefault(node_id, {})
+        match frame:
+            case [kind, int(number), [*arguments]] if kind == PEER_CALL and self.service is not None:
+                try:
+                    outcome = [self.service.answer(node_id, arguments), None]
+                except Error as error:
+                    outcome = [None, error.message]
+                self._send_bulk(node_id, [PEER_REPLY, number, _LANE, *outcome])
+            case [kind, int(number), _, result, problem] if kind == PEER_REPLY:
+                if (settle := pending.pop(number, None)) is not None:
+                    settle(result if problem is None else ClusterError(f"node {node_id}: {problem}"))
+            case _:
+                raise ProtocolError("invalid request or reply from a peer")
+
+    def peer_lost(self, node_id: int) -> None:
+        """Fail the requests to a node whose connection has ended."""
+        for settle in self._pending.pop(node_id, {}).values():
+            settle(ClusterError(f"node {node_id} is not reachable"))
+        if self.service is not None:
+            self.service.peer_lost(node_id)
+
+    def close(self) -> None:
+        """Fail all requests."""
+        for node_id in list(self._pending):
+            self.peer_lost(node_id)

@@ -1,0 +1,170 @@
+"""``exdbsql backup``, ``exdbsql restore`` and ``exdbsql verify``."""
+
+import secrets
+import signal
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import TYPE_CHECKING, TypeVar
+
+import click
+
+from exdbsql.shell.subcommands.exits import or_exit
+
+if TYPE_CHECKING:
+    from exdbsql.backup.information import BackupInfo, Progress
+    from exdbsql.backup.restore import Destination
+
+T = TypeVar("T")
+
+
+@click.command()
+@click.argument("target")
+@click.argument("file", type=click.Path(dir_okay=False, path_type=Path))
+@click.option("--all-nodes", is_flag=True, help="Include the LOCAL and DISTRIBUTED rows of every member.")
+def backup(target: str, file: Path, all_nodes: bool) -> None:
+    """Write a backup of the running or closed database TARGET to FILE.
+
+    TARGET is as for the shell. An earlier backup in FILE is replaced once the new one is complete.
+    """
+    import exdbsql
+
+    if str(file) == "-":
+        raise click.UsageError("a backup cannot be written to standard output")
+    place = or_exit(lambda: _locate(target), code=2)
+    with or_exit(lambda: exdbsql.connect(place), code=2) as connection:
+        info = _run("backup", lambda progress: connection.backup(file, all_nodes=all_nodes, progress=progress))
+    click.echo(f"wrote {file}: {_describe(info)}")
+
+
+def _locate(target: str) -> str:
+    """The argument for `connect`, with a password if the user was asked for one."""
+    from exdbsql.schema.errors import OperationalError
+    from exdbsql.shell.connection.link import CannotConnectError
+    from exdbsql.shell.connection.targets import link_to
+
+    link = link_to(target)
+    try:
+        if link.embedded:
+            if not any(Path(target).expanduser().glob("*.checkpoint")):
+                hint = "To back up a cluster node, start it and give its address."
+                raise OperationalError(f"{target} is not the directory of a standalone database", hint=hint)
+            return target
+        link.open()
+        return link.url()
+    except CannotConnectError as problem:
+        raise problem.error from None
+    finally:
+        link.close()
+
+
+@click.command()
+@click.argument("file", type=click.Path(dir_okay=False, path_type=Path))
+@click.argument("folder", metavar="[DIR]", required=False, type=click.Path(file_okay=False, path_type=Path))
+@click.option(
+    "-c",
+    "--config",
+    "configs",
+    multiple=True,
+    metavar="FILE",
+    type=click.Path(path_type=Path),
+    help="Restore the node with this TOML file, instead of DIR; repeatable.",
+)
+@click.option("--token", metavar="TEXT", help="A new text, the same on all nodes that are restored separately.")
+@click.option("--node", type=int, metavar="ID", help="For a standalone database, take this node's own rows.")
+def restore(file: Path, folder: Path | None, configs: tuple[Path, ...], token: str | None, node: int | None) -> None:
+    """Create a standalone database in DIR, or the nodes of a new cluster, from the backup FILE.
+
+    The directories must be empty or new.
+    """
+    from exdbsql.backup.restore import Destination, restore_backup
+
+    if (folder is None) != bool(configs):
+        raise click.UsageError("give either DIR or --config")
+    destinations = [Destination(folder)] if folder else or_exit(lambda: list(map(_destination, configs)))
+    nodes = [one.params for one in destinations if one.params is not None]
+    members = {member for params in nodes for member in range(len(params.nodes))}
+    chosen = token or secrets.token_hex(8)
+    if not token and members != {params.nodeId for params in nodes}:
+        raise click.UsageError(
+            f"give the configurations of all {len(members)} nodes, or restore each with the same new token, "
+            f"such as --token {chosen}"
+        )
+    info = _run("restore", lambda progress: restore_backup(file, destinations, chosen, node, progress))
+    click.echo(f"restored {file}: {_describe(info)}")
+    for destination in destinations:
+        click.echo(f"wrote {destination.folder}")
+    for left_out in sorted(set(info.nodes) - (members or {info.node_id if node is None else node})):
+        _warn(f"the LOCAL and DISTRIBUTED rows of node {left_out} were not restored; see --node")
+    for params in nodes:
+        if params.nodeId not in info.nodes:
+            _warn(f"the backup has no LOCAL or DISTRIBUTED rows of node {params.nodeId}")
+
+
+def _destination(path: Path) -> "Destination":
+    from exdbsql.api import state_folder
+    from exdbsql.backup.restore import Destination
+    from exdbsql.daemon.config import load_config
+    from exdbsql.database.startup_schema import load_startup_schema
+
+    config = load_config(path)
+    section = config.database
+    if section.state_dir is None and config.cluster is None and not section.is_disk:
+        raise click.UsageError(f"{path} needs a state_dir to hold the backup")
+    return Destination(
+        state_folder(section.name, None if section.state_dir is None else config.resolve(section.state_dir)),
+        load_startup_schema(config.resolve(section.schema_file)),
+        None if config.cluster is None else config.cluster.parameters(resolve=config.resolve),
+        section.is_disk,
+    )
+
+
+@click.command()
+@click.argument("path", metavar="FILE|DIR", type=click.Path(path_type=Path))
+@click.option("--digests", is_flag=True, help="Print the table_digest() of each table in a backup.")
+def verify(path: Path, digests: bool) -> None:
+    """Check a backup or a data directory for damage, without changing it.
+
+    The exit code is 1 if it is damaged or cannot be read.
+    """
+    import exdbsql
+
+    if digests and path.is_dir():
+        raise click.UsageError("--digests needs a backup file")
+    unit = "B" if path.is_dir() else " rows"
+    result = _run("verify", lambda progress: exdbsql.verify(path, digests=digests, progress=progress), unit)
+    for warning in result.warnings:
+        _warn(warning)
+    for checked in result.checked:
+        click.echo(f"{checked} is intact" + (f": {_describe(result.backup)}" if result.backup else ""))
+    for (table, node), digest in result.digests.items():
+        name = table if table.isprintable() else repr(table)
+        click.echo(f"{name}\t{'replicated' if node is None else f'node {node}'}\t{digest}")
+
+
+def _run(label: str, work: "Callable[[Progress], T]", unit: str = " rows") -> T:
+    """Show progress, and let SIGTERM remove unfinished files as Ctrl-C does."""
+    from exdbsql.shell.render.progress import progress_bar
+
+    def with_bar() -> T:
+        with progress_bar(label, unit) as progress:
+            return work(progress)
+
+    previous = signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
+    try:
+        return or_exit(with_bar)
+    finally:
+        signal.signal(signal.SIGTERM, previous)
+
+
+def _describe(info: "BackupInfo") -> str:
+    if not info.is_current:
+        _warn(f"node {info.node_id} had no quorum, so the backup may lack recent commits")
+    text = f"{info.rows:,} row{'s' * (info.rows != 1)} of {info.database} at {info.created_at:%Y-%m-%d %H:%M:%S} UTC"
+    if info.cluster_id:
+        text += f", from node{'s' * (len(info.nodes) > 1)} {', '.join(map(str, info.nodes))}"
+    return text
+
+
+def _warn(text: str) -> None:
+    click.echo(f"warning: {text}", err=True)
