@@ -78,6 +78,7 @@ class Settings:
     def set_defaults(self, defaults: Mapping[str, str]) -> None:
         """Add defaults of the server or of a role, to which RESET returns. Errors are those of `set`."""
         checked = Settings()
+        checked.is_superuser = lambda role: True
         for name, value in defaults.items():
             checked.set(name, value)
         self._defaults = {**self._defaults, **checked.values.session}

@@ -40,7 +40,7 @@ from exdbsql.commands.materialized_views import materialize
 from exdbsql.commands.no_effect import NoEffect
 from exdbsql.commands.prepared import Deallocate, Execute, Prepare, run_prepared
 from exdbsql.commands.roles import AccessText, has_effect, parse_access, skips_unknown_role
-from exdbsql.commands.setting_definitions import SETTINGS
+from exdbsql.commands.setting_definitions import LOG_DURATION, SETTINGS
 from exdbsql.commands.settings import Settings
 from exdbsql.commands.show import exchange_answer, show
 from exdbsql.commands.statement_cache import DdlText
@@ -143,6 +143,8 @@ def _change_access(session: CommandSession, database: CommandDatabase, statement
     session.block.check_writable(change.tag)
     action = change.action
     if isinstance(action, ConfigureRole) and action.setting is not None:
+        if action.setting == LOG_DURATION:
+            session.require_superuser(f"set {LOG_DURATION}")
         Settings().set(action.setting, action.value)
     if has_effect(session, database, change):
         session.execute_ddl(DdlText(text, change))

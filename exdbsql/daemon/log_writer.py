@@ -4,6 +4,7 @@ A write blocks on a stopped terminal or a full pipe. It must not block shutdown,
 consider the node dead.
 """
 
+import json
 import logging
 import os
 import sys
@@ -20,17 +21,19 @@ LAST_WORDS_S: Final = 1.0
 class Output(logging.Handler):
     """Writes lines to standard output, and otherwise unhandled warnings to standard error, with ISO 8601 timestamps.
 
-    Used as a context manager; may be called from any thread.
+    Used as a context manager; may be called from any thread. With `as_json`, each line is a JSON object, which
+    includes the `fields` attribute of a record.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, *, as_json: bool = False) -> None:
         super().__init__(logging.WARNING)
+        self._as_json = as_json
         self._queue: SimpleQueue[tuple[TextIO | None, str] | None] = SimpleQueue()
         self._thread = threading.Thread(target=self._write, name="exdbsql-output", daemon=True)
 
     def say(self, line: str) -> None:
         """Write a line to standard output, soon."""
-        self._put(sys.stdout, line)
+        self._put(sys.stdout, line, level="info", logger="exdbsql")
 
     def emit(self, record: logging.LogRecord) -> None:
         """Write a record of the log to standard error, soon."""
@@ -39,10 +42,17 @@ class Output(logging.Handler):
         except Exception:  # noqa: BLE001 - values without a text, and the like: who writes to a log never hears of that
             self.handleError(record)
         else:
-            self._put(sys.stderr, text)
+            self._put(
+                sys.stderr, text, level=record.levelname.lower(), logger=record.name, **getattr(record, "fields", {})
+            )
 
-    def _put(self, stream: TextIO | None, text: str) -> None:
-        self._queue.put((stream, f"{datetime.now().astimezone().isoformat(' ', 'milliseconds')} {text}"))
+    def _put(self, stream: TextIO | None, text: str, **fields: object) -> None:
+        now = datetime.now().astimezone()
+        if self._as_json:
+            line = json.dumps({"time": now.isoformat("T", "milliseconds"), **fields, "message": text}, default=str)
+        else:
+            line = f"{now.isoformat(' ', 'milliseconds')} {text}"
+        self._queue.put((stream, line))
 
     def __enter__(self) -> Self:
         self._thread.start()

@@ -5,6 +5,7 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 from exdbsql.commands.control import READ_COMMITTED
+from exdbsql.commands.setting_definitions import LOG_DURATION
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.session.session import Session
@@ -31,9 +32,9 @@ def apply_startup(session: Session, parameters: Mapping[str, str]) -> None:
             given[name.lower()] = value
     settings = session.settings
     of_role = dict(session.dictionary.access.role(settings.session_user).settings)
-    for name in ("session_authorization", "role"):
+    for name in ("session_authorization", "role", LOG_DURATION):
         if name in given:
-            settings.set(name, given.pop(name))  # unlike set_defaults, this checks the membership
+            settings.set(name, given.pop(name))  # unlike set_defaults, this checks the privileges
     settings.set_defaults({name: value for name, value in CLIENT_DEFAULTS.items() if name not in of_role} | given)
     settings.report_version(SERVER_VERSION)
     session.autocommit = True

@@ -4,6 +4,7 @@ from threading import Thread
 from time import monotonic, sleep
 from typing import TYPE_CHECKING, Final
 
+from exdbsql.commands.setting_definitions import LOG_DURATION
 from exdbsql.commands.settings import Settings
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import NotSupportedError, OperationalError
@@ -37,6 +38,8 @@ def check_database_statement(
     if isinstance(statement, AlterDatabase):
         if statement.setting in ("role", "session_authorization"):
             raise NotSupportedError(f"{statement.setting} as a setting of a database is not supported")
+        if statement.setting == LOG_DURATION:
+            session.require_superuser(f"set {LOG_DURATION}")
         if statement.setting is not None:
             Settings().set(statement.setting, statement.value)
         if statement.new_name is None:

@@ -4,7 +4,7 @@ import re
 from contextlib import AbstractContextManager
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.commands.setting_definitions import SETTINGS, kilobytes, milliseconds, setting_unit
+from exdbsql.commands.setting_definitions import LOG_DURATION, SETTINGS, kilobytes, milliseconds, setting_unit
 from exdbsql.commands.settings import Settings
 from exdbsql.common.workers import blocking
 from exdbsql.engine.query.catalog.relations import SETTINGS as PRESET
@@ -60,7 +60,7 @@ class SettingFunctions:
             "unit": unit,
             "category": "Client Connection Defaults" if setting.check else "Preset Options",
             "short_desc": "",
-            "context": "user" if setting.check else "internal",
+            "context": "superuser" if name == LOG_DURATION else "user" if setting.check else "internal",
             "vartype": next(
                 (
                     kind

@@ -8,13 +8,14 @@ from exdbsql.schema.model.table import CommentKey
 from exdbsql.schema.types.token_reader import TokenReader
 
 _WHOLE = ("table", "index", "sequence", "type", "view")
+_BUILT_IN = (("schema", "public"), ("extension", "plpgsql"), ("extension", "pg_stat_statements"))
 
 
 def read_comment(reader: TokenReader) -> CommentOn | NoEffect:
     """What follows COMMENT."""
     reader.expect("on")
     target = tuple(token.value for token in (reader.peek(), reader.peek(1)) if token is not None)
-    if target in (("schema", "public"), ("extension", "plpgsql")) and reader.accept_new(target[0]):
+    if target in _BUILT_IN and reader.accept_new(target[0]):
         reader.name()
         _read_text(reader)
         return NoEffect("COMMENT")

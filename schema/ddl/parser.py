@@ -91,8 +91,11 @@ _TEMPORARY: Final = tuple((*scope, word) for scope in ((), ("local",), ("global"
 _BUILT_IN: Final = (
     "create extension if not exists plpgsql with schema pg_catalog",
     "create extension if not exists plpgsql",
+    "create extension if not exists pg_stat_statements with schema public",
+    "create extension if not exists pg_stat_statements",
+    "create extension pg_stat_statements",
 )
-"""Statements in dumps that create what every PostgreSQL database already has."""
+"""Statements in dumps that create what every database already has."""
 
 
 def parse_ddl(text: str, types: Mapping[str, SqlType] = _NO_TYPES) -> list[DdlStatement]:

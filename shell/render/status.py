@@ -1,0 +1,117 @@
+"""The report of ``exdbsql status``. Its input is the decoded result of ``exdb_status()``."""
+
+from collections.abc import Iterator, Sequence
+from datetime import datetime, timedelta
+from typing import Any, Final
+
+from exdbsql.shell.render.formats import render
+from exdbsql.shell.render.local_result import columns
+from exdbsql.shell.render.settings import Settings
+from exdbsql.shell.render.tables import Look, visible
+
+Document = dict[str, Any]
+
+SLOW_SHOWN: Final = 5
+QUERY_WIDTH: Final = 70
+_NUMBERS: Final = ("node", "rank", "applied", "rows", "memory", "conflicts", "unshipped", "duration")
+
+
+def status_lines(status: Document, previous: Document | None = None) -> Iterator[str]:
+    """The lines of the report. With an earlier status of the same node, it includes rates."""
+    for label, text in _summary(status, previous):
+        yield f"{label + ':':<14}{visible(text)}"
+    if status["cluster"] is not None:
+        yield from _table([_member(member) for member in status["cluster"]["members"]])
+    yield from _table(_tables(status))
+    yield from _table([_slow(statement) for statement in status["slow_statements"][:SLOW_SHOWN]])
+
+
+def _summary(status: Document, previous: Document | None) -> Iterator[tuple[str, str]]:
+    uptime = timedelta(seconds=max(0, int(status["taken_at"] - status["started_at"])))
+    storage, cluster = "durable" if status["durable"] else "in memory", status["cluster"]
+    yield "Database", f"{status['database']}, {storage}, version {status['version']}, up {uptime}"
+    if cluster is None:
+        yield "Role", status["role"]
+    else:
+        yield "Role", f"{status['role']} (node {cluster['node_id']}, term {cluster['term']}), {cluster['state']}"
+        yield "Quorum", f"{'yes' if cluster['quorum']['has_quorum'] else 'NO'}, {cluster['quorum']['reason']}"
+        if cluster["waits_for"] and cluster["quorum"]["reason"] not in cluster["waits_for"]:
+            yield "Waits for", cluster["waits_for"]
+    states = "{total} ({active} active, {waiting} waiting for a lock, {idle_in_transaction} idle in transaction)"
+    yield "Connections", states.format_map(status["connections"])
+    yield "Transactions", ", ".join(_counter(name, status, previous) for name in ("commits", "rollbacks", "conflicts"))
+    memory = _size(sum(table["memory_bytes"] or 0 for table in status["tables"]))
+    limit = f", limit {_size(status['memory_limit'])}" if status["memory_limit"] else ""
+    yield "Tables", f"{len(status['tables'])}, about {memory}{limit}"
+
+
+def _counter(name: str, status: Document, previous: Document | None) -> str:
+    count = status["counters"][name]
+    if previous is None or previous["started_at"] != status["started_at"] or previous["taken_at"] >= status["taken_at"]:
+        return f"{name} {count}"
+    return (
+        f"{name} {count} ({(count - previous['counters'][name]) / (status['taken_at'] - previous['taken_at']):.0f}/s)"
+    )
+
+
+def _member(member: Document) -> Document:
+    notes = {
+        "leader": member["is_leader"],
+        "this node": member["is_self"],
+        "rank not counted": member["state"] == "active" and not member["counts"],
+        f"silent for {member['silent_s']:.0f} s": member["silent_s"],
+    }
+    lag = member["lag_entries"]
+    return {
+        "node": member["node_id"],
+        "address": member["address"],
+        "rank": member["rank"],
+        "state": ", ".join([member["state"], *(note for note, applies in notes.items() if applies)]),
+        "version": member["version"],
+        "applied": member["applied"],
+        "lag": lag and f"{lag} {'entry' if lag == 1 else 'entries'}, {member['lag_s']:.1f} s",
+    }
+
+
+def _tables(status: Document) -> list[Document]:
+    tables, rows = status["tables"], []
+    has_databases = any(table["database"] != status["database"] for table in tables)
+    has_unshipped = any(table["unshipped"] for table in tables)
+    for table in tables:
+        row = {"database": table["database"]} if has_databases else {}
+        row |= {
+            "table": table["name"] if table["schema"] == "public" else f"{table['schema']}.{table['name']}",
+            "kind": table["kind"],
+            "rows": table["rows"],
+            "memory": None if table["memory_bytes"] is None else _size(table["memory_bytes"]),
+            "conflicts": table["conflicts"],
+        }
+        if has_unshipped:
+            row["unshipped"] = max(table["unshipped"].values(), default="")
+        rows.append(row)
+    return rows
+
+
+def _slow(statement: Document) -> Document:
+    query = " ".join(statement["query"].split())
+    return {
+        "finished": f"{datetime.fromtimestamp(statement['finished_at']):%Y-%m-%d %H:%M:%S}",
+        "duration": f"{statement['duration_ms']:.1f} ms",
+        "user": statement["user"],
+        "slow statement": query if len(query) <= QUERY_WIDTH else query[: QUERY_WIDTH - 3] + "...",
+    }
+
+
+def _table(rows: Sequence[Document]) -> Iterator[str]:
+    if rows:
+        heads = columns(*((name, "bigint" if name in _NUMBERS else "text") for name in rows[0]))
+        values = [tuple("?" if value is None else str(value) for value in row.values()) for row in rows]
+        yield ""
+        yield from filter(None, render(heads, values, Settings(format="table"), Look(footer=False), terminal_width=0))
+
+
+def _size(size: int) -> str:
+    for unit, factor in (("GB", 2**30), ("MB", 2**20), ("kB", 2**10)):
+        if size >= factor:
+            return f"{size / factor:.1f} {unit}"
+    return f"{size} B"
