@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Final, cast
 
 from exdbsql.cluster.core.configuration import Member
+from exdbsql.cluster.core.ready import Saved
 from exdbsql.cluster.host.attachment import Attachment, refuse_another_cluster
 from exdbsql.cluster.host.barrier import BarrierCall
 from exdbsql.cluster.host.exchange_calls import ExchangeCalls
@@ -27,6 +28,7 @@ from exdbsql.cluster.host.listener import Listener
 from exdbsql.cluster.host.lock_calls import LockCalls
 from exdbsql.cluster.host.member_progress import Progress
 from exdbsql.cluster.host.operator_calls import OperatorCalls
+from exdbsql.cluster.host.peer_calls import PeerService
 from exdbsql.cluster.host.proposal_timeout import GRACE_S
 from exdbsql.cluster.host.proposals import TAKEN_OFF, leaving_error
 from exdbsql.cluster.host.runtime import Runtime
@@ -77,6 +79,8 @@ class ClusterNode:
             of a quorum, the first time before `wait_ready` returns. An Error that it raises ends the node.
         first_command: gives a command that must be applied before the node is ready, or None once it has been. Several
             nodes may propose theirs, so the state machine must reject all but the first.
+        restored: the state from a backup with which an in-memory node starts.
+        peer_service: answers `send_to_peer` of other nodes.
 
     Attributes:
         node_id: its id.
@@ -103,12 +107,21 @@ class ClusterNode:
         disk: LogDisk | None = None,
         synchronised: Callable[[], object] = lambda: None,
         first_command: Callable[[], bytes | None] | None = None,
+        restored: Saved | None = None,
+        peer_service: PeerService | None = None,
     ) -> None:
         params = usable(params)
         self.node_id = params.nodeId
         self._machine = CountedMachine(params.nodeId, state_machine, synchronised, first_command)
         self._runtimes = RuntimeFactory(
-            params, self._machine, exchange_store, MembershipFile(state_dir, params.nodeId), disk, debug=debug
+            params,
+            self._machine,
+            exchange_store,
+            MembershipFile(state_dir, params.nodeId),
+            disk,
+            debug=debug,
+            restored=restored,
+            peer_service=peer_service,
         )
         first_state = list(self._machine.snapshot())
         detached = bool(params.mode_mask & ModeMask.START_DETACHED)
@@ -302,6 +315,19 @@ class ClusterNode:
             self._runtime.wait_applied_everywhere(request.settle)
 
         self._listener.call("a commit on all nodes", wait, timeout)
+
+    def send_to_peer(self, node_id: int, arguments: list[object]) -> Request:
+        """Send a request to another node's service without waiting. The result is its reply or an error."""
+
+        def send(request: Request) -> None:
+            if self._runtime.levels.known.get(node_id) == 0:
+                request.settle(ClusterError(f"node {node_id} runs an older version"))
+            else:
+                self._runtime.peer_calls.call(node_id, arguments, request.settle)
+
+        request = Request(send)
+        self._listener.put(request)
+        return request
 
     def supports_level(self, level: int) -> bool:
         """Whether every member is known to support a feature level. Does not wait."""
