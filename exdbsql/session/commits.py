@@ -1,6 +1,7 @@
 """Commits and rolls back a session's transactions."""
 
 from functools import partial
+from time import perf_counter
 
 from exdbsql.cluster.threads import callbacks
 from exdbsql.commands.settings import Settings
@@ -14,6 +15,7 @@ from exdbsql.session.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.consistency import Consistency
 from exdbsql.session.coordination import SessionCoordination
 from exdbsql.session.owner import SessionOwner
+from exdbsql.session.statement_timer import StatementTimer
 from exdbsql.session.transaction_block import TransactionBlock
 
 
@@ -27,10 +29,13 @@ class SessionCommits(ConcurrencyGuard):
         notifications: the session's channels and notifications.
     """
 
+    timer: StatementTimer
+
     def __init__(self, database: SessionOwner) -> None:
         super().__init__(in_cluster=database.replication is not None)
         self._database = database
         self._replication = database.replication
+        self._commits_wait = database.replication is not None or database.storage is not None
         self.consistency = Consistency(database)
         self.settings = Settings()
         locks = self.coordination = SessionCoordination(database, self.settings, self._running, self.notice)
@@ -65,6 +70,8 @@ class SessionCommits(ConcurrencyGuard):
             )
         if running.thread:  # another thread has ended the session and rolled back its transaction
             raise self._why_not()
+        timer = self.timer
+        timer.started = perf_counter() if timer.untimed_above or self._commits_wait else 0.0
         running.thread = BUSY
         try:
             self._commit_block()
@@ -73,6 +80,8 @@ class SessionCommits(ConcurrencyGuard):
             raise
         finally:
             running.thread = running.at_rest
+            if timer.started:
+                timer.end("COMMIT")
 
     def _commit_block(self) -> None:
         self._running.thread = BUSY
@@ -91,6 +100,7 @@ class SessionCommits(ConcurrencyGuard):
             try:
                 self._commit_transaction(transaction)
             except BaseException:
+                block.locks.counters.rollbacks += 1
                 block.cursors = cursors
                 if before is not None:
                     self.settings.go_back(before)
@@ -123,6 +133,7 @@ class SessionCommits(ConcurrencyGuard):
                 self._database.commit(transaction, self.consistency.sync)
             else:
                 temporary.commit(transaction, self.consistency.commit)
+            locks.counters.commits += 1
         except ConflictError as conflict:
             locks.lost(transaction, conflict)
             raise

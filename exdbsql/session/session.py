@@ -16,7 +16,7 @@ from contextvars import Context
 from functools import partial
 from itertools import chain
 from threading import get_ident
-from time import monotonic, sleep
+from time import monotonic, perf_counter, sleep
 from typing import Any, Final, TypeVar
 
 from exdbsql.cluster.threads.callbacks import inside as in_callbacks
@@ -51,6 +51,7 @@ from exdbsql.session.definitions import SessionDefinitions
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.read_committed import STALE, kept_rows
 from exdbsql.session.setting_functions import SettingFunctions
+from exdbsql.session.statement_timer import StatementTimer
 from exdbsql.session.watchdog import Limits, default_work_memory
 
 T = TypeVar("T")
@@ -94,6 +95,7 @@ class Session(SessionDefinitions):
         self._functions = database.statements.user_functions
         self._in_own_context: Callable[..., Any] = with_exact_numerics(Context()).run
         super().__init__(database)
+        self.timer = StatementTimer(self, database.statistics)
         self.settings.changed = self._apply_settings
         self.last_query = ""
         self.activity = Activity(self, database.sessions)
@@ -206,7 +208,7 @@ class Session(SessionDefinitions):
         Small queries and autocommit changes of one row may need no transaction; see docs/write-path.md.
         """
         planned = self._planned.get(sql)
-        running, block = self._running, self.block
+        running, block, timer = self._running, self.block, self.timer
         self.last_query = sql
         if running.thread or in_callbacks:
             self._check_may_start()
@@ -214,12 +216,17 @@ class Session(SessionDefinitions):
             if sql in self._boundaries and not (parameters or block.failed):
                 if self._boundaries[sql]:
                     if block.begin_if_idle():
+                        if timer.untimed_above:
+                            block.started = timer.started = timer.ended = perf_counter()
                         return _BEGUN
                 elif not block.autocommitting:
                     self.commit()
                     return _COMMITTED
             planned = None
+            timer.started = started = perf_counter()
         elif (read := planned.read) is not None:
+            usage = planned.usage
+            timer.started = started = 0.0 if usage.credit > timer.untimed_above else perf_counter()
             transaction, rows = block.transaction, None
             if transaction is None:
                 if block.autocommitting:
@@ -233,9 +240,17 @@ class Session(SessionDefinitions):
             elif transaction.isolation == REPEATABLE_READ and not block.failed:
                 rows = read(planned.literals, parameters, transaction.snapshot, transaction.by_table)
             if rows is not None:
-                return planned.shape, rows, len(rows), None
+                length = len(rows)
+                if started:
+                    timer.finish(planned, sql, started, length)
+                else:
+                    usage.credit -= 1
+                    usage.rows += length
+                return planned.shape, rows, length, None
         elif block.autocommitting and (write := planned.write) is not None and self._writes_directly:
-            count, call = None, self._in_own_context
+            count, call, usage = None, self._in_own_context, planned.usage
+            timer.started = started = 0.0 if usage.credit > timer.untimed_above else perf_counter()
+            generic = planned
             running.thread = BUSY
             try:
                 if not block.locks.guarded and (
@@ -250,18 +265,30 @@ class Session(SessionDefinitions):
             except NeedsTypedPlan:
                 pass
             except BaseException as problem:
+                timer.fail(sql, problem)
                 self._fail(problem)
                 raise
             finally:
                 running.thread = running.at_rest
             if count is not None:
+                block.locks.counters.commits += 1
+                if started:
+                    timer.finish(generic, sql, started, count)
+                else:
+                    usage.credit -= 1
+                    usage.rows += count
                 return planned.shape, None, count, None
+            timer.started = started = perf_counter()
+        elif planned.usage.credit > timer.untimed_above and not block.autocommitting:  # a commit may wait
+            timer.started = started = 0.0
+        else:
+            timer.started = started = perf_counter()
         while True:
             if planned is None:
                 found = self._prepare(sql, parameters)
                 if not isinstance(found, PlannedStatement):
-                    return self._run_utility(sql, found, parameters)
-                planned = found
+                    return timer.finish_utility(sql, started, self._run_utility(sql, found, parameters))
+                planned, started = found, perf_counter()
             if running.thread:
                 raise self._why_not()
             running.thread = BUSY  # `run_guarded`, inlined
@@ -276,11 +303,18 @@ class Session(SessionDefinitions):
                         except StatementCancelled:
                             running.settle()
             except BaseException as problem:
+                timer.fail(sql, problem)
                 self._fail(problem)
                 raise
             finally:
                 running.thread = running.at_rest
             if answer is not None:
+                if started:
+                    timer.finish(planned, sql, started, answer[2])
+                else:
+                    usage = planned.usage
+                    usage.credit -= 1
+                    usage.rows += answer[2]
                 return answer
             planned = None
 
@@ -488,7 +522,7 @@ class Session(SessionDefinitions):
 
     def run_many(self, sql: str, rows: Sequence[Any]) -> Answer:
         """Run one statement for each row of parameters, as one statement: all or nothing."""
-        self.last_query = sql
+        self.last_query, self.timer.started = sql, perf_counter()
         planned = self._prepare(sql, rows[0] if rows else None)
         if not isinstance(planned, PlannedStatement) or planned.gives_rows:
             raise InterfaceError("executemany requires a data-modifying statement that returns no rows")
@@ -504,6 +538,7 @@ class Session(SessionDefinitions):
                     raise
         if count is STALE:
             return self.run_many(sql, rows)
+        self.timer.finish_many(planned, sql, len(rows), count)
         return planned.shape, None, count, None
 
     def insert_rows(self, planned: PlannedStatement, rows: Sequence[Any], insert: Callable[..., int]) -> int:
@@ -522,6 +557,7 @@ class Session(SessionDefinitions):
         return self._begin_copy(CopyOut, sql)
 
     def _begin_copy(self, kind: Callable[["Session", Copy], T], sql: str) -> T:
+        self.last_query, self.timer.started = sql, perf_counter()
         statement = self._prepare(sql)
         if not isinstance(statement, Copy) or statement.file is not None:
             raise InterfaceError("a stream requires COPY ... FROM STDIN or COPY ... TO STDOUT")
@@ -583,6 +619,8 @@ class Session(SessionDefinitions):
                 return self.date_style.run(run_utility, self, self._database, statement)
             return run_utility(self, self._database, statement)
         except BaseException:
+            if not isinstance(statement, Commit):
+                self.timer.end(sql)
             self.block.fail()
             raise
 
@@ -593,6 +631,7 @@ class Session(SessionDefinitions):
             self.block.modes.refresh()
         self.consistency.refresh(self.settings)
         self.block.locks.refresh(self.settings)
+        self.timer.refresh()
         style = self.settings.date_style()
         if style != self.date_style:
             self.date_style = style

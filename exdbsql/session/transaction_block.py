@@ -45,6 +45,7 @@ class TransactionBlock:
         autocommitting: each statement is a transaction of its own: autocommit, and no BEGIN. Kept, because every statement asks.
         early: sends rows while the transaction runs, where the node was told to; else None.
         failed: a statement failed.
+        started: the `perf_counter` value at its first timed statement, or 0.
         modes: isolation level and read-only mode.
         is_explicit: whether BEGIN opened it.
         given_values: what nextval gave in the session.
@@ -68,7 +69,7 @@ class TransactionBlock:
             "dictionary",
             "early",
         ),
-        *("failed", "given_values", "is_explicit", "locks", "log", "modes", "temporary", "transaction"),
+        *("failed", "given_values", "is_explicit", "locks", "log", "modes", "started", "temporary", "transaction"),
     )
 
     def __init__(self, engine: Engine, settings: Settings, locks: SessionLocks) -> None:
@@ -83,6 +84,7 @@ class TransactionBlock:
         self.autocommitting = False
         self.early: EarlyData | None = None
         self.failed = False
+        self.started = 0.0
         self.modes = TransactionModes(settings)
         self.given_values = SessionValues()
         self.locks = locks
@@ -172,6 +174,7 @@ class TransactionBlock:
     def take(self, undo: bool = False) -> Transaction | None:
         """End the block, and hand its transaction to whoever commits it or rolls it back; `undo`: what it has set, too."""
         self.is_explicit = self.failed = False
+        self.started = 0.0
         self.autocommitting = self._autocommit
         if self._savepoints:
             self._savepoints.clear()
@@ -208,6 +211,8 @@ class TransactionBlock:
 
     def rollback(self) -> None:
         """End the block and undo what it changed, settings and cursors included."""
+        if self.transaction is not None:
+            self.locks.counters.rollbacks += 1
         self.cursors = self.held_cursors
         self.finish(undo=True)
 
