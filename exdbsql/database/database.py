@@ -9,6 +9,7 @@ from functools import partial
 from time import monotonic
 from typing import Final, Self
 
+from exdbsql.backup.source import BackupSource
 from exdbsql.cluster.features import EXTENDED_DDL
 from exdbsql.cluster.threads import callbacks
 from exdbsql.commands.statement_cache import DdlText, StatementCache
@@ -54,6 +55,7 @@ class Database:
         watch: the watchdog that enforces statement limits.
         replication: the node's replicator, or None.
         storage: the durable storage, or None for an in-memory database.
+        backups: the running backups, and the status of scheduled ones.
     """
 
     def __init__(
@@ -73,6 +75,7 @@ class Database:
         self.watch = Watchdog()
         self.replication = replication
         self.storage = storage
+        self.backups = BackupSource(engine, replication)
         self._sessions: set[Session] = set()
         engine.on_database_removed = partial(end_sessions, self._sessions)
         self._lock = new_reentrant_lock()  # a forgotten connection may be collected, and forgets its session, inside it
@@ -130,6 +133,7 @@ class Database:
 
     def forget(self, session: Session) -> None:
         """Unregister a closed session."""
+        self.backups.end(session)
         with self._lock:
             self._sessions.discard(session)
 
