@@ -59,8 +59,8 @@ def test_pandas_explicit_types(engine):
 
 
 def test_pandas_replace_append_and_chunks(engine):
-    for if_exists in ("fail", "replace", "append"):
-        pd.DataFrame({"n": range(3000)}).to_sql("frame", engine, if_exists=if_exists)
+    for if_exists, method in (("fail", None), ("replace", None), ("append", "multi")):
+        pd.DataFrame({"n": range(3000)}).to_sql("frame", engine, if_exists=if_exists, method=method)
     chunks = pd.read_sql("SELECT * FROM frame WHERE n >= ?", engine, params=(np.int64(500),), chunksize=2000)
     assert list(map(len, chunks)) == [2000, 2000, 1000]
 

@@ -7,19 +7,24 @@ import asyncio
 import sys
 import threading
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Final
 
 from sqlalchemy import URL, Table, exc, pool
 from sqlalchemy.dialects.postgresql.base import PGDialect, PGExecutionContext
 from sqlalchemy.engine import ObjectKind, ObjectScope
+from sqlalchemy.sql.compiler import InsertmanyvaluesSentinelOpts
 from sqlalchemy.util import await_only
 
 import exdbsql
 from exdbsql.api import open_in_memory
 from exdbsql.integrations.sqlalchemy.async_adapter import AsyncAdapter
 from exdbsql.integrations.sqlalchemy.column_types import COLUMN_TYPES
+from exdbsql.integrations.sqlalchemy.inserts import StatementCompiler, as_executemany
+from exdbsql.integrations.sqlalchemy.session_settings import apply_settings
 from exdbsql.integrations.sqlalchemy.table_kinds import DdlCompiler, reflect_kinds
 from exdbsql.integrations.sqlalchemy.targets import target_of, url_arguments
+
+_MANY_PARAMETERS: Final = 100
 
 
 class _ExecutionContext(PGExecutionContext):
@@ -42,6 +47,8 @@ class Dialect(PGDialect):
     supports_native_decimal = True
     supports_server_side_cursors = True
     insertmanyvalues_page_size = 50  # Each batch size has its own plan, whose compilation time grows with the size.
+    insertmanyvalues_implicit_sentinel = InsertmanyvaluesSentinelOpts.ANY_AUTOINCREMENT  # VALUES runs in order.
+    statement_compiler = StatementCompiler
     ddl_compiler = DdlCompiler
     execution_ctx_cls = _ExecutionContext
     colspecs = dict(PGDialect.colspecs) | COLUMN_TYPES
@@ -63,12 +70,28 @@ class Dialect(PGDialect):
     def get_async_dialect_cls(cls, url: URL) -> type["AsyncDialect"]:
         return AsyncDialect
 
+    def do_execute(self, cursor: Any, statement: str, parameters: Any, context: Any = None) -> None:
+        """A long VALUES list, as from pandas' ``method="multi"``, takes far longer to compile than to run."""
+        if len(parameters or ()) > _MANY_PARAMETERS and (many := as_executemany(statement, parameters)):
+            cursor.executemany(*many)
+        else:
+            cursor.execute(statement, parameters)
+
     # --- connections -------------------------------------------------------------------------------------------------
 
     def create_connect_args(self, url: URL) -> tuple[list[Any], dict[str, Any]]:
         return [], url_arguments(url)
 
-    def connect(self, *arguments: Any, **options: Any) -> Any:
+    def connect(self, *arguments: Any, options: str = "", application_name: str | None = None, **target: Any) -> Any:
+        connection = self._open(*arguments, **target)
+        try:
+            apply_settings(connection, options, application_name)
+        except BaseException:
+            connection.close()
+            raise
+        return connection
+
+    def _open(self, *arguments: Any, **options: Any) -> exdbsql.Connection:
         database = options.get("database")
         if isinstance(database, exdbsql.Database | exdbsql.SharedDatabase):
             return database.connect()

@@ -98,7 +98,7 @@ def test_transaction_modes_end_with_the_checkout(with_engine):
         with engine.execution_options(isolation_level="AUTOCOMMIT").connect() as connection:
             connection.exec_driver_sql("CREATE TABLE a (n integer)")
         with engine.connect() as connection:
-            assert connection.get_isolation_level() == "REPEATABLE READ"
+            assert connection.get_isolation_level() == "READ COMMITTED"
             connection.exec_driver_sql("INSERT INTO a VALUES (1)")
         assert scalar(engine, "SELECT count(*) FROM a") == 0
 
@@ -155,6 +155,42 @@ def test_none_has_the_declared_type(kind):
     value = sa.bindparam("value", None, type_=kind)
     with sa.create_engine("exdbsql://").connect() as connection:
         assert connection.scalar(sa.select(value.is_(None) | (sa.cast(None, kind) == value))) is True
+
+
+def test_options_override_the_role_which_overrides_the_defaults(service):
+    def settings(query):
+        engine = sa.create_engine(f"exdbsql://{service.address}?{query}", poolclass=sa.NullPool)
+        found = [scalar(engine, f"SHOW {name}") for name in ("row_locks", "application_name")]
+        scalar(engine, "ALTER ROLE exdb SET row_locks = optimistic")
+        return found
+
+    assert settings("application_name=a") == ["wait", "a"]
+    assert settings("options=-capplication_name=b") == ["optimistic", "b"]
+    assert settings("options=-c row_locks=wait&application_name=c") == ["wait", "c"]
+
+
+def test_a_long_values_list_stays_one_statement():
+    parent = sa.Column("parent", sa.ForeignKey("a.id"))
+    owner = sa.Column("owner", sa.Text, server_default=sa.text("current_user"))
+    table = sa.Table("a", sa.MetaData(), sa.Column("id", sa.Integer, primary_key=True), parent, owner)
+    rows = [{"id": n, "parent": 99 - n} for n in range(100)]
+    with sa.create_engine("exdbsql://", isolation_level="AUTOCOMMIT").connect() as connection:
+        table.create(connection)
+        with pytest.raises(sa.exc.IntegrityError):
+            connection.execute(table.insert().values(rows + rows[:1]))
+        assert connection.execute(table.insert().values(rows)).rowcount == 100
+        assert connection.execute(postgresql.insert(table).values(rows).on_conflict_do_nothing()).rowcount == 0
+        assert connection.execute(sa.select(table.c.id, parent).order_by("id")).mappings().all() == rows
+
+
+@pytest.mark.parametrize("default", [(), (sa.Identity(),), (sa.Sequence("s"),)])
+def test_generated_keys_return_in_the_order_of_the_parameters(default):
+    key, value = sa.Column("id", sa.Integer, *default, primary_key=True), sa.Column("v", sa.Float)
+    table, values = sa.Table("a", sa.MetaData(), key, value), [-n / 2 if n % 3 else None for n in range(60)]
+    with sa.create_engine("exdbsql://").begin() as connection:
+        table.create(connection)
+        insert = table.insert().returning(key, value, sort_by_parameter_order=True)
+        assert connection.execute(insert, [{"v": v} for v in values]).all() == list(enumerate(values, 1))
 
 
 def test_table_kinds():

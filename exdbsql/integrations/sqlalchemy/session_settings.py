@@ -1,0 +1,27 @@
+"""Gives a new session the settings that it would have over PostgreSQL's protocol."""
+
+from exdbsql import Connection, NotSupportedError, ProgrammingError
+from exdbsql.pgwire.settings import CLIENT_DEFAULTS, parse_options
+from exdbsql.schema.sqlstate import UNDEFINED_COLUMN
+
+
+def apply_settings(connection: Connection, options: str, application_name: str | None) -> None:
+    """`options` has libpq's syntax. It overrides the settings of the role, which override the defaults."""
+    of_role = _role_settings(connection)
+    settings = {name: value for name, value in CLIENT_DEFAULTS.items() if name not in of_role}
+    settings.update(parse_options(options))
+    if application_name is not None:
+        settings["application_name"] = application_name
+    for setting in settings.items():
+        connection.execute("SELECT set_config(?, ?, false)", setting)
+    connection.commit()
+
+
+def _role_settings(connection: Connection) -> set[str]:
+    try:
+        rows = connection.execute("SELECT rolconfig FROM pg_catalog.pg_roles WHERE rolname = session_user")
+    except ProgrammingError as error:
+        if error.sqlstate == UNDEFINED_COLUMN:
+            raise NotSupportedError("the SQLAlchemy dialect needs a newer version of the server") from error
+        raise
+    return {entry.partition("=")[0] for (entries,) in rows for entry in entries or ()}
