@@ -1,22 +1,35 @@
-"""Implements ``pg_stat_activity``, ``pg_backend_pid`` and ``pg_cancel_backend`` for the sessions of one node."""
+"""Implements ``pg_stat_activity`` and the functions that identify, cancel and terminate the sessions of one node."""
 
 import itertools
+import logging
 import os
 from collections.abc import Callable
 from datetime import UTC, datetime
+from math import inf
+from threading import Thread
+from time import monotonic, perf_counter, sleep, time
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.common.interface import FAILED, OPEN
-from exdbsql.schema.base.passwords import redact
+from exdbsql.common.workers import blocking
+from exdbsql.engine.query.catalog.oids import database_oid
+from exdbsql.monitoring.query_text import HIDDEN, normalize, without_passwords
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import DataError, Error, OperationalError
+from exdbsql.session.lock_status import blocking_pids, lock_type
+from exdbsql.session.statistics_views import StatisticsViews
 
 if TYPE_CHECKING:
     from exdbsql.session.session import Session
+
+log = logging.getLogger("exdbsql.service")
 
 _pids: Final = itertools.count(os.getpid() << 12)
 """The offset makes it unlikely that the sessions of two nodes share an ID."""
 
 _QUERY_LENGTH: Final = 1023
 _IDLE_STATES: Final = {OPEN: "idle in transaction", FAILED: "idle in transaction (aborted)"}
+_CLOCK_STEP_S: Final = 0.1
 
 
 class Activity:
@@ -25,8 +38,19 @@ class Activity:
     def __init__(self, session: "Session", sessions: Callable[[], list["Session"]]) -> None:
         self.pid = next(_pids) % (2**31 - 1) + 1
         self.started = datetime.now(UTC)
+        self._clock_offset = time() - perf_counter()
         self._session = session
         self._sessions = sessions
+        self._database = session.coordination.database
+        self.views = StatisticsViews(session, self._database)
+        self._client: tuple[str | None, int | None] = None, None
+        self._disconnect: Callable[[Error], None] | None = None
+
+    def serve(self, peer: object, disconnect: Callable[[Error], None]) -> None:
+        """Register the client's socket address, and a thread-safe function that ends its connection."""
+        self._client = (peer[0].partition("%")[0], peer[1]) if isinstance(peer, tuple) else (None, -1)
+        self._disconnect = disconnect
+        self._session.timer.time_all()
 
     @property
     def state(self) -> str:
@@ -36,44 +60,100 @@ class Activity:
             return "active" if session.coordination.awaited is None else "waiting"
         return "idle in transaction" if session.block.is_open else "idle"
 
+    def backend_pid(self) -> int:
+        """``pg_backend_pid``."""
+        return self.pid
+
+    def blocking_pids(self, pid: int) -> list[int]:
+        """``pg_blocking_pids``."""
+        return blocking_pids(self._database, pid)
+
     def describe(self) -> list[dict[str, object]]:
         """The rows of ``pg_stat_activity``, by column name."""
+        offset = time() - perf_counter()
+        if abs(offset - self._clock_offset) > _CLOCK_STEP_S:  # otherwise repeated queries show equal times
+            self._clock_offset = offset
         return [self._describe(other) for other in sorted(self._sessions(), key=lambda other: other.activity.pid)]
 
     def _describe(self, other: "Session") -> dict[str, object]:
+        access, login = self._session.dictionary.access, other.login_name
         public: dict[str, object] = {
+            "datid": database_oid(other.path.database),
             "datname": other.database_name,
             "pid": other.activity.pid,
-            "usename": other.login_name or None,
+            "usesysid": access.roles[login].id if login in access.roles else None,
+            "usename": login or None,
             "application_name": other.settings.get("application_name"),
         }
-        if not self._has_role_of(other):
-            return public | {"query": "<insufficient privilege>"}
-        is_active = other is self._session or other.is_running
+        if not access.is_member(self._session.block.given_values.current_user, login, inherited=True):
+            return public | {"query": HIDDEN}
+        is_active = other is self._session or other.activity.state in ("active", "waiting")
+        awaited, query, started = other.coordination.awaited, other.last_query, other.timer.started
+        if not is_active:
+            public |= {"wait_event_type": "Client", "wait_event": "ClientRead"}
+        elif awaited is not None:
+            public |= {"wait_event_type": "Lock", "wait_event": lock_type(awaited[0].space)}
+        changed = started if is_active or not started else max(started, other.timer.ended)
+        in_transaction = is_active or other.block.is_open
         return public | {
+            "client_addr": other.activity._client[0],
+            "client_port": other.activity._client[1],
             "backend_start": other.activity.started,
-            "wait_event_type": None if is_active else "Client",
-            "wait_event": None if is_active else "ClientRead",
+            "xact_start": self._wall_time(other.block.started or started) if in_transaction else None,
+            "query_start": self._wall_time(started),
+            "state_change": self._wall_time(changed) if query else other.activity.started,
             "state": "active" if is_active else _IDLE_STATES.get(other.transaction_state, "idle"),
-            "query": _valid_text(other.last_query),
+            "query_id": normalize(str(query))[0] if is_active else None,
+            "query": without_passwords(query, _QUERY_LENGTH),
             "backend_type": "client backend",
         }
 
+    def _wall_time(self, counter: float) -> datetime | None:
+        return datetime.fromtimestamp(counter + self._clock_offset, UTC) if counter else None
+
     def cancel(self, pid: int) -> bool:
         """Cancel a session's statement. Return whether the session exists."""
+        other = self._target(pid, "cancel a statement")
+        if other is not None:
+            other.cancel()
+        return other is not None
+
+    def terminate(self, pid: int, timeout_ms: int = 0) -> bool:
+        """End a session. Return whether it exists and, with a timeout, whether it has ended in that time."""
+        if timeout_ms < 0:
+            raise DataError('"timeout" must not be negative', sqlstate="22003")
+        other = self._target(pid, "end a session")
+        if other is None:
+            return False
+        log.warning("role %r terminates session %d", self._session.settings.current_user, pid)
+        if other.activity._disconnect is not None:
+            other.activity._disconnect(_terminated())
+        else:
+            Thread(target=other.end, args=(inf,), name="exdbsql end session", daemon=True).start()
+            other.begin_shutdown()
+            other.cancel()
+        if other is self._session:
+            raise _terminated()
+        return not timeout_ms or self._await_end(other, timeout_ms)
+
+    def _await_end(self, other: "Session", timeout_ms: int) -> bool:
+        deadline = monotonic() + timeout_ms / 1000
+        with blocking():
+            while other in self._sessions():
+                if monotonic() >= deadline:
+                    self._session.notice(f"WARNING: session {other.activity.pid} did not end within {timeout_ms} ms")
+                    return False
+                sleep(0.005)
+        return True
+
+    def _target(self, pid: int, action: str) -> "Session | None":
         other = next((other for other in self._sessions() if other.activity.pid == pid), None)
         if other is None:
             self._session.notice(f"WARNING: PID {pid} is not a session of this node")
-            return False
-        self._session.require_signal(other, "cancel a statement")
-        other.cancel()
-        return True
-
-    def _has_role_of(self, other: "Session") -> bool:
-        user, target = self._session.block.given_values.current_user, other.login_name
-        return self._session.dictionary.access.is_member(user, target, inherited=True)
+        else:
+            self._session.require_signal(other, action)
+        return other
 
 
-def _valid_text(query: object) -> str:
-    """The statement without passwords, and without the characters that a text value cannot contain."""
-    return redact(str(query)[:_QUERY_LENGTH]).encode(errors="replace").decode().replace("\0", "?")
+def _terminated() -> Error:
+    return OperationalError("terminating connection due to administrator command", sqlstate=states.ADMIN_SHUTDOWN)

@@ -53,7 +53,7 @@ class SessionCoordination(SessionLocks):
     ) -> None:
         super().__init__(database.locks, database.engine, running, SessionNotifications(database.broker))
         self.advisory: Counter[tuple[Hashable, int]] = Counter()
-        self._database = database
+        self.database = database
         self._settings = settings
         self._notice = notice
         self.conflicts = database.statistics.conflicts
@@ -62,7 +62,7 @@ class SessionCoordination(SessionLocks):
     def use_database(self, name: str) -> None:
         """Choose the scope of advisory keys, channels and counters."""
         self.database_name = name
-        self.counters = self._database.statistics.counters_of(name)
+        self.counters = self.database.statistics.counters_of(name)
 
     def call(self, transaction: Transaction, method: str, *arguments: Any) -> Any:
         """Run a method for an SQL function. A replayed statement gets the first results and has no new effect."""
@@ -114,8 +114,8 @@ class SessionCoordination(SessionLocks):
         )
 
     def _need_leader(self) -> None:
-        self._database.require_quorum()
-        self._database.require_level(LOCK_LEVEL, "a table or advisory lock")
+        self.database.require_quorum()
+        self.database.require_level(LOCK_LEVEL, "a table or advisory lock")
         self.verifies = True
 
     @property
@@ -192,20 +192,20 @@ class SessionCoordination(SessionLocks):
 
     def lock_status(self) -> list[tuple[Any, ...]]:
         """The rows of ``pg_locks``."""
-        return lock_status(self._database)
+        return lock_status(self.database)
 
     # Notifications
 
     def notify(self, channel: str | None, payload: str | None) -> None:
         """Send a notification when the transaction commits."""
-        self._database.require_level(NOTIFICATIONS, "NOTIFY")
+        self.database.require_level(NOTIFICATIONS, "NOTIFY")
         self.active = True
         self.notifications.notify(channel or "", payload or "")
 
     def listen(self, channel: str, listens: bool) -> None:
         """Start or stop listening when the transaction commits. An empty name stops all channels."""
         if listens:
-            self._database.wait_ready()
+            self.database.wait_ready()
         self.active = True
         self.notifications.pending.append((channel, listens))
 

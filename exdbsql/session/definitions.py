@@ -109,6 +109,10 @@ class SessionDefinitions(SessionCommits):
         if not self._authorization.may_signal(other.login_name):
             raise denied(f'permission denied to {what} of role "{other.login_name}"')
 
+    def record_copy(self, rows: int) -> None:
+        """Add a finished COPY FROM STDIN to the statistics."""
+        self.timer.finish_copy(rows)
+
     def open_sibling(self, database: str) -> SessionInterface:
         """Open a superuser's session in another database of the same embedded engine."""
         return self._database.open_session(database)
@@ -227,6 +231,7 @@ class SessionDefinitions(SessionCommits):
                 self.change_atomically(lambda transaction: transaction.execute_ddl(ddl.statement, ddl.text))
             else:
                 self._database.execute_ddl(ddl)
+                self.coordination.counters.commits += 1
             return
         self._database.require_quorum()
         self._database.require_ddl_level(ddl, self.dictionary)

@@ -1,33 +1,82 @@
-"""The rows of ``pg_locks``: the table and advisory locks of one node's sessions."""
+"""Implements ``pg_locks`` and ``pg_blocking_pids`` for the sessions of one node."""
 
+from datetime import UTC, datetime
 from typing import Any
 
 from exdbsql.cluster.locks import modes
+from exdbsql.cluster.locks.table import ALL, Space
 from exdbsql.engine.query.catalog.oids import class_oid, database_oid
 from exdbsql.engine.query.functions.coordination_functions import LOCK_COLUMNS
 from exdbsql.session.owner import SessionOwner
 
 
+def lock_type(space: Space) -> str:
+    """PostgreSQL's name for the kind of a lock."""
+    return "tuple" if space[0] in ("row", "unique") else str(space[0])
+
+
 def lock_status(database: SessionOwner) -> list[tuple[Any, ...]]:
-    """One row for each held or awaited lock."""
+    """One row for each held or awaited lock.
+
+    The row locks of a session appear once per table and mode. An awaited row appears separately, with a number in
+    `page` that its holders and waiters share.
+    """
     sessions = {session.coordination.owner: session for session in database.sessions()}
+    locks = [lock for lock in database.locks.listing() if lock.owner in sessions]
+    whole = {lock.space for lock in locks if lock.key is ALL}
+    pages = {
+        (lock.space, ALL if lock.space in whole else lock.key): number
+        for number, lock in enumerate(lock for lock in locks if not lock.granted)
+    }
+    distinct = {}
+    for lock in locks:
+        if lock.mode & modes.OBJECT_LOCKS:
+            distinct[lock._replace(for_session=False)] = None
+        elif (
+            page := pages.get((lock.space, ALL if lock.space in whole else lock.key))
+        ) is not None or lock.key is not ALL:
+            distinct[lock._replace(key=page)] = None
     rows = []
-    for lock in database.locks.listing():
-        session = sessions.get(lock.owner)
-        if session is None or not lock.mode & modes.OBJECT_LOCKS:
-            continue
+    for lock in distinct:
+        session = sessions[lock.owner]
+        awaited = None if lock.granted else session.coordination.awaited
         row: dict[str, object] = {
-            "locktype": lock.space[0],
+            "locktype": lock_type(lock.space),
             "database": database_oid(session.coordination.database_name),
             "pid": session.activity.pid,
             "mode": modes.NAMES[lock.mode],
             "granted": lock.granted,
             "fastpath": False,
+            "waitstart": awaited and datetime.fromtimestamp(awaited[1], UTC),
         }
-        if isinstance(lock.key, tuple):
+        table_id = lock.key
+        if row["locktype"] == "tuple":
+            table_id = lock.space[1]
+            row |= {"page": lock.key, "mode": "ShareLock" if lock.mode == modes.SHARED else "ExclusiveLock"}
+        elif isinstance(lock.key, tuple):
             high, low = lock.key if len(lock.key) == 2 else divmod(lock.key[0], 2**32)
             row |= {"classid": high % 2**32, "objid": low % 2**32, "objsubid": len(lock.key)}
-        elif isinstance(lock.key, int) and (store := database.engine.tables_by_id.get(lock.key)) is not None:
+        if isinstance(table_id, int) and (store := database.engine.tables_by_id.get(table_id)) is not None:
             row["relation"] = class_oid(store.name)
         rows.append(tuple(row.get(name) for name, _ in LOCK_COLUMNS))
     return list(dict.fromkeys(rows))
+
+
+def blocking_pids(database: SessionOwner, pid: int) -> list[int]:
+    """The sessions that hold a lock that conflicts with a session's request, or wait for one ahead of it."""
+    sessions = database.sessions()
+    awaited = next((session.coordination.awaited for session in sessions if session.activity.pid == pid), None)
+    if awaited is None:
+        return []
+    request, owners, is_behind = awaited[0], set(), False
+    for lock in database.locks.listing():  # the waiting ones are in order of arrival
+        if lock.owner == request.owner:
+            is_behind |= not lock.granted
+        elif (
+            (lock.granted or not is_behind)
+            and lock.space == request.space
+            and lock.mode & modes.CONFLICTS[request.mode]
+            and (lock.key is ALL or lock.key in request.keys or ALL in request.keys)
+        ):
+            owners.add(lock.owner)
+    return sorted(session.activity.pid for session in sessions if session.coordination.owner in owners)

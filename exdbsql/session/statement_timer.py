@@ -102,11 +102,20 @@ class StatementTimer:
         kind = answer[0].kind
         if kind == "COMMIT" and self.ended > started:  # `Session.commit` has recorded it
             return answer
+        if sql.lstrip()[:7].lower() == "execute":  # the prepared statement has been recorded
+            return answer
         self.started = started
         self.end(sql)
         if kind not in _TRANSACTION_CONTROL:
             self._usage_of_text(sql).add(1, max(answer[2], 0), self.ended - started)
         return answer
+
+    def finish_copy(self, rows: int) -> None:
+        """Record a COPY FROM STDIN, including the time in which the client sent its data."""
+        if self.started:
+            sql = self._session.last_query
+            self.end(sql)
+            self._usage_of_text(sql).add(1, rows, self.ended - self.started)
 
     def fail(self, sql: str, problem: BaseException) -> None:
         """Record the failure of a planned statement."""

@@ -34,8 +34,9 @@ def _summary(status: Document, previous: Document | None) -> Iterator[tuple[str,
         yield "Role", status["role"]
     else:
         yield "Role", f"{status['role']} (node {cluster['node_id']}, term {cluster['term']}), {cluster['state']}"
-        yield "Quorum", f"{'yes' if cluster['quorum']['has_quorum'] else 'NO'}, {cluster['quorum']['reason']}"
-        if cluster["waits_for"] and cluster["quorum"]["reason"] not in cluster["waits_for"]:
+        reason = cluster["quorum"]["reason"].removeprefix("no quorum: ").removeprefix("quorum: ")
+        yield "Quorum", f"{'yes' if cluster['quorum']['has_quorum'] else 'NO'}, {reason}"
+        if cluster["waits_for"]:
             yield "Waits for", cluster["waits_for"]
     states = "{total} ({active} active, {waiting} waiting for a lock, {idle_in_transaction} idle in transaction)"
     yield "Connections", states.format_map(status["connections"])

@@ -125,6 +125,8 @@ class FromBinder:
         """A system view whose rows a function computes."""
         schema = None if node.args.get("db") is None else name_of(node.args["db"])
         name = name_of(node.this)
+        if schema == "public" and name.startswith("pg_stat_statements"):  # where PostgreSQL installs the extension
+            schema = None
         if schema is None and self.context.names.is_relation(self.context.relation_name(node)):
             return None
         if name in FUNCTION_VIEWS and schema in (None, "pg_catalog"):

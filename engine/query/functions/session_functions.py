@@ -1,4 +1,4 @@
-"""Functions on sessions, and those behind ``pg_settings``, ``pg_stat_activity`` and ``pg_timezone_names``."""
+"""Functions on sessions, and those behind ``pg_settings`` and ``pg_timezone_names``."""
 
 from contextlib import nullcontext
 from datetime import UTC, datetime, timedelta
@@ -7,8 +7,8 @@ from time import monotonic, sleep
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
+from exdbsql.engine.query.functions import monitoring_functions
 from exdbsql.engine.query.functions.signatures import Function
-from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.types.sql_types import BOOLEAN, DOUBLE, INTEGER, INTERVAL, TEXT, TIMESTAMPTZ, array_of
 from exdbsql.schema.values.infinity import Infinite
 from exdbsql.schema.values.interval import Interval
@@ -27,15 +27,10 @@ _SETTING_COLUMNS: Final = (
     ("pending_restart", BOOLEAN),
 )
 _ZONE_COLUMNS: Final = (("name", TEXT), ("abbrev", TEXT), ("utc_offset", INTERVAL), ("is_dst", BOOLEAN))
-_ACTIVITY_COLUMNS: Final = (
-    *(("datname", TEXT), ("pid", INTEGER), ("usename", TEXT), ("application_name", TEXT)),
-    ("backend_start", TIMESTAMPTZ),
-    *((name, TEXT) for name in ("wait_event_type", "wait_event", "state", "query", "backend_type")),
-)
 
 FUNCTION_VIEWS: Final = {
     "pg_locks": "pg_lock_status",
-    "pg_stat_activity": "pg_stat_get_activity",
+    **monitoring_functions.VIEWS,
     "pg_settings": "pg_show_all_settings",
     "pg_timezone_names": "pg_timezone_names",
 }
@@ -60,19 +55,6 @@ def _settings(transaction: Any) -> list[tuple[Any, ...]]:
     session = None if transaction is None else transaction.given_values.settings
     rows = [] if session is None else session.describe()
     return [tuple(t.coerce(row.get(name)) for name, t in _SETTING_COLUMNS) for row in rows]
-
-
-def _activity(transaction: Any) -> Any:
-    session = None if transaction is None else transaction.given_values.settings
-    if session is None or session.activity is None:
-        raise NotSupportedError("session information is not available in this context")
-    return session.activity
-
-
-def _sessions(transaction: Any) -> list[tuple[Any, ...]]:
-    return [
-        tuple(t.coerce(row.get(name)) for name, t in _ACTIVITY_COLUMNS) for row in _activity(transaction).describe()
-    ]
 
 
 def _zones() -> list[tuple[Any, ...]]:
@@ -102,16 +84,6 @@ FUNCTIONS: Final = [
         names=(("all_settings", _settings),),
         rows=_SETTING_COLUMNS,
     ),
-    Function("pg_backend_pid", (), INTEGER, "activity(txn).pid", names=(("activity", _activity),)),
-    Function("pg_cancel_backend", (INTEGER,), BOOLEAN, "activity(txn).cancel({0})", names=(("activity", _activity),)),
-    Function(
-        "pg_stat_get_activity",
-        (),
-        TEXT,
-        "all_sessions(txn)",
-        nullable=True,
-        names=(("all_sessions", _sessions),),
-        rows=_ACTIVITY_COLUMNS,
-    ),
+    *monitoring_functions.FUNCTIONS,
     Function("pg_timezone_names", (), TEXT, "all_zones()", names=(("all_zones", _zones),), rows=_ZONE_COLUMNS),
 ]

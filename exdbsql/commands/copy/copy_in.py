@@ -104,6 +104,8 @@ class CopyIn:
         count = self._session.insert_rows(planned, rows, self._inserting(planned))
         for notice in self._reader.notices():
             self._session.notice(notice)
+        if self._copy.file is None:
+            self._session.record_copy(count)
         return Shape("COPY"), None, count, None
 
     def abort(self, reason: str) -> None:

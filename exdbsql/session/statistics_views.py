@@ -1,0 +1,101 @@
+"""The rows of the statistics views, by column name, as one session may see them."""
+
+import json
+from collections.abc import Iterator
+from dataclasses import asdict
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING
+
+from exdbsql.engine.query.catalog.oids import class_oid, database_oid
+from exdbsql.monitoring.query_text import HIDDEN
+from exdbsql.monitoring.status import database_status, may_read_statements
+from exdbsql.schema.base.stored_names import split_name
+from exdbsql.schema.model.access import ObjectKey
+from exdbsql.session.owner import SessionOwner
+
+if TYPE_CHECKING:
+    from exdbsql.session.session import Session
+
+Rows = Iterator[dict[str, object]]
+
+
+class StatisticsViews:
+    """One session's access to the statistics of its node."""
+
+    def __init__(self, session: "Session", database: SessionOwner) -> None:
+        self._session = session
+        self._database = database
+        self._statistics = database.statistics
+
+    @property
+    def _user(self) -> str:
+        return self._session.block.given_values.current_user
+
+    def status(self) -> str:
+        """``exdb_status()``."""
+        return json.dumps(asdict(database_status(self._database, self._user)))
+
+    def start_time(self) -> datetime:
+        """When the database was opened."""
+        return datetime.fromtimestamp(self._statistics.started_at, UTC)
+
+    def clear_snapshot(self) -> str:
+        """``pg_stat_clear_snapshot`` has no effect, because a transaction never caches statistics."""
+        return ""
+
+    def statements(self, show_text: bool = True) -> Rows:
+        """``pg_stat_statements``."""
+        access = self._database.engine.dictionary.access
+        for key, usage in self._statistics.statements.entries().items():
+            if usage.timed:
+                is_visible = may_read_statements(access, self._user, key.role_id)
+                yield usage.columns() | {
+                    "userid": key.role_id,
+                    "dbid": database_oid(key.database),
+                    "toplevel": True,
+                    "queryid": key.query_id if is_visible else None,
+                    "query": None if not show_text else usage.query if is_visible else HIDDEN,
+                }
+
+    def statements_info(self) -> Rows:
+        """``pg_stat_statements_info``."""
+        statements = self._statistics.statements
+        yield {"dealloc": statements.evictions, "stats_reset": datetime.fromtimestamp(statements.reset_at, UTC)}
+
+    def reset_statements(self, role_id: int = 0, database_id: int = 0, query_id: int = 0) -> str:
+        """``pg_stat_statements_reset``. 0 matches every entry."""
+        self._session.require_superuser("reset the statement statistics")
+        statements = self._statistics.statements
+        if role_id or database_id or query_id:
+            keys = [key for key in statements.entries() if database_id in (0, database_oid(key.database))]
+            statements.remove([key for key in keys if role_id in (0, key.role_id) and query_id in (0, key.query_id)])
+        else:
+            statements.reset()
+        return ""
+
+    def databases(self) -> Rows:
+        """``pg_stat_database``."""
+        for name in sorted({"", *self._database.engine.dictionary.databases}):
+            counters = self._statistics.counters_of(name)
+            yield {
+                "datid": database_oid(name),
+                "datname": name or self._database.name,
+                "numbackends": len(self._database.sessions_in(name)),
+                "xact_commit": counters.commits,
+                "xact_rollback": counters.rollbacks,
+                "conflicts": counters.conflicts,
+                "deadlocks": counters.deadlocks,
+                "stats_reset": self.start_time(),
+            }
+
+    def tables(self) -> Rows:
+        """``pg_stat_user_tables``. As in SHOW TABLES, the figures need SELECT."""
+        engine = self._database.engine
+        for store in list(engine.tables.values()):
+            database, schema, name = split_name(store.name)
+            if database == self._session.path.database:
+                row: dict[str, object] = {"relid": class_oid(store.name), "schemaname": schema, "relname": name}
+                if engine.dictionary.access.allows(self._user, ObjectKey("table", store.name), "SELECT"):
+                    conflicts = self._statistics.conflicts.get(store.definition.id, 0)
+                    row |= {"n_live_tup": len(store.rows), "n_dead_tup": len(store.chains), "conflicts": conflicts}
+                yield row
