@@ -393,6 +393,11 @@ class NodeStorage:
 
     # ---- commits ----
 
+    @property
+    def is_failing(self) -> bool:
+        """Whether the log cannot be written."""
+        return self._log.is_failing
+
     def settle(self, *, wait: bool = True) -> None:
         """After a commit; as :meth:`exdbsql.engine.durability.storage.Storage.settle`."""
         needs_sync = wait and self._redo.written != self._redo_synced
