@@ -25,6 +25,7 @@ from exdbsql.cluster.host.departure import Departure
 from exdbsql.cluster.host.leader_transfer import ContentionTransfer, ReachabilityTransfer
 from exdbsql.cluster.host.lock_host import NodeLockHost
 from exdbsql.cluster.host.member_progress import MemberProgress
+from exdbsql.cluster.host.peer_calls import PeerCalls
 from exdbsql.cluster.host.proposal_timeout import ProposalTimeout
 from exdbsql.cluster.host.proposals import CLOSE, Proposals
 from exdbsql.cluster.host.ready_loop import TICK_S, ReadyLoop
@@ -52,6 +53,8 @@ from exdbsql.cluster.transport.frames import (
     LOCKS,
     MAX_BULK,
     MEMBERS,
+    PEER_CALL,
+    PEER_REPLY,
     PROGRESS,
     REACH,
     STOP,
@@ -164,6 +167,7 @@ class Runtime:
         self.proposals = Proposals(self.replica)
         self.coordinator = ExchangeCoordinator(self.node_id, secrets.randbits(63), store, self)
         self.apply_wait = ApplyWait(self, secrets.randbits(62))
+        self.peer_calls = PeerCalls(self.send_control, self.send_bulk)
         plain = params.nwtype == "TCP" and params.tcp.ssl_params is None and params.quorumCallback is None
         bounds = params.window or ClusterWindow()
         self._disk_writer = None if disk is None else DiskWriter(disk, self.replica)
@@ -285,6 +289,7 @@ class Runtime:
             )
             self.coordinator.close(leaves=self.departure.detached)
             self.apply_wait.close()
+            self.peer_calls.close()
             self.locks.close()
             await self._transport.close()
             self._close_disk()
@@ -531,11 +536,13 @@ class Runtime:
         self.replica.peer_disconnected(node_id)
         self.coordinator.peer_lost(node_id)
         self.apply_wait.peer_lost(node_id)
+        self.peer_calls.peer_lost(node_id)
         self.locks.service.peer_lost(node_id)
         self.ready_loop.schedule_run()
 
     def bulk_down(self, node_id: int) -> None:
-        """Frames of an exchange may be lost."""
+        """Frames of an exchange, or replies, may be lost."""
+        self.peer_calls.peer_lost(node_id)
         self.coordinator.peer_lost(node_id)
 
     def received(self, node_id: int, frame: Frame) -> None:
@@ -558,6 +565,8 @@ class Runtime:
             self.coordinator.received(node_id, frame)
         elif kind in (PROGRESS, APPLIED) and self.progress.received(node_id, frame):
             return
+        elif kind in (PEER_CALL, PEER_REPLY):
+            self.peer_calls.received(node_id, frame)
         elif kind in (ASK_APPLIED, APPLIED):
             self.ready_loop.tell_now()
             self.apply_wait.received(node_id, frame)
