@@ -18,10 +18,10 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.ddl.definitions import adopt
+from exdbsql.engine.durability.table_reader import row_chunks
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dot
 from exdbsql.engine.mvcc.versions import Key
-from exdbsql.engine.replication.replicated_state import table_chunks
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import key_from_wire
 from exdbsql.schema.errors import OperationalError
@@ -72,9 +72,9 @@ def _chunks(
         yield head
         sent = 0
         for store in stores:
-            rows = store.rows_at(transaction.snapshot)
-            sent += len(rows)
-            yield from table_chunks(store, rows, ROWS, BYTES)
+            for chunk, rows in row_chunks(transaction, store, ROWS, BYTES):
+                sent += rows
+                yield chunk
         for store, by_key, vector, floor in numbered:
             table_id = store.definition.id
             keyed = iter(sorted(by_key.items(), key=lambda one: one[1]))

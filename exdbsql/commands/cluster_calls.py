@@ -232,6 +232,12 @@ class NodeCalls:
         """Wait until this node has applied all transactions committed so far."""
         self.replication.read_mark()
 
+    def backup(self, step: str) -> Any:
+        """Run one step of a backup. This also works without a cluster."""
+        if step != "end":
+            self._session.require_superuser("back up the database")
+        return self._database.backups.step(self._session, step)
+
 
 def _shown(counts: dict[tuple[str, int, int], int]) -> dict[tuple[str, int, int], int]:
     return {(_dotted(table), source, target): count for (table, source, target), count in counts.items()}
