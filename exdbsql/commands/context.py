@@ -152,6 +152,9 @@ class CommandSession(Protocol):
     def notice(self, text: str, level: str = "") -> None:
         """Queue a notice for the client."""
 
+    def record_copy(self, rows: int) -> None:
+        """Add a finished COPY FROM STDIN to the statistics."""
+
     def require_superuser(self, what: str) -> None:
         """Raise 42501 unless the current role is a superuser."""
 
