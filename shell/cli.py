@@ -17,6 +17,7 @@ import click
 from exdbsql.shell.render.settings import FORMATS
 from exdbsql.shell.subcommands.backup import backup, restore, verify
 from exdbsql.shell.subcommands.exits import or_exit
+from exdbsql.shell.subcommands.status import status
 
 _BUILD = " (compiled)" if find_spec("exdbsql__mypyc") else ""
 """See docs/compiled.md."""
@@ -207,6 +208,7 @@ def _peer_credentials(path: Path) -> dict[str, Any]:
     return {"ssl_params": (params.nwparams or {}).get("ssl_params"), "secret": params.secret}
 
 
+main.add_command(status)
 main.add_command(backup)
 main.add_command(restore)
 main.add_command(verify)

@@ -150,6 +150,13 @@ def _seconds(duration: str) -> int:
     return int(found[1]) * {"s": 1, "min": 60, "h": 3600, "d": 86400}[found[2]]
 
 
+class LogSection(_Section):
+    """``[log]``: the format of the node's output, and the threshold of the slow-statement log in milliseconds."""
+
+    format: Literal["text", "json"] = "text"
+    min_duration_statement: int = Field(default=-1, ge=-1, lt=2**31)
+
+
 class NodeSection(_Section):
     """One entry of ``cluster.nodes``; its place in the list is the node's id."""
 
@@ -268,6 +275,7 @@ class NodeConfig(_Section):
     """A whole configuration file. Without ``[cluster]`` the node serves a database of its own."""
 
     database: DatabaseSection
+    log: LogSection = LogSection()
     sql: SqlSection = SqlSection()
     cluster: ClusterSection | None = None
     backup: BackupSection | None = None

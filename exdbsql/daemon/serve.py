@@ -56,7 +56,7 @@ def serve(config: NodeConfig, *, say: Callable[[str], None] | None = None) -> No
     if say is not None:
         NodeProcess(config, say).run()
         return
-    with Output() as output:
+    with Output(as_json=config.log.format == "json") as output:
         NodeProcess(config, output.say).run()
 
 
@@ -72,6 +72,7 @@ class NodeProcess:
         policy = auth_policy(config)
         self.database = open_configured(config, self._notify)
         self._backups = _backup_schedule(config, self.database)
+        self.database.statistics.log_min_duration_ms = config.log.min_duration_statement
         self.service = SqlService(
             self.database,
             parse_address(config.sql.listen, lowest_port=0),
@@ -132,9 +133,9 @@ class NodeProcess:
             )
 
     def _listen(self) -> None:
-        connection = self.database.connect()
+        assert self.database.replication is not None
         try:
-            connection.listen()
+            self.database.replication.node.listen()
         except BaseException as error:  # noqa: BLE001 - whatever it is, it ends the process, which raises it
             self._failure = error
         finally:
