@@ -32,6 +32,7 @@ Request_contra = TypeVar("Request_contra", contravariant=True)
 
 QUEUE_LIMIT: Final = 64
 GOODBYE_S: Final = 0.1
+TERMINATE_S: Final = 2.0
 CANCEL_AGAIN_S: Final = 0.05
 SHARE: Final = 16
 """The number of pipelined requests that one client may start before the loop serves the others."""
@@ -90,6 +91,8 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
         assert isinstance(transport, asyncio.Transport)
         self._transport = transport
         self._service.links.add(self)
+        disconnect = partial(self._service.in_loop, self._end_by_command)
+        self._handler.session.activity.serve(transport.get_extra_info("peername"), disconnect)
         self._descriptor = transport.get_extra_info("socket").fileno()
         receiver = transport if isinstance(transport, TlsTransport) else self
         self._service.selector.readers[self._descriptor] = receiver.data_received, transport
@@ -257,6 +260,12 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
         self._cancel_running()
         if not self._is_running:
             self._say_goodbye(error)
+
+    def _end_by_command(self, error: Error) -> None:
+        """``pg_terminate_backend``. A client that does not read is cut off."""
+        if self in self._service.links:
+            self.end(error)
+            asyncio.get_running_loop().call_later(TERMINATE_S, self.cut_off)
 
     def _say_goodbye(self, error: Error) -> None:
         self._refuse_queue(error)
