@@ -360,6 +360,11 @@ def sleep(seconds: float) -> None:
         timer.cancel()
 
 
+def without_yielding(work: Callable[[], T]) -> T:
+    """Call a function whose waits block the thread, even in a fiber. The caller may therefore hold a lock."""
+    return work() if current() is None else cast(T, greenlet(work).switch())
+
+
 def offload(work: Callable[[], T]) -> T:
     """Call a blocking function. In a fiber, a thread calls it while the loop continues."""
     fiber = current()

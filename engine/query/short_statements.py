@@ -1,7 +1,8 @@
 """Identifies statements that finish quickly and never block: reads and changes of a row by key.
 
-An event loop may run these in its own thread. Other statements may scan a table, call a user-defined function or wait
-for a sequence value from the cluster. As in `fast_path_eligibility`, only listed constructs are accepted.
+An event loop may run these in its own thread. Other statements may scan a table or call a user-defined function.
+As in `fast_path_eligibility`, only listed constructs are accepted. A change may call nextval; in a cluster, the
+caller must check that the node has the values (`sequence_demand`).
 """
 
 from collections.abc import Iterable
@@ -9,7 +10,20 @@ from typing import Any, Final
 
 from exdbsql.engine.query.binder.index_matching import bound_index
 from exdbsql.engine.query.codegen.fast_path_eligibility import HARMLESS, is_column
-from exdbsql.engine.query.ir.expressions import Call, Case, Clock, Coalesce, Expr, InList
+from exdbsql.engine.query.ir.expressions import (
+    Call,
+    Case,
+    Clock,
+    Coalesce,
+    Const,
+    Exists,
+    Expr,
+    InList,
+    IsDistinct,
+    IsTruth,
+    ParamRange,
+    ScalarSubquery,
+)
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
     AggregateCall,
@@ -32,31 +46,32 @@ from exdbsql.engine.query.ir.plan import (
     walk,
 )
 from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Insert, Update
+from exdbsql.engine.query.rules.index_conditions import is_null_value
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import Sequence
 
 MAX_ROWS: Final = 100
 """Rows of VALUES."""
 
-_PLANS: Final = (Project, Filter, OneRow, Derived, Limit, Sort, Cut, Distinct)
+_PLANS: Final = (Project, Filter, OneRow, Derived, Limit, Sort, Cut, Distinct, Aggregate)
 _AGGREGATES: Final = frozenset(("count", "sum", "min", "max", "avg"))
-_EXPRESSIONS: Final = (*HARMLESS, Case, Clock, Coalesce, InList)
+_EXPRESSIONS: Final = (
+    *HARMLESS,
+    Case,
+    Clock,
+    Coalesce,
+    InList,
+    IsDistinct,
+    IsTruth,
+    ParamRange,
+    Exists,
+    ScalarSubquery,
+)
 _CALLS: Final = frozenset(
     (
-        "+",
-        "-",
-        "*",
-        "/",
-        "%",
-        "||",
-        "cast",
-        "greatest",
-        "least",
-        "nullif",
-        "abs",
-        "lower",
-        "upper",
-        "length",
-        "gen_random_uuid",
+        *("+", "-", "*", "/", "%", "||", "&", "|", "->", "->>", "cast", "greatest", "least", "nullif"),
+        *("abs", "ceil", "floor", "mod", "sign", "random", "gen_random_uuid", "date_trunc", "date_part", "extract"),
+        *("lower", "upper", "length", "char_length", "concat", "left", "right", "substr", "md5"),
     )
 )
 """Operators and functions, by their SQL names, that take microseconds whatever they are given, and belong to nobody else."""
@@ -71,12 +86,33 @@ def is_short(bound: BoundStatement, dictionary: Dictionary) -> bool:
     """
     if bound.tables:
         return False
-    if bound.change is None:
-        return bound.query is not None and _is_short_plan(bound.query) and _is_quick(bound.query)
     change = bound.change
-    if not isinstance(change, (Insert, Update, Delete)) or not _is_short_plan(change.source):
+    if change is None:
+        return bound.query is not None and _has_few_rows(bound.query, dictionary) and _is_quick(bound.query)
+    if not isinstance(change, (Insert, Update, Delete)) or _is_referred_to(change, dictionary):
         return False
-    return _is_quick(tuple(_expressions(change, dictionary))) and not _is_referred_to(change, dictionary)
+    parts = tuple(_expressions(change, dictionary))
+    return _has_few_rows(parts, dictionary) and _is_quick(parts, dictionary)
+
+
+def sequence_demand(bound: BoundStatement, dictionary: Dictionary) -> dict[int, int]:
+    """The number of values that one run of a short change takes, by sequence ID."""
+    demand: dict[int, int] = {}
+    if isinstance(bound.change, (Insert, Update, Delete)):
+        parts = list(walk(tuple(_expressions(bound.change, dictionary))))
+        rows = max((len(part.rows) for part in parts if isinstance(part, Values)), default=1)
+        for part in parts:
+            if isinstance(part, Call) and (sequence := _sequence_of(part, dictionary)) is not None:
+                demand[sequence.id] = demand.get(sequence.id, rows - 1) + 1
+    return demand
+
+
+def _sequence_of(call: Call, dictionary: Dictionary) -> Sequence | None:
+    """The sequence of a call of nextval with a constant name."""
+    match call:
+        case Call(name="nextval", args=(Const(value=str(name)),)):
+            return dictionary.sequences.get(name[1:-1].replace('""', '"') if name.startswith('"') else name)
+    return None
 
 
 def is_index_read(bound: BoundStatement) -> bool:
@@ -88,34 +124,48 @@ def is_index_read(bound: BoundStatement) -> bool:
         match part:
             case Scan(access=SeekAccess() | RangeAccess() | ListAccess()):
                 ranges += 1
-            case Scan(access=PointAccess()) | Join() | Aggregate():
+            case Scan(access=PointAccess()) | Join():
                 pass
-            case AggregateCall(name=name) if name not in _AGGREGATES:
+            case Limit(locks=locks) if any(lock.option for lock in locks):
                 return False
             case Plan() if not isinstance(part, _PLANS):
                 return False
     return ranges <= 1 and _is_quick(bound.query)
 
 
-def _is_short_plan(plan: Plan) -> bool:
-    for part in walk(plan):
+def _has_few_rows(parts: Any, dictionary: Dictionary) -> bool:
+    """Whether each scan finds at most one row, and there is at most one short VALUES list."""
+    has_list = False
+    for part in walk(parts):
         match part:
-            case Scan(access=PointAccess(), keyed=False):
+            case Scan(access=PointAccess(), keyed=False) | Join(kind="inner" | "left"):
                 pass
+            case Scan(table=table, access=SeekAccess(index=index, key=key)):
+                if any(map(is_null_value, key)) or not _is_unique(dictionary, table, index):
+                    return False
             case Limit(locks=locks) if any(lock.option for lock in locks):  # it asks the leader in either lock mode
                 return False
-            case Values(rows=rows) if len(rows) <= MAX_ROWS:
-                pass
+            case Values(rows=rows) if len(rows) <= MAX_ROWS and not has_list:
+                has_list = True
             case Plan() if not isinstance(part, _PLANS):
                 return False
     return True
 
 
-def _is_quick(parts: Any) -> bool:
-    """Whether its expressions take little time, and wait for nothing."""
+def _is_unique(dictionary: Dictionary, table: str, index: str) -> bool:
+    if any(key.name == index for key in dictionary.tables[table].unique_keys):
+        return True
+    return any(other.name == index and other.unique for other in dictionary.indexes_of(table))
+
+
+def _is_quick(parts: Any, sequences: Dictionary | None = None) -> bool:
+    """Whether the expressions take little time. They may call nextval for the sequences of the given dictionary."""
     for part in walk(parts):
         if isinstance(part, Call):
-            if part.name not in _CALLS:
+            if part.name not in _CALLS and (sequences is None or _sequence_of(part, sequences) is None):
+                return False
+        elif isinstance(part, AggregateCall):
+            if part.name not in _AGGREGATES:
                 return False
         elif isinstance(part, Expr) and not isinstance(part, _EXPRESSIONS):
             return False

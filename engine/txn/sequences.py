@@ -14,6 +14,7 @@ A sequence created in a transaction is private until the commit, which also carr
 
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
+from operator import length_hint
 from typing import Final, Protocol
 
 from exdbsql.schema.base.locks import new_lock
@@ -180,6 +181,14 @@ class SequenceValues:
         if keep is not None:
             for sequence_id, upcoming in exact:
                 keep(sequence_id, upcoming)
+
+    def has_values(self, demand: Mapping[int, int]) -> bool:
+        """Whether this node's blocks hold the given number of values for each sequence ID."""
+        for sequence_id, count in demand.items():
+            block = self._blocks.get(sequence_id)
+            if block is None or length_hint(block.values) < count:
+                return False
+        return True
 
     def _from_block(self, sequence: Sequence) -> int | None:
         block = self._blocks.get(sequence.id)

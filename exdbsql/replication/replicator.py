@@ -25,6 +25,7 @@ from exdbsql.cluster.features import EXTENDED_DDL
 from exdbsql.cluster.parameters import ClusterParams, ModeMask
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.cluster.state_machine import transaction_id as proposal_id
+from exdbsql.cluster.threads.fibers import without_yielding
 from exdbsql.common.forking import let_go
 from exdbsql.common.notifications import Sent
 from exdbsql.engine.database import Database as Engine
@@ -433,9 +434,12 @@ class Replication:
             raise outcome
 
     def _ask(self, command: bytes) -> object:
-        """Put a command into the log in the middle of a statement."""
+        """Put a command into the log in the middle of a statement, which holds a lock and can be cancelled.
+
+        A fiber gets here only if the sequence values that it expected were taken after its statement was scheduled.
+        """
         self.require_quorum()
-        return self.node.ask(command)
+        return without_yielding(partial(self.node.ask, command))
 
     def transaction_status(self, transaction_id: str) -> str:
         """Return "committed", "void" or "unknown", and release reserved keys once the outcome is known.

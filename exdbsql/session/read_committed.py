@@ -82,34 +82,35 @@ class _Entry:
     deferral: Deferral
 
 
+def _is_short(entry: _Entry | None) -> bool:
+    return entry is not None and entry.call is entry.planned.run and entry.planned.is_short
+
+
 class StatementLog:
     """The statements of a READ COMMITTED transaction since its first write."""
 
-    __slots__ = ("_block", "_dictionary", "_entries")
+    __slots__ = ("_block", "_dictionary", "_entries", "is_short")
 
     def __init__(self, block: "TransactionBlock", dictionary: Callable[[], Dictionary]) -> None:
         self._block = block
         self._dictionary = dictionary
         self._entries: list[_Entry | None] = []
         """None for what cannot be repeated: DDL, and what has given more rows than are kept."""
+        self.is_short = True
+        """Whether a replay is brief enough for an event loop."""
 
     def __len__(self) -> int:
         return len(self._entries)
 
-    @property
-    def is_short(self) -> bool:
-        """Whether a replay is brief enough for an event loop."""
-        return len(self._entries) <= SHORT_REPLAY and all(
-            entry is not None and entry.call is entry.planned.run and entry.planned.is_short for entry in self._entries
-        )
-
     def give_up(self) -> None:
         """Something has run that cannot be repeated."""
         self._entries.append(None)
+        self.is_short = False
 
     def forget_from(self, length: int) -> None:
         """The statements from there on were rolled back."""
         del self._entries[length:]
+        self.is_short = len(self._entries) <= SHORT_REPLAY and all(map(_is_short, self._entries))
 
     def run(self, planned: "PlannedStatement", call: Call, values: Any) -> Any:
         """Run a statement on a new snapshot; once more where another commit came in its way. STALE where its plan is.
@@ -161,6 +162,7 @@ class StatementLog:
                 return
             entry.outcome = outcome.copy()  # the caller may change the list that it got
         self._entries.append(entry)
+        self.is_short = self.is_short and len(self._entries) <= SHORT_REPLAY and _is_short(entry)
 
     def follow(self) -> None:
         """A new snapshot for the next statement; raises ConflictError as `run` does."""

@@ -11,7 +11,7 @@ and only reduces sharing.
 
 import re
 from decimal import Decimal
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.query.functions.relative_dates import RELATIVE_DATES
 from exdbsql.schema.base.coercion_rules import uses_old_rules
@@ -23,7 +23,7 @@ _RELATIVE = f"'(?i:{'|'.join(RELATIVE_DATES)})'(?!')"
 _STRING = r"'[^']*(?:''[^']*)*'"
 _ESCAPED = r"'(?:[^'\\]|\\.|'')*'"
 _NUMBER = r"(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?"
-_PLAIN: Final = re.compile(rf"({_STRING}|(?<![\w$.\x80-\U0010ffff]){_NUMBER}(?![\w$.]))")
+_PLAIN: Final = re.compile(rf"(?=['\d.])({_STRING}|(?<![\w$.\x80-\U0010ffff]){_NUMBER}(?![\w$.]))")
 _CAREFUL: Final = re.compile(
     r"(\"(?:[^\"]|\"\")*\"|--[^\r\n]*|/\*.*?\*/|\$((?:[A-Za-z_]\w*)?)\$.*?\$\2\$|\$\d+"
     rf"|[eE]{_ESCAPED}(?:{STRING_CONTINUATION}{_ESCAPED})*|[bBxX]{_STRING}"
@@ -33,6 +33,7 @@ _CAREFUL: Final = re.compile(
 )
 _NEEDS_CARE: Final = re.compile(r"[\"$\\]|--|/\*|[A-Za-z_&]'|'\s+'")
 
+_new: Final = tuple.__new__
 _MAX_INTEGER_LENGTH: Final = 400
 INTEGER_MAX: Final = 2**31 - 1
 BIGINT_MAX: Final = 2**63 - 1
@@ -66,13 +67,20 @@ def lift_literals(text: str) -> LiftedText:
     parts = _PLAIN.split(text)
     if len(parts) == 1:
         return LiftedText((text,), ())
+    key: list[Any] = parts[::2]
     literals = []
     offset = 0
     for i in range(1, len(parts), 2):
         offset += len(parts[i - 1])
-        literals.append(read_literal(parts[i], offset))
-        offset += len(parts[i])
-    return _shape(parts[::2], literals)
+        part = parts[i]
+        if len(part) < 10 and part.isdigit():
+            literals.append(_new(Literal, (offset, int(part), INTEGER)))
+            key.append(INTEGER.name)
+        else:
+            literals.append(literal := read_literal(part, offset))
+            key.append(None if literal.type is None else literal.type.name)
+        offset += len(part)
+    return _new(LiftedText, (tuple(key), tuple(literals)))
 
 
 def _has_mark(text: str) -> bool:

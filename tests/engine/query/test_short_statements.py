@@ -21,6 +21,12 @@ SCHEMA = (
 
 SHORT = (
     "SELECT 1",
+    "SELECT count(*) FROM p WHERE id = 1",
+    "SELECT * FROM p WHERE u = ?",
+    "UPDATE p SET v = md5(v) WHERE u = ?",
+    "SELECT * FROM c LEFT JOIN p ON p.id = 5 WHERE c.id = 1",
+    "SELECT EXISTS (SELECT 1 FROM p WHERE id = ?)",
+    "INSERT INTO c (pu) VALUES (1)",
     "SELECT * FROM p WHERE id = ?",
     "SELECT v, id + 1 FROM p WHERE id = 3 AND v > 'a'",
     "INSERT INTO p VALUES (?, ?, ?, ?)",
@@ -42,7 +48,9 @@ SHORT = (
 NOT_SHORT = (
     "SELECT * FROM p",
     "SELECT * FROM p WHERE v = 'a'",
-    "SELECT count(*) FROM p WHERE id = 1",
+    "SELECT * FROM p WHERE u IS NULL",
+    "UPDATE p SET n = (SELECT count(*) FROM c) WHERE id = 1",
+    "SELECT * FROM (VALUES (1), (2)) a, (VALUES (1), (2)) b",
     "SELECT * FROM p WHERE id > 1",
     "SELECT * FROM p WHERE id = 1 OR v = 'a'",
     "SELECT (SELECT count(*) FROM c) FROM p WHERE id = 1",
@@ -52,7 +60,6 @@ NOT_SHORT = (
     "SELECT * FROM generate_series(1, 10)",
     "SELECT nextval('c_id_seq')",
     "SELECT slow(id) FROM p WHERE id = 1",
-    "INSERT INTO c (pu) VALUES (1)",  # the value of its sequence may have to be fetched from the cluster
     "INSERT INTO p SELECT * FROM p",
     "INSERT INTO p (id) VALUES (slow(1))",
     "INSERT INTO p (id, u) VALUES (1, 2) ON CONFLICT (id) DO UPDATE SET u = excluded.u",  # rows of c would have to be looked at
