@@ -4,7 +4,9 @@
 :mod:`exdbsql.cluster.parameters` defines the cluster parameters.
 """
 
-from exdbsql.api import connect, connect_async, discover, init_runtime, load_dictionary, open_database
+from exdbsql.api import connect, connect_async, discover, init_runtime, load_dictionary, open_database, restore
+from exdbsql.backup.information import BackupInfo
+from exdbsql.backup.verify import Verification, verify
 from exdbsql.cluster.information import ClusterInfo, ExchangeReport, MemberInfo, NodeInfo, QuorumReport
 from exdbsql.cluster.parameters import ClusterNodeParams, ClusterParams, ClusterWindow, ModeMask
 from exdbsql.common.notifications import Notification
@@ -75,6 +77,7 @@ __all__ = [
     "STRING",
     "AsyncConnection",
     "AsyncCursor",
+    "BackupInfo",
     "Binary",
     "BusyError",
     "ClusterError",
@@ -122,6 +125,7 @@ __all__ = [
     "TimeFromTicks",
     "Timestamp",
     "TimestampFromTicks",
+    "Verification",
     "Warning",
     "apilevel",
     "connect",
@@ -133,6 +137,8 @@ __all__ = [
     "namedtuple_row",
     "open_database",
     "paramstyle",
+    "restore",
     "threadsafety",
     "tuple_row",
+    "verify",
 ]

@@ -1,4 +1,4 @@
-"""Entry points: `init_runtime`, `load_dictionary`, `open_database`, `connect` and `discover`.
+"""Entry points: `init_runtime`, `load_dictionary`, `open_database`, `connect`, `restore` and `discover`.
 
 `init_runtime` declares the kinds of database that the process uses. Later calls are checked against it, so that an
 application never gets an in-memory database instead of a durable one. `connect` does not need it. Without a target,
@@ -15,8 +15,13 @@ from typing import Any, Final, Literal, overload
 
 import platformdirs
 
+from exdbsql.backup.files import PathName, as_path
+from exdbsql.backup.in_memory import StagedBackup, open_staged
+from exdbsql.backup.information import BackupInfo, Progress
+from exdbsql.backup.restore import Destination, restore_backup
 from exdbsql.client.remote_session import connect_remote
 from exdbsql.cluster.host.duplicate_id import refuse_duplicate_id
+from exdbsql.cluster.host.incarnations import usable
 from exdbsql.cluster.host.node import ClusterNode
 from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.parameters import ClusterParams, ModeMask, SslParameters
@@ -247,6 +252,14 @@ def open_in_memory(
     """Open an in-memory database. `options` are passed to the replicator."""
     dictionary, seed = split_seed(dictionary)
     engine = Engine(dictionary if params is None else canonical(dictionary), memory_limit=limit, debug=debug)
+    folder = state_folder(dbname, state_dir)
+    if params is not None or state_dir is not None:
+        with open_staged(folder, params) as staged:
+            if staged is not None and params is None:
+                return _opened_with(dictionary, Database(dbname, staged.standalone_engine(limit, debug)))
+            if staged is not None and params is not None:
+                replication = join_cluster(engine, params, folder, staged=staged, **options)
+                return _opened_with(dictionary, Database(dbname, engine, replication))
     if params is None:
         if seed is not None:
             seed.load(engine)
@@ -255,7 +268,6 @@ def open_in_memory(
     if seed is not None:
         cluster_seed = ClusterSeed(seed, engine.dictionary)
         seed.load_rows(engine, {TableKind.LOCAL})
-    folder = _state_folder(dbname, state_dir)
     return Database(dbname, engine, join_cluster(engine, params, folder, seed=cluster_seed, **options))
 
 
@@ -269,20 +281,25 @@ def open_durable(
     **options: Any,
 ) -> Database:
     """Open a durable database. Each cluster node has a subdirectory of the state directory."""
-    folder = _state_folder(dbname, state_dir)
+    folder = state_folder(dbname, state_dir)
     dictionary, seed = split_seed(dictionary)
     if params is None:
         alone = Storage.open(folder, dictionary, limit, debug, seed)
-        return Database(dbname, alone.engine, storage=alone)
+        return _opened_with(dictionary, Database(dbname, alone.engine, storage=alone))
     dictionary = canonical(dictionary)
     cluster_seed = None if seed is None else ClusterSeed(seed, dictionary)
     storage = NodeStorage(folder / f"node-{params.nodeId}", params.nodeId, dictionary, limit, debug, seed)
     try:
         replication = join_cluster(storage.engine, params, folder, storage, cluster_seed, **options)
-        return Database(dbname, storage.engine, replication, storage)
+        return _opened_with(dictionary, Database(dbname, storage.engine, replication, storage))
     except BaseException:
         storage.close()
         raise
+
+
+def _opened_with(schema: Dictionary, database: Database) -> Database:
+    database.backups.schema = schema
+    return database
 
 
 def _require_disk(parameter: str) -> None:
@@ -290,7 +307,8 @@ def _require_disk(parameter: str) -> None:
         raise InvalidParameterError(f"{parameter}: init_runtime() was called without is_disk=True")
 
 
-def _state_folder(dbname: str, state_dir: str | Path | None) -> Path:
+def state_folder(dbname: str, state_dir: str | Path | None) -> Path:
+    """The given state directory, or the default one."""
     return Path(state_dir) if state_dir is not None else platformdirs.user_state_path("exdbsql") / dbname
 
 
@@ -308,6 +326,7 @@ def join_cluster(
     folder: Path,
     storage: NodeStorage | None = None,
     seed: ClusterSeed | None = None,
+    staged: StagedBackup | None = None,
     **options: Any,
 ) -> Replication:
     """Attach an engine to a cluster node. The node sends nothing before `listen()` is called.
@@ -318,6 +337,7 @@ def join_cluster(
         folder: the directory of the membership file.
         storage: the storage of a durable node.
         seed: the initial data of a new cluster.
+        staged: the backup from which an in-memory node starts.
         options: passed to the replicator.
     """
     replication = Replication(
@@ -328,6 +348,12 @@ def join_cluster(
         storage=storage,
         **options,
     )
+
+    def synchronised() -> None:
+        if staged is not None:
+            staged.remove()
+        replication.synchronised()
+
     node = ClusterNode(
         params,
         replication.log,
@@ -335,9 +361,13 @@ def join_cluster(
         state_dir=folder,
         debug=engine.is_debug,
         disk=storage,
-        synchronised=replication.synchronised,
+        synchronised=synchronised,
         first_command=None if seed is None else partial(seed.pending_command, engine),
+        restored=None if staged is None else staged.replicated_state(params),
+        peer_service=replication.log.backup_marks,
     )
+    if staged is not None:
+        staged.load_own_rows(engine)
     detached = bool(params.mode_mask & ModeMask.START_DETACHED)
     awaits_seed = seed is not None and seed.pending_command(engine) is not None
     if seed is not None and awaits_seed and detached and (storage is None or not storage.is_alone):
@@ -395,6 +425,42 @@ class _PrivateDatabase(Database):
         super().forget(session)
         if not self.n_sessions:
             self.close()
+
+
+def restore(
+    path: PathName,
+    state_dir: PathName,
+    dictionary: Dictionary | None = None,
+    clusterParams: ClusterParams | None = None,
+    *,
+    is_disk: bool = True,
+    token: str = "",
+    node: int | None = None,
+    progress: Progress | None = None,
+) -> BackupInfo:
+    """Create a standalone database, or one node of a new cluster, from a backup.
+
+    Args:
+        path: the backup.
+        state_dir, dictionary, clusterParams, is_disk: the values that `open_database` will get. With only `state_dir`,
+            the result is a directory for `connect`.
+        token: for a cluster, a text that is the same on all nodes and differs from that of every earlier restore.
+        node: for a standalone database, the node whose LOCAL and DISTRIBUTED rows it gets. The default is the node that
+            wrote the backup.
+        progress: receives the number of rows written and the total.
+
+    Raises:
+        OperationalError: the backup is damaged (XX001), the directory has data (55000), or a disk operation failed.
+        InvalidParameterError: an argument is invalid.
+    """
+    _check_bool("is_disk", is_disk)
+    if not isinstance(clusterParams, ClusterParams | None):
+        raise InvalidParameterError(f"clusterParams: expected ClusterParams, got {type(clusterParams).__name__}")
+    if (dictionary is not None or clusterParams is not None) and not isinstance(dictionary, Dictionary):
+        raise InvalidParameterError(f"dictionary: expected a Dictionary, got {type(dictionary).__name__}")
+    params = None if clusterParams is None else usable(clusterParams)
+    destination = Destination(as_path(state_dir), dictionary, params, is_disk)
+    return restore_backup(as_path(path), [destination], token, node, progress)
 
 
 def discover(

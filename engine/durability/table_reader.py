@@ -8,10 +8,11 @@ from collections.abc import Iterator
 from typing import Final
 
 from exdbsql.engine.mvcc.gc_tuning import untrack
+from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.txn.index_scan import collect
+from exdbsql.engine.txn.index_scan import RemovedEntries
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.types.codec import pack
 from exdbsql.schema.types.value_size import rows_fit
@@ -27,7 +28,7 @@ def row_chunks(
 ) -> Iterator[tuple[bytes, int]]:
     """Yield the "rows" chunks of an image, each with its number of rows. The transaction has written nothing."""
     if store.primary is not None and len(store.rows) > LISTED_ROWS:
-        batches = _by_index(transaction, store, max_rows)
+        batches = _by_index(transaction.snapshot, store.primary, max_rows)
     else:
         batches = _by_key_list(transaction.snapshot, store, max_rows)
     for keys, rows in batches:
@@ -35,14 +36,20 @@ def row_chunks(
             yield from _packed(store.definition.id, keys if store.primary is None else None, rows, max_bytes)
 
 
-def _by_index(transaction: Transaction, store: TableStore, size: int) -> Iterator[_Batch]:
-    assert store.primary is not None
+def _by_index(snapshot: int, index: Index, size: int) -> Iterator[_Batch]:
+    """Like :func:`exdbsql.engine.txn.index_scan.collect`, but it resolves versions by batch and not by row."""
+    removed = RemovedEntries()
     after: Bound = None
     while True:
-        rows, after = collect(transaction, store.primary, after, None, False, False, size)
-        yield None, rows
-        if after is None:
+        keys = index.sorted_part.batch(after, None, False, size, copy=True)
+        if index.store.changed_at > snapshot:
+            until = (keys[-1], True) if len(keys) == size else None
+            if missed := set(removed.current(index, snapshot).batch(after, until, False, size)).difference(keys):
+                keys = sorted([*keys, *missed])[:size]
+        if not keys:
             return
+        yield _visible(snapshot, index.store, keys)
+        after = keys[-1], True
 
 
 def _by_key_list(snapshot: int, store: TableStore, size: int) -> Iterator[_Batch]:

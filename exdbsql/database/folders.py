@@ -25,6 +25,7 @@ class _FolderDatabase(Database):
     def __init__(self, path: Path) -> None:
         storage = Storage.open(path)
         super().__init__(path.name or str(path), storage.engine, storage=storage)
+        self.backups.schema = storage.schema
         self._path = path
 
     def forget(self, session: Any) -> None:

@@ -1,0 +1,63 @@
+"""Scheduled backups and their retention."""
+
+import os
+import shutil
+from pathlib import Path
+
+import pytest
+
+import exdbsql
+from exdbsql.backup.schedule import BackupSchedule
+from exdbsql.daemon.config import check_config
+from waiting import eventually
+
+
+def schedule(database, folder, name="my/db", is_durable=True):
+    return BackupSchedule(
+        database.backups, folder, name, interval_s=0.01, keep=2, all_nodes=False, is_durable=is_durable
+    )
+
+
+def run(database, scheduled, times):
+    return [scheduled.run_once() and Path(database.backups.schedule.last_file).name for _ in range(times)]
+
+
+def test_retention_deletes_only_old_backups_of_this_node(database, tmp_path):
+    foreign = ["my_db-before-upgrade.backup", *run(database, schedule(database, tmp_path, "my/db-node1"), 1)]
+    (tmp_path / foreign[0]).touch()
+    (tmp_path / "my_db.partial.0a1b2c3d.partial").touch()
+    written = run(database, schedule(database, tmp_path), 4)
+    assert set(os.listdir(tmp_path)) == {*foreign, *written[2:]}
+    schedule(database, tmp_path)
+    assert exdbsql.verify(database.backups.schedule.last_file).checked == [tmp_path / written[-1]]
+
+
+def test_the_last_backup_before_a_restart_in_memory_is_kept(database, tmp_path):
+    before, after = (run(database, schedule(database, tmp_path, is_durable=False), 3) for _ in range(2))
+    assert set(os.listdir(tmp_path)) == {before[-1], *after[1:]}
+
+
+def test_a_failure_is_reported_and_retried(database, tmp_path, caplog):
+    folder = tmp_path / "backups"
+    scheduled = schedule(database, folder)
+    shutil.rmtree(folder)
+    folder.touch()
+    with scheduled:
+        eventually(lambda: database.backups.schedule.failures)
+        assert "not a directory" in database.backups.schedule.last_error
+        folder.unlink()
+        eventually(lambda: database.backups.schedule.successes >= 3)
+    assert len(os.listdir(folder)) == 2
+    assert "scheduled backup failed" in caplog.text
+
+
+def configured(**keys):
+    values = {"database": {"name": "db", "schema": "s.sql"}, "backup": {"directory": "b", **keys}}
+    return check_config(values, Path("node.toml")).backup
+
+
+def test_configuration():
+    assert [configured(interval=text).interval_s for text in ("30s", "15 min", "6h", "1d")] == [30, 900, 21600, 86400]
+    for key, value, message in (("interval", "0s", "a duration"), ("keep", 0, "greater"), ("kep", 1, "mean keep")):
+        with pytest.raises(exdbsql.InterfaceError, match=f"backup.{key}: .*{message}"):
+            configured(**{key: value})
