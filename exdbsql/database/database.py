@@ -154,6 +154,11 @@ class Database:
         return [session for session in list(self._sessions) if session.path.database == database]
 
     @property
+    def is_closed(self) -> bool:
+        """Whether `close` was called."""
+        return self._closed
+
+    @property
     def n_sessions(self) -> int:
         """How many sessions are open."""
         return len(self._sessions)
