@@ -4,7 +4,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from exdbsql.cluster.locks import modes
-from exdbsql.cluster.locks.table import ALL, Space
+from exdbsql.cluster.locks.table import ALL, LockInfo, Space
 from exdbsql.engine.query.catalog.oids import class_oid, database_oid
 from exdbsql.engine.query.functions.coordination_functions import LOCK_COLUMNS
 from exdbsql.session.owner import SessionOwner
@@ -28,7 +28,7 @@ def lock_status(database: SessionOwner) -> list[tuple[Any, ...]]:
         (lock.space, ALL if lock.space in whole else lock.key): number
         for number, lock in enumerate(lock for lock in locks if not lock.granted)
     }
-    distinct = {}
+    distinct: dict[LockInfo, None] = {}
     for lock in locks:
         if lock.mode & modes.OBJECT_LOCKS:
             distinct[lock._replace(for_session=False)] = None

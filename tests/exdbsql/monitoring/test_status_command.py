@@ -1,0 +1,98 @@
+"""`exdbsql status` on one server, and on a cluster with a released member."""
+
+import json
+import signal
+import time
+from types import SimpleNamespace
+
+import pytest
+from click.testing import CliRunner
+from released import MixedCluster
+
+import loopback
+from exdbsql.cluster.features import VERSION
+from exdbsql.shell.subcommands.status import status
+from waiting import eventually
+
+
+def run(*arguments):
+    return CliRunner().invoke(status, list(map(str, arguments)), catch_exceptions=False)
+
+
+def read(target):
+    return json.loads(run(target, "--json").stdout)
+
+
+def test_a_standalone_server(admin, service):
+    admin.execute('CREATE LOCAL TABLE "a\x1bb" (k integer PRIMARY KEY, s text)')
+    admin.execute("INSERT INTO \"a\x1bb\" SELECT i, repeat('x', 1000) FROM generate_series(1, 500) i")
+    document = read(service.address)
+    assert (document["role"], document["ready"], document["connections"]["total"]) == ("standalone", True, 2)
+    (table,) = (table for table in document["tables"] if table["name"] == "a\x1bb")
+    assert (table["kind"], table["rows"]) == ("local", 500)
+    assert 500_000 < table["memory_bytes"] < 700_000
+    assert "a\\x1bb | local | 500 |" in " ".join(run(service.address).stdout.split())
+
+
+def test_a_missing_folder_is_not_created(tmp_path):
+    result = run(tmp_path / "typo")
+    assert (result.exit_code, list(tmp_path.iterdir())) == (2, [])
+    assert "there is no database" in result.stderr
+
+
+def test_watching_survives_a_lost_connection(admin, service, monkeypatch):
+    steps = ["SELECT pg_terminate_backend(pid, 30000) FROM pg_stat_activity WHERE client_port > 0", "DELETE FROM w"]
+
+    def sleep(seconds):
+        if not steps:
+            raise KeyboardInterrupt
+        admin.execute(steps.pop(0))
+
+    monkeypatch.setattr("exdbsql.shell.subcommands.status.time", SimpleNamespace(sleep=sleep, time=time.time))
+    result = run(service.address, "--watch", "--json")
+    first, lost, last = map(json.loads, result.stdout.splitlines())
+    assert "was lost" in lost["error"]
+    assert (result.exit_code, last["counters"]["commits"] - first["counters"]["commits"]) == (0, 1)
+
+
+@pytest.mark.slow
+def test_a_cluster_with_a_released_member(tmp_path):
+    def members(node, field):
+        return [member[field] for member in read(cluster.address(node))["cluster"]["members"]]
+
+    cluster = MixedCluster(tmp_path)
+    cluster.initialize(loopback.free_ports(6).start, "CREATE TABLE t (k integer PRIMARY KEY);", is_disk=False)
+    cluster.upgraded = {0, 1}
+    with (tmp_path / "node1.toml").open("a") as config:
+        config.write('\n[log]\nformat = "json"\nmin_duration_statement = 20\n')
+    try:
+        cluster.start(1)
+        cluster.wait_for(1, lambda: run(cluster.address(1)).exit_code == 0)
+        assert members(1, "version") == [None, VERSION, None]
+        for node in (0, 2):
+            cluster.start(node)
+        for node in range(3):
+            cluster.wait_ready(node)
+        eventually(lambda: members(0, "lag_entries") == members(1, "lag_entries") == [0, 0, 0])
+        assert members(0, "version") == members(1, "version") == [VERSION, VERSION, "0.1.0"]
+        assert "runs version 0.1.0" in run(cluster.address(2)).stderr
+
+        cluster.pause(2)
+        eventually(lambda: any(members(1, "is_leader")[:2]))
+        with cluster.connect(1) as connection:
+            for k in range(5):
+                connection.execute("INSERT INTO t VALUES (?)", (k,))
+            connection.execute("SELECT pg_sleep(0.03)")
+        eventually(lambda: min(members(node, "lag_entries")[2] for node in (0, 1)) >= 5)
+        cluster.processes[2].send_signal(signal.SIGCONT)
+        eventually(lambda: members(1, "lag_entries") == [0, 0, 0])
+
+        cluster.kill(0)
+        cluster.kill(2)
+        eventually(lambda: members(1, "state") == ["offline", "active", "offline"])
+        assert "NO, ranks present 1 of 3" in run(cluster.address(1)).stdout
+        assert not read(cluster.address(1))["ready"]
+        records = [json.loads(line) for line in cluster.log(1, 10_000).splitlines()]
+        assert any(record.get("query") == "SELECT pg_sleep(0.03)" for record in records)
+    finally:
+        cluster.stop()
