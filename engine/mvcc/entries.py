@@ -35,6 +35,12 @@ def keys_of_buckets(buckets: list[Any]) -> list[Key]:
     return keys
 
 
+def count_keys(buckets: list[Any]) -> int:
+    """Return the number of keys in several buckets."""
+    shared = [bucket for bucket in buckets if type(bucket) is dict]
+    return len(buckets) - len(shared) + sum(map(len, shared))
+
+
 def add_to_bucket(buckets: Buckets, value: Any, key: Key) -> None:
     """Put a key under a value."""
     bucket = buckets.setdefault(value, key)

@@ -21,7 +21,7 @@ from sys import maxsize
 from types import FunctionType
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.entries import Buckets, add_to_bucket, remove_duplicate
+from exdbsql.engine.mvcc.entries import Buckets, add_to_bucket, count_keys, remove_duplicate
 from exdbsql.engine.mvcc.keys import TOP, KeyOrder, sorted_values
 from exdbsql.engine.mvcc.sorted_set import Bound, SortedBlocks, within
 from exdbsql.engine.mvcc.versions import Key
@@ -47,6 +47,7 @@ class GroupedEntries(Mapping[Any, Any]):
         "_order",
         "_size",
         "_small",
+        "_surplus",
         "groups",
         "head",
         "is_ordered",
@@ -61,6 +62,7 @@ class GroupedEntries(Mapping[Any, Any]):
         self._is_wide = split < order.width - 1
         self._size = 0
         self._small = SMALL_GROUP
+        self._surplus: dict[Any, int] = {}  # by prefix, how many more keys than suffixes a group has
         self.split = split
         self.head: Any = 0 if split == 1 else slice(split)
         self.tail: Any = slice(split, None) if self._is_wide else split
@@ -152,6 +154,23 @@ class GroupedEntries(Mapping[Any, Any]):
                 found += group.values()
         return found
 
+    def count(self, start: Bound, stop: Bound) -> int:
+        """Like `SortedBlocks.count`."""
+        (first, inner_start), (last, inner_stop) = self._split(start, False), self._split(stop, True)
+        if self._size == len(self.groups) and not (inner_start or inner_stop):
+            return self.prefixes.count(first, last)
+        return len(self.buckets_between(start, stop))
+
+    def count_in_group(self, prefix: Any, start: Bound, stop: Bound) -> int:
+        """Count the keys of a range of one group."""
+        if not (start or stop):
+            group = self.groups.get(prefix)
+            return len(group) + self._surplus.get(prefix, 0) if type(group) is dict else int(group is not None)
+        if prefix in self._surplus:
+            return count_keys(self._buckets_of(prefix, start, stop))
+        ordered = self.suffixes.get(prefix)
+        return ordered.count(start, stop) if ordered else len(self.group_batch(prefix, start, stop, False, maxsize)[1])
+
     def _buckets_of(self, prefix: Any, start: Bound, stop: Bound) -> list[Any]:
         group = self.groups.get(prefix)
         if type(group) is dict and not (start or stop):
@@ -231,6 +250,7 @@ class GroupedEntries(Mapping[Any, Any]):
                 group = self._expand(prefix, group)
             if group.setdefault(suffix, key) is not key:
                 add_to_bucket(group, suffix, key)
+                self._surplus[prefix] = self._surplus.get(prefix, 0) + 1
                 return
             if prefix in self.suffixes:
                 self.suffixes[prefix].add(suffix)
@@ -247,7 +267,7 @@ class GroupedEntries(Mapping[Any, Any]):
         bucket = group.get(suffix) if type(group) is dict else group[1]
         if bucket is not key and bucket != key:
             if type(bucket) is dict:
-                remove_duplicate(group, suffix, key)
+                self._remove_duplicate(prefix, group, suffix, key)
             return
         self._size -= 1
         if type(group) is dict and len(group) > 1:
@@ -279,7 +299,9 @@ class GroupedEntries(Mapping[Any, Any]):
                 added += 1
                 if len(group) > self._small or prefix in large:
                     grown[prefix].append(suffix)
-            elif type(bucket) is dict:
+                continue
+            self._surplus[prefix] = self._surplus.get(prefix, 0) + 1
+            if type(bucket) is dict:
                 bucket[key] = None
             else:
                 group[suffix] = {bucket: None, key: None}
@@ -305,7 +327,7 @@ class GroupedEntries(Mapping[Any, Any]):
                 bucket = group.get(suffix)
                 if bucket is not key and bucket != key:
                     if type(bucket) is dict:
-                        remove_duplicate(group, suffix, key)
+                        self._remove_duplicate(prefix, group, suffix, key)
                     continue
                 del group[suffix]
                 if group:
@@ -322,6 +344,13 @@ class GroupedEntries(Mapping[Any, Any]):
             if prefix in large:
                 large[prefix].remove_sorted(self._sorted_suffixes(suffixes))
         self.prefixes.remove_sorted(self._sorted_prefixes(emptied))
+
+    def _remove_duplicate(self, prefix: Any, group: Buckets, suffix: Any, key: Key) -> None:
+        if key in group[suffix]:
+            remove_duplicate(group, suffix, key)
+            self._surplus[prefix] -= 1
+            if not self._surplus[prefix]:
+                del self._surplus[prefix]
 
     def _expand(self, prefix: Any, only: tuple[Any, Key]) -> Buckets:
         suffix, key = only

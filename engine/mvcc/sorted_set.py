@@ -97,6 +97,21 @@ class SortedBlocks:
             del found[(bisect_right if far[1] else bisect_left)(found, far[0]) :]
         return found
 
+    def count(self, start: Bound, stop: Bound) -> int:
+        """Count the entries between two bounds. The result is meaningless after a concurrent change."""
+        blocks, fences = self.top
+
+        def locate(probe: Any, after: bool) -> tuple[int, int]:
+            search = bisect_right if after else bisect_left
+            at = search(fences, probe, 0, len(blocks) - 1)
+            return at, search(blocks[at], probe)
+
+        try:
+            first, last = locate(*start) if start else (0, 0), locate(*stop) if stop else (len(blocks), 0)
+        except IndexError:  # no blocks, or a concurrent removal
+            return 0
+        return sum(map(len, blocks[first[0] : last[0]])) - first[1] + last[1] if first < last else 0
+
     def add(self, entry: Any) -> None:
         """Insert an entry that is not in the set."""
         blocks, fences = self.top

@@ -21,6 +21,7 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.atomic import last_of
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.computed_index import ComputedIndex
+from exdbsql.engine.mvcc.grouped_entries import GroupedEntries
 from exdbsql.engine.mvcc.scan_cache import kept_rows
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher, bound_index
 from exdbsql.engine.query.codegen.filter_function import Unpredictable, compile_filters
@@ -101,6 +102,9 @@ class DatabaseStatistics:
         for index in store.indexes.values():
             if index.positions == (position,):
                 return len(index.buckets)
+        for index in filter(None, (store.primary, *store.indexes.values())):
+            if isinstance(index.entries, GroupedEntries) and index.positions[: index.split] == (position,):
+                return len(index.entries.groups)
         sample = self._sample(name)
         values = {row[position] for row in sample}
         if len(values) * 2 < len(sample):

@@ -7,6 +7,7 @@ validated as in :mod:`exdbsql.engine.mvcc.table`.
 """
 
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from itertools import chain, filterfalse, islice
 from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Final
@@ -25,6 +26,8 @@ FIRST_BATCH: Final = 12
 _BULK_BATCH: Final = 32
 _GROWTH: Final = 4
 _LARGEST_BATCH: Final = 1024
+_ORDERED: Final = 256
+"""A shorter range is always read in index order, so that ties and sums agree with those of `read_short`."""
 _NOTHING: Final[dict[Any, Any]] = {}
 
 
@@ -108,7 +111,11 @@ def collect(
             key: Any = entry if buckets is None else buckets.get(entry)
             row = _NOTHING if type(key) is dict else rows.get(key)
             if row is _NOTHING or store.changed_at > snapshot:
-                if is_final and row is _NOTHING and (first := first_committed(index, key, writes, snapshot, wanted)):
+                if (
+                    is_final
+                    and row is _NOTHING
+                    and len(first := first_committed(txn, index, entry, key, wanted)) == wanted
+                ):
                     return [*found, *(first.items() if with_keys else first.values())], None
                 found += committed(index, entry, writes, snapshot, with_keys)
             elif row is not None and key not in writes:
@@ -131,9 +138,10 @@ def read_whole(txn: "Reads", index: Index, start: Bound, stop: Bound, with_keys:
     """Return all that `scan` reads, in any order, or None if the table has changed since the snapshot."""
     if index.store.changed_at > txn.snapshot:
         return None
-    keys = index.buckets_between(start, stop)
-    if index.has_duplicates():
-        keys = keys_of_buckets(keys)
+    keys, rest = index.key_batch(start, stop, False, _ORDERED)
+    if rest is not None:
+        buckets = index.buckets_between(start, stop)
+        keys = keys_of_buckets(buckets) if index.has_duplicates() else buckets
     overlay = txn.by_table.get(index.store)
     writes = _NOTHING if overlay is None else overlay.writes
     found = _fetch(index, keys, writes, txn.snapshot, with_keys)
@@ -198,17 +206,22 @@ def _fetch(index: Index, keys: list[Key], writes: dict[Key, Any], snapshot: int,
     return list(zip(keys, rows, strict=True)) if with_keys else rows
 
 
-def first_committed(index: Index, bucket: Any, writes: dict[Key, Any], snapshot: int, count: int) -> dict[Key, Any]:
-    """Return the first `count` results of `committed` by key, without copying the bucket.
-
-    Return nothing if there are fewer, or if the table has changed since the snapshot.
-    """
-    store = index.store
-    try:
-        found = {key: store.rows.get(key) for key in islice(filterfalse(writes.__contains__, bucket), count)}
-    except RuntimeError:  # a concurrent commit resized the bucket
-        return {}
-    return found if len(found) == count and store.changed_at <= snapshot else {}
+def first_committed(txn: "Reads", index: Index, value: Any, bucket: Any, count: int) -> dict[Key, Any]:
+    """Return the first `count` results of `committed` by key. The cost does not grow with the bucket, or only once."""
+    store, snapshot, overlay = index.store, txn.snapshot, txn.by_table.get(index.store)
+    version = store.changed_at
+    if version <= snapshot:
+        with suppress(RuntimeError):  # a concurrent commit resized the bucket
+            keys = islice(bucket, count) if overlay is None else overlay.first_unwritten(index, bucket, count, version)
+            found = {key: store.rows.get(key) for key in keys}
+            if store.changed_at <= snapshot:
+                return found
+    kept = overlay.skips if overlay is not None and overlay.indexed else {}
+    rows = kept.get((index, value, snapshot))
+    if rows is None:
+        rows = kept[index, value, snapshot] = dict(committed(index, value, _NOTHING, snapshot, True))
+    keys = islice(rows, count) if overlay is None else overlay.first_unwritten(index, rows, count, snapshot)
+    return {key: rows[key] for key in keys}
 
 
 def committed(index: Index, value: Any, writes: dict[Key, Any], snapshot: int, with_keys: bool) -> list[Any]:

@@ -121,13 +121,14 @@ class Overlay:
         own.position = position
         return entries
 
-    def own_keys(self, index: Index, value: Any) -> list[Key]:
-        """Keys of own rows with this value in `index`."""
+    def own_keys(self, index: Index, value: Any, limit: int | None = None) -> list[Key]:
+        """Return the first `limit` keys of own rows with this value in `index`."""
         if index.is_primary:
             return [value] if self.writes.get(value) is not None else []
         if len(self.writes) <= _SMALL:
-            return [key for key, row in self.writes.items() if row is not None and index.value_of(row) == value]
-        return keys_of_bucket(self._entries(index, False).buckets.get(value))
+            return [key for key, row in self.writes.items() if row is not None and index.value_of(row) == value][:limit]
+        bucket = self._entries(index, False).buckets.get(value)
+        return list(islice(bucket, limit)) if type(bucket) is dict else keys_of_bucket(bucket)
 
     def batch(self, index: Index, near: Bound, far: Bound, reverse: bool, size: int) -> Buckets:
         """Return at least the first `size` entries of own rows from `near` towards `far`, with their keys."""
@@ -183,14 +184,16 @@ class Overlay:
                 found += map(writes.get, islice(bucket, limit))
         return found
 
-    def first_unwritten(self, keys: Collection[Key], count: int, version: int) -> list[Key]:
+    def first_unwritten(self, index: Index, keys: Collection[Key], count: int, version: int) -> list[Key]:
         """Return the first `count` keys that are not in the buffer. `keys` is constant for one `version`.
 
         A later call resumes the search, so that a transaction passes each written key only once.
         """
         is_written = self.writes.__contains__
-        if not self.indexed or len(keys) <= _SMALL:
+        if len(self.writes) <= _SMALL or len(keys) <= _SMALL:
             return list(islice(filterfalse(is_written, keys), count))
+        if not self.indexed:
+            self._entries(index, False)
         known = self.skips.pop(id(keys), None)  # an interrupted search starts over
         _, _, found, rest = known if known and known[1] == version else (keys, version, (), iter(keys))
         found = list(filterfalse(is_written, found))

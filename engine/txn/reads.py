@@ -178,7 +178,7 @@ class Reads:
         """Yield a few rows before the rest, because LIMIT and EXISTS may need no more."""
         overlay, snapshot = self.by_table.get(index.store), self.snapshot
         writes = {} if overlay is None else overlay.writes
-        first = first_committed(index, bucket, writes, snapshot, FIRST_BATCH)
+        first = first_committed(self, index, value, bucket, FIRST_BATCH)
         yield first.values()
         if overlay is None and first:
             rows = committed(index, value, writes, snapshot, False)
@@ -264,7 +264,7 @@ class Reads:
                 and order.uniform_from <= len(prefix) == index.split
                 and low_inclusive
                 and high_inclusive
-                and not (with_keys or any_order)
+                and not with_keys
             ):
                 short = self._group(index, prefix, backwards, limit)
                 if short is not None:

@@ -4,15 +4,19 @@ One version comparison validates the result, so the snapshot need not be registe
 :mod:`exdbsql.engine.txn.index_scan`.
 """
 
+from collections.abc import Callable
 from itertools import islice
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.index import ALL_GROUPS
+from exdbsql.engine.mvcc.entries import count_keys
+from exdbsql.engine.mvcc.index import ALL_GROUPS, Index
 from exdbsql.engine.mvcc.sorted_set import Bound
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.overlay import Overlay
 
 SHORT_RANGE: Final = 128
-"""The callers ask for at most this many rows."""
+"""Longer ranges are read in batches."""
 
 
 def read_short(
@@ -54,6 +58,53 @@ def read_short(
     return found if len(found) <= limit else found[:limit]
 
 
+def seek_short(index: Index, value: Any, limit: int, snapshot: int, by_table: Any) -> list[Any] | None:
+    """Like `read_short`, for one value of a secondary index."""
+    store = index.store
+    version, bucket = store.changed_at, index.buckets.get(value)
+    if version > snapshot:
+        return None
+    if type(bucket) is not dict:
+        bucket = () if bucket is None else (bucket,)
+    try:
+        if store in by_table:
+            overlay = by_table[store]
+            found = [*map(store.rows.get, overlay.first_unwritten(index, bucket, limit, version))]
+            if len(found) < limit:
+                found += map(overlay.writes.get, overlay.own_keys(index, value, limit - len(found)))
+        else:
+            found = [*map(store.rows.get, islice(bucket, limit))]
+    except RuntimeError:  # a concurrent commit resized the bucket
+        return None
+    return None if store.changed_at > snapshot else found
+
+
+def count_short(index: Any, prefix: Any, start: Bound, stop: Bound, snapshot: int, by_table: Any) -> int | None:
+    """Count the rows of a range without reading them. Return None if the table has changed or has own writes."""
+    store, entries = index.store, index.entries
+    if store in by_table or store.changed_at > snapshot:
+        return None
+    count: int
+    if prefix is not ALL_GROUPS:
+        count = entries.count_in_group(prefix, start, stop)
+    elif index.width == 1 and start and stop and start[0] is stop[0] and start[1] < stop[1] and not index.is_primary:
+        bucket = index.buckets.get(start[0])
+        count = len(bucket) if type(bucket) is dict else int(bucket is not None)
+    elif index.has_duplicates():
+        count = count_keys(index.buckets_between(start, stop))
+    else:
+        count = index.sorted_part.count(start, stop)
+    return None if store.changed_at > snapshot else count
+
+
+def row_getter(store: TableStore, by_table: Any) -> Callable[[Key], Row | None]:
+    """Return a function that finds the own or else the newest row of a key. The caller compares the version."""
+    if store not in by_table:
+        return store.rows.get
+    writes = by_table[store].writes
+    return lambda key: writes.get(key, store.rows.get(key))
+
+
 def _with_writes(
     index: Any, prefix: Any, near: Bound, far: Bound, reverse: bool, limit: int, version: int, overlay: Overlay
 ) -> list[Any]:
@@ -78,7 +129,7 @@ def _with_writes(
         for entry in entries:
             key = entry if buckets is None else buckets[entry]
             if type(key) is dict:
-                found += map(rows.__getitem__, overlay.first_unwritten(key, limit, version))
+                found += map(rows.__getitem__, overlay.first_unwritten(index, key, limit, version))
             elif key not in writes:
                 found.append(rows[key])
             if not found:

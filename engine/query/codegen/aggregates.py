@@ -29,8 +29,12 @@ class AggregateCompiler:
     def rows(self, plan: Aggregate, frame: Frame) -> str:
         """Source of the list of groups: tuples of the keys and the aggregates."""
         inner = Frame(self.module, frame.lines, dict(frame.env))
+        count = None
         if is_row_count(plan):
             count = f"txn.count({self.module.store(plan.child.table)})"  # type: ignore[attr-defined]  # a Scan
+        elif plan.calls and not plan.keys and all(map(_is_plain_count, plan.calls)):
+            count = self.streams.scans.count(plan.child, inner)
+        if count is not None:
             return frame.assign("grouped", f"[({f'{count}, ' * len(plan.calls)})]")
         fixed = FixedPoint.of(self, plan, frame)
         if fixed is None:

@@ -1,4 +1,4 @@
-"""Generates the fast path for small reads: one row by key, one index value or a short index range.
+"""Generates the fast path for small reads: rows by key, by index value or from short index ranges.
 
 Parameter binding and transaction setup dominate the cost of such a query. The fast path replaces them with one
 function. None selects the general path, which also reports all errors.
@@ -9,25 +9,43 @@ The function follows the protocol of :mod:`exdbsql.engine.mvcc.table`: it reads 
 checks `changed_at` *afterwards*. It returns the rows visible to `snapshot`. The snapshot need not be registered,
 because older versions are never read. `own` has the caller's write buffers by table. The caller must not track reads.
 
-Only columns, parameters, comparisons and logical operators are accepted, because they cannot fail.
+The rows may be joined by key, sorted and aggregated. Expressions must have no effects and use no session settings.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.mvcc.index import ALL_GROUPS, Index
-from exdbsql.engine.mvcc.keys import TOP
-from exdbsql.engine.query.codegen.fast_path_eligibility import HARMLESS
+from exdbsql.engine.query.codegen.fast_path_eligibility import HARMLESS, is_harmless
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.rows import RowsCompiler
-from exdbsql.engine.query.ir.expressions import Call, Column, Expr
-from exdbsql.engine.query.ir.plan import Limit, Plan, PointAccess, Project, RangeAccess, Scan, SeekAccess, walk
+from exdbsql.engine.query.codegen.short_scans import NotShort, ShortScanCompiler
+from exdbsql.engine.query.ir.expressions import Call, Case, Coalesce, Column, Exists, Expr, Param, ScalarSubquery
+from exdbsql.engine.query.ir.plan import (
+    Aggregate,
+    AggregateCall,
+    Cut,
+    Derived,
+    Filter,
+    Join,
+    Limit,
+    OneRow,
+    Plan,
+    PointAccess,
+    Project,
+    RangeAccess,
+    Scan,
+    SeekAccess,
+    Sort,
+    walk,
+)
 from exdbsql.engine.query.parser.parse import Placeholders
+from exdbsql.engine.query.runtime.scans import ROW_ERRORS
 from exdbsql.engine.query.semantics.context import COMPARE, Slot
-from exdbsql.engine.txn.short_scan import SHORT_RANGE, read_short
+
+_ACCEPTED: Final = (*HARMLESS, Case, Coalesce, Exists, ScalarSubquery, Project, Sort, Cut, Filter, Derived, OneRow)
 
 ReadFastPath = Callable[[tuple[Any, ...], Any, int, Any], list[tuple[Any, ...]] | None]
 
@@ -44,30 +62,66 @@ def compile_read(
         literals: how many of the slots are literals.
         database: the one that it reads.
     """
-    limit = None
-    if isinstance(plan, Limit) and plan.offset is None and not plan.locks:
-        limit, plan = plan.limit, plan.child
-        if isinstance(limit, Call) and limit.template == "{0}":  # the conversion to bigint
-            limit = limit.args[0]
-    if not isinstance(plan, Project) or plan.visible != len(plan.exprs) or placeholders.style == "named":
-        return None
-    scan = plan.child
-    if not isinstance(scan, Scan) or scan.keyed or scan.access is None:
-        return None
-    parts: list[Any] = [*walk(plan.exprs), *walk(scan.filters), *walk(scan.access), *walk(limit)]
-    if not all(isinstance(part, HARMLESS) for part in parts if isinstance(part, Expr)):
-        return None
     tests = [guard_of(slot, f"p{literals + i}") for i, slot in enumerate(slots[literals:])]
-    if None in tests:
+    if plan is None or None in tests or not all(map(_is_accepted, walk(plan))):
         return None
-    writer = _FastPathWriter(plan, scan, database)
-    body = writer.body(limit)
-    if body is None or writer.module.numeric or writer.module.root.lines:
+    if not any(isinstance(node, Scan) for node in walk(plan)):
         return None
-    lines = parameter_lines("read", "snapshot, own", placeholders.count, literals)
+    module = Module(database)
+    try:
+        body = _lookup_lines(plan, module) or _query_lines(plan, module)
+    except NotShort:
+        return None
+    lines = _parameter_lines(placeholders, literals, module)
     if any(tests):
-        lines += [f"    if not ({' and '.join(t for t in tests if t)}):", "        return None"]
-    return writer.module.function("read", [*lines, *indented(body)])
+        lines += [f"if not ({' and '.join(t for t in tests if t)}):", "    return None"]
+    return module.function("read", ["def read(literals, parameters, snapshot, own):", *indented(lines + body)])
+
+
+def _is_accepted(part: Any) -> bool:
+    match part:
+        case Scan():
+            return isinstance(part.access, (PointAccess, SeekAccess, RangeAccess)) and not part.keyed
+        case Join():
+            return part.kind != "full" and isinstance(part.right, Scan) and isinstance(part.right.access, PointAccess)
+        case Limit():
+            return not part.locks
+        case Aggregate():
+            return not part.keys
+        case AggregateCall():
+            return part.name in ("count", "sum", "min", "max") and not part.template
+        case Call():
+            return part.template == "{0}" or (part.known_type.is_integer and is_harmless(part))
+    return isinstance(part, _ACCEPTED) or not isinstance(part, (Plan, Expr))
+
+
+def _query_lines(plan: Plan, module: Module) -> list[str]:
+    """Lines for any accepted plan."""
+    compiler = RowsCompiler(module)
+    compiler.streams.scans = ShortScanCompiler(module, compiler.streams)
+    result = compiler.rows(plan, module.root)
+    by_key = [node.table for node in walk(plan) if isinstance(node, Scan) and isinstance(node.access, PointAccess)]
+    if by_key:
+        changed = " or ".join(f"{module.store(table)}.changed_at > snapshot" for table in by_key)
+        result = f"None if {changed} else {module.root.assign('result', result)}"
+    errors = module.bind("errors", (NotShort, *ROW_ERRORS))
+    return ["try:", *indented([*module.root.lines, f"return {result}"]), f"except {errors}:", "    return None"]
+
+
+def _lookup_lines(plan: Plan, module: Module) -> list[str] | None:
+    """Lines without calls for the columns of one key or one index value. Return None for any other plan."""
+    if not (isinstance(plan, Project) and isinstance(scan := plan.child, Scan)):
+        return None
+    if not all(isinstance(part, HARMLESS) for part in walk(plan) if isinstance(part, Expr)):
+        return None
+    if isinstance(scan.access, PointAccess):
+        lines = _LookupWriter(plan, scan, module).by_key(scan.access)
+        return [*module.root.lines, *lines]
+    if isinstance(scan.access, SeekAccess) and all(isinstance(part, Param) for part in scan.access.key):
+        lines = _LookupWriter(plan, scan, module).by_value(scan.access)
+        lines = [*module.root.lines, *lines]
+        return [f"if {module.store(scan.table)} not in own:", *indented(lines), *_query_lines(plan, module)]
+    return None
 
 
 def guard_of(slot: Slot, variable: str) -> str | None:
@@ -82,113 +136,48 @@ def guard_of(slot: Slot, variable: str) -> str | None:
     return t.guard(variable)
 
 
-def parameter_lines(name: str, last: str, count: int, literals: int) -> list[str]:
-    """The head of a fast path, with parameters and literals in their variables; None where their number is wrong."""
-    lines = [f"def {name}(literals, parameters, {last}):"]
-    if count:
-        lines.append(f"    if type(parameters) is not tuple or len(parameters) != {count}:")
-        lines.append(f"        if type(parameters) is not list or len(parameters) != {count}:")
-        lines.append("            return None")
-        lines.append(f"    {', '.join(f'p{literals + i}' for i in range(count))}, = parameters")
+def _parameter_lines(placeholders: Placeholders, literals: int, module: Module) -> list[str]:
+    """Lines that put parameters and literals into their variables, or return None if they do not match."""
+    count = placeholders.count
+    if placeholders.style == "named":
+        names = list(map(module.constant, placeholders.names))
+        missing = "".join(f" or {name} not in parameters" for name in names)
+        lines = [f"if type(parameters) is not dict{missing}:", "    return None"]
+        lines += [f"p{literals + i} = parameters[{name}]" for i, name in enumerate(names)]
+    elif count:
+        lines = [
+            f"if type(parameters) is not tuple or len(parameters) != {count}:",
+            f"    if type(parameters) is not list or len(parameters) != {count}:",
+            "        return None",
+            f"{', '.join(f'p{literals + i}' for i in range(count))}, = parameters",
+        ]
     else:
-        lines += ["    if parameters:", "        return None"]
+        lines = ["if parameters:", "    return None"]
     if literals:
-        lines.append(f"    {', '.join(f'p{i}' for i in range(literals))}, = literals")
+        lines.append(f"{', '.join(f'p{i}' for i in range(literals))}, = literals")
     return lines
 
 
-class _FastPathWriter:
-    def __init__(self, plan: Project, scan: Scan, database: Catalog) -> None:
-        self.module = Module(database)
+class _LookupWriter:
+    def __init__(self, plan: Project, scan: Scan, module: Module) -> None:
+        self.module = module
         self.rows = RowsCompiler(self.module)
         self.plan = plan
         self.scan = scan
         self.table = self.module.store(scan.table)
-        self.frame = Frame(self.module, [], {scan.rel: self.module.name("row")})
+        self.frame = Frame(module, module.root.lines, {scan.rel: self.module.name("row")})
         self.compiler = self.rows.streams.expressions(self.frame)
         self.row = self.frame.env[scan.rel]
 
-    def body(self, limit: Expr | None) -> list[str] | None:
-        """Lines after the parameters are there; None where the access path has no short way."""
-        access = self.scan.access
-        if isinstance(access, RangeAccess):
-            return self._range(access, limit)
-        if limit is not None:
-            return None
-        if isinstance(access, PointAccess):
-            key = self._key(access.key)
-            return [
-                f"{self.row} = {self.table}.rows.get({key})",
-                *self._changed(),
-                f"if {self.table} in own:",
-                f"    {self.row} = own[{self.table}].writes.get({key}, {self.row})",
-                *self._one_row(),
-            ]
-        if isinstance(access, SeekAccess) and len(access.key) == 1:
-            return [f"if {self.table} in own:", "    return None", *self._seek(access)]
-        return None
-
-    def _range(self, access: RangeAccess, limit: Expr | None) -> list[str] | None:
-        """Lines for the first rows of an index range."""
-        store = self.module.database.table(self.scan.table)
-        index = store.primary if access.index is None else store.indexes[access.index]
-        assert index is not None
-        order, value, bind = index.order, self.compiler.value, self.module.bind
-        if access.lists or access.pattern or not order.uniform_from <= len(access.prefix) < order.width:
-            return None
-        parts = [value(part) for part in (*access.prefix, access.low, access.high) if part is not None]
-        unusual = [f"{part} is None" for part in parts]
-        if order.may_be_nan:
-            unusual += [f"{part} != {part}" for part in parts]
-        name = bind("index", index)
-        if not parts and order.width == 1 and access.nulls and order.may_be_null[0]:
-            unusual.append(f"None in {name}.buckets or {self.table} in own")
-        prefix, near, far = self._bounds(index, access)
-        backwards = access.reverse is not order.flipped
-        if backwards:
-            near, far = far, near
-        count = str(SHORT_RANGE)
-        result = [f"return None if rows is None or len(rows) == {count} else {self._many_rows()}"]
-        if limit is not None:
-            count = value(limit)
-            unusual.append(f"type({count}) is not int or not 0 < {count} <= {SHORT_RANGE}")
-            result = [f"return rows and {self._many_rows()}"]
-            if self.scan.filters:
-                wanted, count = count, f"2 * {count} + 8"
-                result = [
-                    f"found = rows and {self._many_rows()}",
-                    f"return found[:{wanted}] if rows is not None and (len(found) >= {wanted} or len(rows) < {count}) else None",
-                ]
+    def by_key(self, access: PointAccess) -> list[str]:
+        key = self._key(access.key)
         return [
-            f"if {' or '.join(unusual) or False}:",
-            "    return None",
-            f"rows = {bind('read_short', read_short)}({name}, {prefix}, {near}, {far}, {backwards}, {count}, snapshot, own)",
-            *result,
+            f"{self.row} = {self.table}.rows.get({key})",
+            *self._changed(),
+            f"if {self.table} in own:",
+            f"    {self.row} = own[{self.table}].writes.get({key}, {self.row})",
+            *self._one_row(),
         ]
-
-    def _bounds(self, index: Index, access: RangeAccess) -> tuple[str, str, str]:
-        """Source of the prefix, the start and the stop for `read_short`."""
-        order, value, bind = index.order, self.compiler.value, self.module.bind
-        at = len(access.prefix)
-        grouped = index.split if at >= index.split else 0
-        start = None if access.low is None else (value(access.low), not access.low_inclusive)
-        stop = None if access.high is None else (value(access.high), access.high_inclusive)
-        if order.width > 1 and order.may_be_null[at] and (start or stop or not access.nulls):
-            null = order.nulls[at]
-            if null.is_low:
-                start = start or (bind("null", null), True)
-            else:
-                stop = stop or (bind("null", null), False)
-
-        def source(bound: tuple[str, bool] | None, is_stop: bool) -> str:
-            if at == index.split == order.width - 1:
-                return f"({bound[0]}, {bound[1]})" if bound else "None"
-            probe = [*map(value, access.prefix[grouped:]), *(bound[:1] if bound else ())]
-            after = bind("TOP", TOP) if (bound[1] if bound else is_stop) else ""
-            return f"(({', '.join(probe)}, {after}), False)" if probe else "None"
-
-        prefix = self._key(access.prefix[:grouped]) if grouped else bind("ALL_GROUPS", ALL_GROUPS)
-        return prefix, source(start, False), source(stop, True)
 
     def _key(self, key: Sequence[Expr]) -> str:
         codes = [self.compiler.value(k) for k in key]
@@ -211,7 +200,7 @@ class _FastPathWriter:
             "rows" if element == self.row and not filters else f"[{element} for {self.row} in rows{''.join(filters)}]"
         )
 
-    def _seek(self, access: SeekAccess) -> list[str]:
+    def by_value(self, access: SeekAccess) -> list[str]:
         index = self.module.index(self.scan.table, access.index)
         if self._gives_key_alone():
             return [

@@ -183,8 +183,8 @@ class RowsCompiler:
             rows = self.generator(child, frame) if isinstance(child, Project) else self.iterators.iterator(child, frame)
             return f"{bind('lock_rows', lock_rows)}(txn, {rows}, {bind('locks', plan.locks)}, {stop})[{offset}:]"
         if isinstance(plan.child, Project):
-            if plan.offset is None and self.streams.scans.push_limit(plan.child.child, stop):
-                return self._project(plan.child, frame)
+            if plan.limit is not None and self.streams.scans.push_limit(plan.child.child, stop):
+                return self._project(plan.child, frame) + ("" if plan.offset is None else f"[{offset}:]")
             return f"list(islice({self.generator(plan.child, frame)}, {offset}, {stop}))"
         if plan.child in self.module.pipelined:
             return f"list(islice({self.iterators.iterator(plan.child, frame)}, {offset}, {stop}))"

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
+from exdbsql.engine.query.codegen.index_ranges import index_range
 from exdbsql.engine.query.codegen.module import Frame, Module
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import (
@@ -17,11 +18,30 @@ from exdbsql.engine.query.ir.plan import (
     Scan,
     SeekAccess,
     used_rels,
+    walk,
 )
+from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.rules.index_order import leading_scan
+from exdbsql.engine.query.runtime.scans import count_in_index, filtered, scan_lazily
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.streams import StreamCompiler
+
+
+class Demand(NamedTuple):
+    """What the consumer of a scan needs.
+
+    Attributes:
+        count: the source of the number of first rows that probably suffice, or empty.
+        is_exact: the scan must end after `count` rows.
+        any_order: all rows are read, and their order does not matter.
+        is_changed: the statement changes the table, so a cached list of its rows would not be reused.
+    """
+
+    count: str = ""
+    is_exact: bool = False
+    any_order: bool = False
+    is_changed: bool = False
 
 
 class ScanCompiler:
@@ -30,36 +50,77 @@ class ScanCompiler:
     def __init__(self, module: Module, streams: StreamCompiler) -> None:
         self.module = module
         self.streams = streams
-        self._hinted: tuple[Scan | None, str] = (None, "")
+        self._demand: tuple[Scan | None, Demand] = (None, Demand())
 
     def ignore_order(self, stream: Plan) -> None:
         """Declare that the stream that is compiled next is read completely, and that its order does not matter."""
-        self._hinted = leading_scan(stream), ", None, True"
+        self._demand = leading_scan(stream), Demand(any_order=True)
+
+    def expect_change(self, stream: Plan) -> None:
+        """Declare that the stream that is compiled next is the source of an UPDATE or DELETE."""
+        self._demand = leading_scan(stream), Demand(is_changed=True)
+
+    def expect_first(self, stream: Plan, count: str) -> None:
+        """Declare that about `count` rows of the stream that is compiled next are read."""
+        self._demand = leading_scan(stream), Demand(count)
 
     def push_limit(self, stream: Plan, limit: str) -> bool:
-        """Make the stream that is compiled next end after `limit` rows, if it is an index range without filters."""
-        if not isinstance(stream, Scan) or stream.filters or stream.keyed or not isinstance(stream.access, RangeAccess):
-            return False
-        self._hinted = stream, f", {limit}"
-        return not stream.access.lists and stream.access.pattern is None
+        """Like `expect_first`. Return whether the stream ends after `limit` rows, as an unfiltered index read does."""
+        access = stream.access if isinstance(stream, Scan) and not (stream.filters or stream.keyed) else None
+        is_exact = isinstance(access, SeekAccess) or (
+            isinstance(access, RangeAccess) and not (access.lists or access.pattern)
+        )
+        self._demand = leading_scan(stream), Demand(limit, is_exact)
+        return is_exact
+
+    def _take_demand(self, plan: Scan) -> Demand:
+        (scan, demand), self._demand = self._demand, (None, Demand())
+        return demand if scan is plan else Demand()
 
     def clauses(self, plan: Scan, frame: Frame) -> list[str]:
         """The clauses of a scan."""
         self.module.scanned[plan.rel] = plan.table
-        if plan.keyed:
-            return self._keyed(plan, frame)
-        access = plan.access
-        if isinstance(access, HashAccess):
-            return self._by_hash(plan, access, frame)
-        if isinstance(access, PointAccess):
-            return self._by_key(plan, access, frame)
+        access, demand = plan.access, self._take_demand(plan)
         filters: Sequence[Expr] = plan.filters
-        if access is None:
-            found, filters = self._rows_and_filters(plan)
+        if demand.is_changed and access is None and _has_simple_filters(plan):
+            found, filters = self._filtered(plan, frame), ()
+        elif plan.keyed:
+            return self._keyed(plan, frame)
+        elif isinstance(access, HashAccess):
+            return self._by_hash(plan, access, frame)
+        elif isinstance(access, PointAccess):
+            return self._by_key(plan, access, frame)
+        elif access is not None:
+            found = self._found(plan, frame, demand, items=False)
+        elif demand.count and frame is self.module.root:
+            found = f"{self.module.bind('scan_lazily', scan_lazily)}(txn, {self.module.store(plan.table)})"
         else:
-            found = self._found(plan, frame, items=False)
+            found, filters = self._rows_and_filters(plan)
         loop = [f"for {self.streams.variable(plan.rel, plan.alias, frame)} in {found}"]
         return loop + self.streams.conditions(filters, frame)
+
+    def count(self, plan: Plan, frame: Frame) -> str | None:
+        """Return the variable that has the number of rows of a stream, or None if no index can count them."""
+        if not isinstance(plan, Scan) or plan.filters:
+            return None
+        found = index_range(plan, self.module, self.streams.expressions(frame).value, "txn.by_table")
+        if found is None:
+            return None
+        rows = self._found(plan, frame, Demand(any_order=True), items=False)
+        where = f"{self.module.bind('index', found.index)}, {found.prefix}, {found.start}, {found.stop}"
+        call = f"{self.module.bind('count_in_index', count_in_index)}(txn, {where})"
+        count = frame.assign("count", f"None if {' or '.join(found.unusual)} else {call}" if found.unusual else call)
+        frame.lines += [f"if {count} is None:", f"    {count} = len(list({rows}))"]
+        return count
+
+    def _filtered(self, plan: Scan, frame: Frame) -> str:
+        """The variable of the rows of a whole table that pass the filters."""
+        inner = Frame(self.module, frame.lines)
+        row = self.streams.variable(plan.rel, plan.alias, inner)
+        loop = f"{row} + (key,) for key, {row}" if plan.keyed else f"{row} for {row}"
+        select = f"lambda rows: [{loop} in rows {' '.join(self.streams.conditions(plan.filters, inner))}]"
+        call = f"{self.module.bind('filtered', filtered)}(txn, {self.module.store(plan.table)}, {select}, {plan.keyed})"
+        return frame.assign(f"rows_{plan.alias}", call)
 
     def _rows_and_filters(self, plan: Scan) -> tuple[str, Sequence[Expr]]:
         """The rows of a whole table, and the filters still to be tried on each.
@@ -100,14 +161,14 @@ class ScanCompiler:
         if plan.access is None or isinstance(plan.access, (HashAccess, PointAccess)):
             items = f"txn.items({self.module.store(plan.table)})"
         else:
-            items = self._found(plan, frame, items=True)
-        rows = f"[(*row, key) for key, row in {items}]"
+            items = self._found(plan, frame, Demand(), items=True)
+        rows = f"[row + (key,) for key, row in {items}]"
         if not used_rels(plan.access):
             rows = frame.assign(f"rows_{plan.alias}", rows)
         loop = [f"for {self.streams.variable(plan.rel, plan.alias, frame)} in {rows}"]
         return loop + self.streams.conditions(plan.filters, frame)
 
-    def _found(self, plan: Scan, frame: Frame, *, items: bool) -> str:
+    def _found(self, plan: Scan, frame: Frame, demand: Demand, *, items: bool) -> str:
         """The iterable of the rows that an index finds, or of their items."""
         compiler = self.streams.expressions(frame)
         match plan.access:
@@ -115,11 +176,13 @@ class ScanCompiler:
                 suffix = "_items" if items else ""
                 index = self.module.index(plan.table, access.index)
                 call = f"txn.seek{suffix}({index}, {key_of(access.key, compiler)})"
+                if demand.is_exact:
+                    call = f"islice({call}, {demand.count})"
                 code = self._unless_null(call, access.key, compiler)
             case ListAccess() as access:
                 code = self._listed(plan, access, compiler, items=items)
             case RangeAccess() as access:
-                code = self._range(plan, access, compiler, items=items)
+                code = self._range(plan, access, compiler, demand, items=items)
             case access:
                 raise AssertionError(access)
         return self.streams.iterable(code, access, frame)
@@ -150,11 +213,12 @@ class ScanCompiler:
         ]
         return f"product({', '.join(parts)})"
 
-    def _range(self, plan: Scan, access: RangeAccess, compiler: ExpressionCompiler, *, items: bool) -> str:
+    def _range(
+        self, plan: Scan, access: RangeAccess, compiler: ExpressionCompiler, demand: Demand, *, items: bool
+    ) -> str:
         """The call that reads a range of an index; a NULL bound finds nothing."""
         index = self.module.index(plan.table, access.index)
-        hint = self._hinted[1] if self._hinted[0] is plan else ""
-        self._hinted = None, ""
+        hint = f", {demand.count}" if demand.is_exact else ", None, True" if demand.any_order else ""
         bounds = [e for e in (access.low, access.high, access.pattern) if e is not None]
         if access.lists:
             call = self._ranges(access, index, compiler, items=items)
@@ -217,6 +281,12 @@ class ScanCompiler:
             *tests,
             *self.streams.conditions(outer, frame),
         ]
+
+
+def _has_simple_filters(plan: Scan) -> bool:
+    """Whether the filters depend only on the row and may be evaluated twice."""
+    has_subquery = any(isinstance(part, Plan) for part in walk(plan.filters))
+    return not has_subquery and used_rels(plan.filters) == {plan.rel} and gives_the_same(plan.filters)
 
 
 def key_of(key: Sequence[Expr], compiler: ExpressionCompiler) -> str:

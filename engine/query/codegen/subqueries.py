@@ -13,7 +13,7 @@ from exdbsql.engine.query.codegen.memo import remembered
 from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, Module, indented
 from exdbsql.engine.query.codegen.scans import key_of
 from exdbsql.engine.query.ir.expressions import Exists, HasMatch, InSubquery, Quantified, ScalarSubquery
-from exdbsql.engine.query.ir.plan import Plan, Project, used_rels
+from exdbsql.engine.query.ir.plan import Plan, Project, Scan, SeekAccess, used_rels
 from exdbsql.engine.query.library.array_values import array_of_rows
 
 if TYPE_CHECKING:
@@ -61,6 +61,8 @@ class SubqueryCompiler:
             return self.call(plan, frame, "exists_query", test)
         outer = sorted(used_rels(plan))
         body = frame.child(outer) if outer else self.module.root
+        if not (outer and isinstance(plan.child, Scan) and isinstance(plan.child.access, SeekAccess)):
+            self.rows.streams.scans.push_limit(plan.child, "1")
         clauses = self.rows.streams.stream(plan.child, body, once=True)
         code = f"any(True {self.rows.streams.joined(clauses)})"
         if not outer:

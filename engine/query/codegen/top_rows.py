@@ -19,6 +19,7 @@ def top_rows(compiler: RowsCompiler, plan: Sort, count: str, keys: str, frame: F
     project = plan.child
     if isinstance(project, Project):
         if plan.presorted:
+            compiler.streams.scans.expect_first(project.child, count)
             return f"first_of_presorted({compiler.generator(project, frame)}, {count}, {keys}, {plan.presorted})"
         column = project.exprs[plan.keys[0].index]
         if isinstance(column, Column) and _can_discard(project, column):

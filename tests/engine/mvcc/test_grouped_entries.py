@@ -57,3 +57,6 @@ def test_entries_follow_a_model(nulls_first, rng):
             assert sorted(keys_of_buckets(entries.buckets_between(start, stop))) == sorted(
                 k for k in model if model[k] in inside
             )
+            assert entries.count(start, stop) == len(inside)
+            prefixes = [one[entries.head] for one in model.values()]
+            assert entries.count_in_group(probe[entries.head], None, None) == prefixes.count(probe[entries.head])

@@ -13,6 +13,7 @@ def between(blocks: SortedBlocks, start: Bound = None, stop: Bound = None) -> li
     found = blocks.batch(start, stop, False, 10**6)
     assert blocks.batch(stop, start, True, 10**6) == found[::-1]
     assert blocks.batch(stop, start, True, 3, copy=True) == found[::-1][:3]
+    assert blocks.count(start, stop) == len(found)
     return found
 
 

@@ -31,6 +31,13 @@ QUERIES = [
     "SELECT * FROM t WHERE {}",
     "SELECT count(*) FROM t WHERE {}",
     "SELECT count(b), sum(c), min(b), max(b), count(*) FROM t WHERE {}",
+    "SELECT EXISTS (SELECT 1 FROM t WHERE {})",
+    "SELECT * FROM t WHERE {} LIMIT 1000",
+    "SELECT id, c * 2 FROM t WHERE {} ORDER BY b NULLS LAST, id LIMIT 3 OFFSET 2",
+    "SELECT b FROM t WHERE {} ORDER BY b NULLS LAST LIMIT 2 OFFSET 3",
+    "SELECT id, (SELECT count(*) FROM t u WHERE u.a = t.c), (SELECT b FROM t u WHERE u.id = t.c) FROM t WHERE {}",
+    "SELECT id, v FROM t LEFT JOIN names ON k = c WHERE {}",
+    "SELECT id, v FROM t JOIN names ON k = c WHERE {} ORDER BY id LIMIT 9",
     "SELECT max(b) FROM t WHERE {}",
     "SELECT 1 FROM t WHERE {} LIMIT 3",
     "SELECT b FROM t WHERE {} ORDER BY b NULLS LAST LIMIT 1",
@@ -41,6 +48,8 @@ QUERIES = [
     "SELECT * FROM t WHERE {} ORDER BY id DESC LIMIT 3",
 ]
 CHANGES = [
+    "UPDATE names SET v = ? WHERE k = 3",
+    "UPDATE t SET a = ? WHERE id % 9 = 4",
     "UPDATE t SET a = ?, b = ? WHERE id = ? * 7",
     "UPDATE t SET b = b + 1 WHERE id % 5 = ? AND id < 250",
     "UPDATE t SET a = ? WHERE a = ? AND b < 4",
@@ -81,6 +90,9 @@ def test_answers_equal_those_of_sqlite(monkeypatch, seed):
         ours, writer = database.connect(), database.connect()
         ours.autocommit = writer.autocommit = True
         both(f"CREATE TABLE t (id integer, a integer, b integer, c integer{KEYS[seed % len(KEYS)]})")
+        both("CREATE TABLE names (k integer PRIMARY KEY, v integer)")
+        both(f"INSERT INTO names VALUES {', '.join(f'({k}, {-k})' for k in range(1, 999, 2))}")
+        theirs.executescript("CREATE INDEX t_a ON t (a); CREATE INDEX t_id ON t (id)")
         ours.execute(f"CREATE INDEX ON t {INDEXES[seed % len(INDEXES)]}")
         insert(range(rng.choice((40, 500))))
         for turn in range(4):

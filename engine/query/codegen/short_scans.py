@@ -1,0 +1,87 @@
+"""Generates the scans of :mod:`.read_fast_path`, which read at most a few rows and use no transaction."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import chain
+from typing import Any
+
+from exdbsql.engine.query.codegen.index_ranges import index_range
+from exdbsql.engine.query.codegen.module import Frame
+from exdbsql.engine.query.codegen.scans import ScanCompiler, key_of
+from exdbsql.engine.query.ir.plan import Plan, PointAccess, RangeAccess, Scan, used_rels
+from exdbsql.engine.txn.short_scan import SHORT_RANGE, count_short, read_short, row_getter, seek_short
+
+
+class NotShort(Exception):
+    """A plan, or one execution of it, needs the general path."""
+
+
+class _Unread:
+    """Follows the first rows of a longer range."""
+
+    def __iter__(self) -> Iterator[Any]:
+        raise NotShort
+
+
+class ShortScanCompiler(ScanCompiler):
+    """Reads each index range before the loops. The generated lines return None to select the general path."""
+
+    def clauses(self, plan: Scan, frame: Frame) -> list[str]:
+        """The clauses of a scan. The caller must validate the tables that are read by key."""
+        if isinstance(plan.access, PointAccess):
+            getter = f"{self.module.bind('row_getter', row_getter)}({self.module.store(plan.table)}, own)"
+            get = self.module.root.assign("get", getter)
+            key = self.streams.iterable(key_of(plan.access.key, self.streams.expressions(frame)), plan.access, frame)
+            row = self.streams.variable(plan.rel, plan.alias, frame)
+            loop = [f"for {row} in ({get}({key}),)", f"if {row} is not None"]
+        else:
+            rows = self._read(plan, frame)
+            loop = [f"for {self.streams.variable(plan.rel, plan.alias, frame)} in {rows}"]
+        return loop + self.streams.conditions(plan.filters, frame)
+
+    def _read(self, plan: Scan, frame: Frame) -> str:
+        demand, access, bind = self._take_demand(plan), plan.access, self.module.bind
+        compiler = self.streams.expressions(frame)
+        found = index_range(plan, self.module, compiler.value, "own")
+        if found is None or used_rels(access) or frame.lines is not self.module.root.lines:
+            raise NotShort
+        count = demand.count or str(SHORT_RANGE)
+        if demand.count and not count.isdigit():
+            count = count if count.isidentifier() else frame.assign("count", count)
+            found.unusual.append(f"not {count} or {count} > {SHORT_RANGE}")
+        self._give_up_if(found.unusual, frame)
+        if demand.count and not demand.is_exact:
+            count = frame.assign("count", f"2 * {count} + 8" if plan.filters else f"{count} + 4")
+        if isinstance(access, RangeAccess):
+            if len(access.prefix) < found.index.order.uniform_from:
+                raise NotShort
+            reverse = access.reverse is not found.index.order.flipped
+            bounds = f"{found.stop}, {found.start}" if reverse else f"{found.start}, {found.stop}"
+            read, where = bind("read_short", read_short), f"{found.prefix}, {bounds}, {reverse}"
+        else:
+            assert access is not None
+            read, where = bind("seek_short", seek_short), key_of(access.key, compiler)
+        rows = frame.assign("rows", f"{read}({bind('index', found.index)}, {where}, {count}, snapshot, own)")
+        self._give_up_if([f"{rows} is None", *([] if demand.count else [f"len({rows}) == {count}"])], frame)
+        if demand.count and not demand.is_exact:
+            return f"({rows} if len({rows}) < {count} else {bind('chain', chain)}({rows}, {bind('unread', _Unread())}))"
+        return rows
+
+    def count(self, plan: Plan, frame: Frame) -> str | None:
+        """Like `ScanCompiler.count`."""
+        if not isinstance(plan, Scan) or plan.filters or frame.lines is not self.module.root.lines:
+            return None
+        found = index_range(plan, self.module, self.streams.expressions(frame).value, "own")
+        if found is None:
+            return None
+        self._give_up_if(found.unusual, frame)
+        where = f"{self.module.bind('index', found.index)}, {found.prefix}, {found.start}, {found.stop}"
+        count = frame.assign("count", f"{self.module.bind('count_short', count_short)}({where}, snapshot, own)")
+        self._give_up_if([f"{count} is None"], frame)
+        return count
+
+    @staticmethod
+    def _give_up_if(tests: list[str], frame: Frame) -> None:
+        if tests:
+            frame.lines += [f"if {' or '.join(tests)}:", "    return None"]
