@@ -12,7 +12,7 @@ from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.query.codegen.changes import ChangeCompiler
 from exdbsql.engine.query.codegen.module import Module, indented
 from exdbsql.engine.query.codegen.rows import RowsCompiler
-from exdbsql.engine.query.ir.statements import BoundStatement
+from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Update
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT
 from exdbsql.schema.base.decimal_context import NumericContext
 
@@ -33,6 +33,8 @@ def compile_statement(bound: BoundStatement, database: Catalog) -> CompiledFunct
     module = Module(database, folds=True)
     module.pipelined.analyse(bound)
     rows = RowsCompiler(module)
+    if isinstance(bound.change, (Update, Delete)):
+        rows.streams.scans.expect_change(bound.change.source)
     if bound.changes:
         result = ChangeCompiler(module, rows).compile(bound)
     else:
