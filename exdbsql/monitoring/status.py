@@ -7,13 +7,16 @@ from itertools import chain, islice
 from time import time
 from typing import Final, Protocol
 
+from exdbsql.backup.source import BackupSource
 from exdbsql.cluster.features import VERSION
 from exdbsql.cluster.host.node import ClusterNode
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.mvcc.atomic import last_of
 from exdbsql.engine.mvcc.memory import KEY_ENTRY_BYTES, row_size_function
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.monitoring.query_text import HIDDEN
+from exdbsql.monitoring.readiness import why_not_ready
 from exdbsql.monitoring.statistics import Statistics
 from exdbsql.monitoring.status_types import (
     ClusterStatus,
@@ -23,6 +26,7 @@ from exdbsql.monitoring.status_types import (
     Status,
     TableStatus,
 )
+from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
 from exdbsql.schema.base.stored_names import split_name
 from exdbsql.schema.model.access import SUPERUSER, Access, ObjectKey
@@ -54,10 +58,12 @@ class MonitoredDatabase(Protocol):
     engine: Engine
     replication: Replication | None
     statistics: Statistics
+    storage: Storage | NodeStorage | None
+    backups: BackupSource
 
     @property
-    def storage(self) -> object:
-        """None for an in-memory database."""
+    def is_closed(self) -> bool:
+        """Whether it has been closed."""
 
     def sessions(self) -> Sequence[MonitoredSession]:
         """The open sessions."""
@@ -71,13 +77,20 @@ def database_status(database: MonitoredDatabase, user: str = SUPERUSER, *, table
         node = database.replication.node
         cluster, role = _cluster(node), "detached" if node.is_detached else node.status().role
     states = Counter(session.activity.state for session in database.sessions())
+    has_disk_failure = database.storage is not None and database.storage.is_failing
+    reason = why_not_ready(cluster, is_closed=database.is_closed, has_disk_failure=has_disk_failure)
+    backup = database.backups.schedule
+    if backup is not None and not access.is_superuser(user):
+        backup = replace(backup, last_file=None, last_error=None)
     return Status(
         database=database.name,
         version=VERSION,
         taken_at=time(),
         started_at=statistics.started_at,
         role=role,
-        ready=cluster is None or (cluster.state == "ready" and cluster.quorum.has_quorum),
+        ready=not reason,
+        why_not_ready=reason,
+        backup=backup,
         durable=database.storage is not None,
         memory_limit=database.engine.memory_limit,
         cluster=cluster,
@@ -115,7 +128,7 @@ def estimated_bytes(store: TableStore) -> int:
         return 0
     try:
         row_bytes = sum(map(row_size_function(store.definition), sample)) / len(sample)
-    except IndexError:  # ALTER TABLE is adding a column
+    except (IndexError, TypeError, AttributeError):  # ALTER TABLE is changing the columns
         return 0
     return round(len(rows) * (row_bytes + KEY_ENTRY_BYTES * (len(store.indexes) - len(store.definition.uniques))))
 

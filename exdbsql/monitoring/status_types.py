@@ -2,6 +2,8 @@
 
 from dataclasses import dataclass
 
+from exdbsql.backup.information import ScheduleStatus
+
 
 @dataclass(frozen=True, slots=True)
 class MemberStatus:
@@ -122,6 +124,8 @@ class Status:
     Attributes:
         role: "standalone", "detached" or the Raft role, such as "leader" or "follower".
         ready: whether it has caught up and can write.
+        why_not_ready: the reason, such as "no quorum", or "".
+        backup: the scheduled backups, if configured. Only superusers see the file name and the error.
         slow_statements: the most recent ones, newest first.
     """
 
@@ -138,3 +142,5 @@ class Status:
     connections: ConnectionStatus
     counters: Counters
     slow_statements: tuple[SlowStatement, ...]
+    why_not_ready: str = ""
+    backup: ScheduleStatus | None = None
