@@ -30,7 +30,8 @@ from loopback import free_ports, ports_free
 HERE = Path(__file__).parent
 FOLDER = Path("demo")
 MARK = ".made-by-the-demonstration"
-SQL_PORT, CLUSTER_PORT = 5500, 5600
+DEFAULT_PORTS = (5500, 5600, 5700)
+"""The first SQL, cluster and HTTP ports."""
 SENSORS = HERE / "sensors"
 
 
@@ -215,8 +216,8 @@ def prepare_folder(folder: Path, port: int | None) -> LocalCluster:
         shutil.rmtree(folder)
     folder.mkdir()
     (folder / MARK).touch()
-    sql_port, cluster_port = choose_ports() if port is None else (port, port + 3)
-    init(folder, 3, sql_port, cluster_port)
+    sql_port, cluster_port, http_port = choose_ports() if port is None else (port, port + 3, port + 6)
+    init(folder, 3, sql_port, cluster_port, http_port)
     shutil.copy(SENSORS / "schema.sql", folder / "schema.sql")
     for config in folder.glob("node*.toml"):
         text = config.read_text(encoding="utf-8")
@@ -226,14 +227,13 @@ def prepare_folder(folder: Path, port: int | None) -> LocalCluster:
     return LocalCluster(folder)
 
 
-def choose_ports() -> tuple[int, int]:
-    """5500 and 5600 onwards as in the documentation, or others where these are in use."""
-    wanted = [base + i for base in (SQL_PORT, CLUSTER_PORT) for i in range(3)]
-    if ports_free(wanted):
-        return SQL_PORT, CLUSTER_PORT
-    sql_port, _, _, cluster_port, _, _ = free_ports(6)
-    print(f"ports {SQL_PORT} and {CLUSTER_PORT} onwards are in use; taking {sql_port} and {cluster_port} onwards")
-    return sql_port, cluster_port
+def choose_ports() -> tuple[int, ...]:
+    """The default ports, or others if one of them is in use."""
+    if ports_free([base + i for base in DEFAULT_PORTS for i in range(3)]):
+        return DEFAULT_PORTS
+    ports = free_ports(9)
+    print(f"a default port is in use; taking {ports[0]} to {ports[-1]}")
+    return tuple(ports[::3])
 
 
 @contextmanager
@@ -246,7 +246,7 @@ def cluster_of_three(folder: Path, port: int | None) -> Iterator[LocalCluster]:
             print(f"started node {node}: process {process.pid}, SQL at {cluster.address(node)}")
         for node in range(3):
             cluster.wait_ready(node)
-        print("all three are synchronised", flush=True)
+        print(f"all three are synchronised; status page: {cluster.status_page(0)}", flush=True)
         yield cluster
     finally:
         cluster.stop()
@@ -255,6 +255,7 @@ def cluster_of_three(folder: Path, port: int | None) -> Iterator[LocalCluster]:
 
 def open_shell(cluster: LocalCluster) -> None:
     heading("Your turn: a shell on node 0, with the cluster running (\\? for help, \\q to end everything)")
+    print(f"status page, for a browser: {cluster.status_page(0)}")
     print(f"the other nodes, from other terminals: {', '.join(cluster.address(node) for node in (1, 2))}", flush=True)
     signal.signal(signal.SIGINT, lambda number, frame: None)  # Ctrl-C cancels the shell's statement, not this program
     subprocess.run([EXDBSQL, "shell", cluster.address(0)], check=False)
@@ -263,7 +264,7 @@ def open_shell(cluster: LocalCluster) -> None:
 def main() -> int:
     """Tell the whole story; returns the exit code."""
     parser = argparse.ArgumentParser(description="three nodes on this machine, and what they do")
-    parser.add_argument("--port", type=int, help="first of six neighbouring ports; default: 5500 and 5600 onwards")
+    parser.add_argument("--port", type=int, help="first of nine consecutive ports; default: 5500, 5600 and 5700")
     arguments = parser.parse_args()
     for number in (signal.SIGTERM, signal.SIGHUP):  # a closed terminal must not leave nodes behind
         signal.signal(number, lambda number, frame: sys.exit(128 + number))

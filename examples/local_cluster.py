@@ -38,6 +38,10 @@ class LocalCluster:
         """host:port of the node's SQL service."""
         return str(self.config(node)["sql"]["listen"])
 
+    def status_page(self, node: int) -> str:
+        """The URL of the node's HTTP port."""
+        return f"http://{self.config(node)['http']['listen']}/"
+
     def command(self, node: int) -> list[str]:
         return [EXDBSQL, "serve", "-c", str(self.folder / f"node{node}.toml")]
 
@@ -129,13 +133,21 @@ class LocalCluster:
         self.processes.clear()
 
 
-def init(folder: Path, nodes: int = 3, sql_port: int | None = None, cluster_port: int | None = None) -> None:
+def init(
+    folder: Path,
+    nodes: int = 3,
+    sql_port: int | None = None,
+    cluster_port: int | None = None,
+    http_port: int | None = None,
+) -> None:
     """Write configurations with `exdbsql init`; raises CalledProcessError with its message."""
     command = [EXDBSQL, "init", "--nodes", str(nodes), str(folder)]
     if sql_port is not None:
         command += ["--sql-port", str(sql_port)]
     if cluster_port is not None:
         command += ["--cluster-port", str(cluster_port)]
+    if http_port is not None:
+        command += ["--http-port", str(http_port)]
     subprocess.run(command, check=True, stdout=subprocess.DEVNULL, env=os.environ)
 
 

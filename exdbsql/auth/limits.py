@@ -68,6 +68,12 @@ class PendingConnections:
                 )
             )
 
+    def refuse_all(self, error: Error) -> None:
+        """Refuse every connection."""
+        for connection in list(self._sources):
+            self.discard(connection)
+            connection.refuse(error)
+
     def discard(self, connection: Refusable) -> None:
         """Stop counting a connection."""
         source = self._sources.pop(connection, None)

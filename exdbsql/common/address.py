@@ -5,6 +5,7 @@ files, ``connect()`` and ``discover()`` all use this parser, so they report the 
 here.
 """
 
+import re
 from dataclasses import dataclass
 from urllib.parse import SplitResult, parse_qsl, quote, unquote, urlsplit
 
@@ -13,6 +14,7 @@ from exdbsql.schema.errors import InterfaceError
 
 SCHEME = "exdb"
 DEFAULT_SQL_PORT = 5500
+DEFAULT_HTTP_ADDRESS = "127.0.0.1:5700"
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +70,13 @@ def parse_address(text: str, *, default_port: int | None = None, lowest_port: in
     if not lowest_port <= port <= 65535:
         raise _bad(text, f"port {port} is not between {lowest_port} and 65535")
     return Address(host, port)
+
+
+def check_host_name(text: str) -> str:
+    """Return `text` if it is a plain host name. Raises ValueError."""
+    if not re.fullmatch(r"[\w-]+(\.[\w-]+)*\.?", text, re.ASCII):
+        raise ValueError(f"expected a host name without a scheme, port or wildcard, not {text!r}")
+    return text
 
 
 def _split(text: str) -> tuple[str, str | None]:

@@ -37,7 +37,7 @@ from exdbsql.cluster.parameters import (
     TcpParameters,
     check_secret,
 )
-from exdbsql.common.address import Address, parse_address
+from exdbsql.common.address import DEFAULT_HTTP_ADDRESS, Address, check_host_name, parse_address
 from exdbsql.daemon.environment import apply_overrides
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.encodings import decode_file
@@ -121,6 +121,14 @@ class SqlSection(_Section):
         if self.require_ssl and not self.ssl_cert_file:
             raise ValueError("require_ssl needs ssl_cert_file and ssl_key_file")
         return self
+
+
+class HttpSection(_Section):
+    """``[http]``: metrics, health checks and the status page. The login rules are those of ``[sql]``."""
+
+    listen: ListenAddress = DEFAULT_HTTP_ADDRESS
+    allowed_hosts: list[Annotated[str, AfterValidator(check_host_name)]] = []
+    allow_cleartext_passwords: bool = False
 
 
 class BackupSection(_Section):
@@ -277,6 +285,7 @@ class NodeConfig(_Section):
     database: DatabaseSection
     log: LogSection = LogSection()
     sql: SqlSection = SqlSection()
+    http: HttpSection | None = None
     cluster: ClusterSection | None = None
     backup: BackupSection | None = None
     path: Path = Field(default=Path("node.toml"), exclude=True)
@@ -377,6 +386,8 @@ _SECTIONS: dict[tuple[str, ...], type[_Section]] = {
     (): NodeConfig,
     ("database",): DatabaseSection,
     ("sql",): SqlSection,
+    ("http",): HttpSection,
+    ("log",): LogSection,
     ("backup",): BackupSection,
     ("cluster",): ClusterSection,
     ("cluster", "nodes"): NodeSection,

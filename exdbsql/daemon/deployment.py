@@ -49,7 +49,7 @@ admin_password_file = "admin.password"  # the initial password of the superuser 
 ssl_cert_file = "node.crt"
 ssl_key_file = "node.key"
 require_ssl = true
-
+{http}
 [cluster]
 nodeId = {node_id}  # this node's index in the list
 listen = "{cluster_listen}"  # the bind address; peers dial the address in the list
@@ -65,6 +65,12 @@ ca_file = "ca.crt"
 check_hostname = true
 """
 
+_HTTP: Final = """
+[http]  # the status page, /metrics, /health and /ready, with the logins and the certificate of [sql]
+listen = "{listen}"
+allowed_hosts = {names}  # the host names that clients may use in URLs
+"""
+
 
 class _Manifest(BaseModel):
     """The position of a host in `hosts` is its node id."""
@@ -72,6 +78,7 @@ class _Manifest(BaseModel):
     name: str
     sql_port: int
     cluster_port: int
+    http_port: int | None = None
     hosts: list[str] = []
     alt_names: dict[str, list[str]] = {}
 
@@ -92,14 +99,16 @@ class _Manifest(BaseModel):
         return self.model_dump_json(indent=2) + "\n"
 
 
-def write_deployment(folder: Path, hosts: Sequence[str], name: str, sql_port: int, cluster_port: int) -> list[Path]:
+def write_deployment(
+    folder: Path, hosts: Sequence[str], name: str, sql_port: int, cluster_port: int, http_port: int | None = None
+) -> list[Path]:
     """Write a new deployment and return the folders of the hosts.
 
     Raises:
         InterfaceError: an argument is invalid, or a file exists or cannot be written.
     """
-    InitPlan(1, sql_port, cluster_port, name).check()
-    manifest = _Manifest(name=name, sql_port=sql_port, cluster_port=cluster_port)
+    InitPlan(1, sql_port, cluster_port, name, http_port=http_port).check()
+    manifest = _Manifest(name=name, sql_port=sql_port, cluster_port=cluster_port, http_port=http_port)
     for host in hosts:
         manifest.add(host)
     authority = Authority.create()
@@ -156,7 +165,12 @@ def _host_files(
 ) -> dict[str, str]:
     # A machine often resolves its own name to a loopback address, so a name is not used for binding.
     bind = host if host == "localhost" or not _HOST_NAME.fullmatch(host) else "0.0.0.0"
+    http = ""
+    if manifest.http_port is not None:
+        names = [name for name in (host, *manifest.alt_names.get(host, ())) if _HOST_NAME.fullmatch(name)]
+        http = _HTTP.format(listen=Address(bind, manifest.http_port), names=json.dumps(names))
     config = _CONFIG.format(
+        http=http,
         node_id=manifest.hosts.index(host),
         host=host,
         name=json.dumps(manifest.name, ensure_ascii=False),

@@ -6,6 +6,7 @@ The files work with ``exdbsql serve`` without editing. Existing files are never 
 import json
 import secrets
 from dataclasses import dataclass
+from itertools import combinations
 from pathlib import Path
 
 from exdbsql.daemon.generated_files import create_files
@@ -60,7 +61,7 @@ db_segment_size = 0          # memory limit for rows, in bytes; 0 = no limit
 listen = "{host}:{sql_port}"
 workers = 32                 # statements that run at the same time
 max_connections = 2000
-
+{http}
 [cluster]
 nodeId = {node_id}                   # this node's index in the list
 secret_file = "cluster.secret"
@@ -80,6 +81,11 @@ length = 0                   # transactions; 0 turns the window off
 timeout = 1                  # ms
 """
 
+_HTTP = """
+[http]                       # the status page, /metrics, /health and /ready
+listen = "{host}:{port}"
+"""
+
 
 @dataclass(frozen=True, slots=True)
 class InitPlan:
@@ -90,6 +96,7 @@ class InitPlan:
     cluster_port: int = 5600
     name: str = "exdb"
     host: str = "127.0.0.1"
+    http_port: int | None = None
 
     def check(self) -> None:
         """Refuse plans that cannot work.
@@ -101,13 +108,15 @@ class InitPlan:
             raise _bad(f"a cluster must have between 1 and 64 nodes, not {self.nodes}")
         if not 1 <= len(self.name) <= 63:
             raise _bad(f"a database name must have between 1 and 63 characters, not {len(self.name)}")
-        for base in (self.sql_port, self.cluster_port):
+        bases = {"SQL": self.sql_port, "cluster": self.cluster_port}
+        if self.http_port is not None:
+            bases["HTTP"] = self.http_port
+        for base in bases.values():
             if not 1 <= base <= 65535 - self.nodes + 1:
                 raise _bad(f"ports {base} to {base + self.nodes - 1} are not all between 1 and 65535")
-        if abs(self.sql_port - self.cluster_port) < self.nodes:
-            raise _bad(
-                f"SQL ports from {self.sql_port} and cluster ports from {self.cluster_port} overlap for {self.nodes} nodes"
-            )
+        for (one, first), (other, second) in combinations(bases.items(), 2):
+            if abs(first - second) < self.nodes:
+                raise _bad(f"{one} ports from {first} and {other} ports from {second} overlap for {self.nodes} nodes")
 
 
 def _bad(message: str) -> InterfaceError:
@@ -143,4 +152,5 @@ def _config_text(plan: InitPlan, node_id: int) -> str:
         host=plan.host,
         sql_port=plan.sql_port + node_id,
         members=members,
+        http="" if plan.http_port is None else _HTTP.format(host=plan.host, port=plan.http_port + node_id),
     )

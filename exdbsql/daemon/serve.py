@@ -1,6 +1,6 @@
 """``exdbsql serve``: runs a node's cluster listener and SQL service.
 
-The SQL port is bound first, so a port conflict is found before other nodes see this one. The listener runs in a thread.
+Client ports are bound first, so a conflict is found before other nodes see this one. The listener runs in a thread.
 If it ends (duplicate node id, different dictionary, stopped cluster), the process exits with the reason.
 
 On SIGTERM, SIGINT or SIGHUP, the service cancels statements, rolls back transactions and notifies clients. The node
@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from queue import Empty, SimpleQueue
 from types import FrameType
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.api import open_durable, open_in_memory
 from exdbsql.backup.schedule import BackupSchedule
@@ -27,6 +27,9 @@ from exdbsql.daemon.log_writer import Output
 from exdbsql.database.database import Database
 from exdbsql.database.startup_schema import load_startup_schema
 from exdbsql.server.service import SqlService
+
+if TYPE_CHECKING:
+    from exdbsql.metrics import HttpService
 
 if sys.platform != "win32":
     import resource
@@ -69,6 +72,7 @@ class NodeProcess:
         # An Event has a lock, on which a signal that comes beside another one would wait for ever.
         self._end: SimpleQueue[None] = SimpleQueue()
         self._failure: BaseException | None = None
+        self.http: HttpService | None = None
         policy = auth_policy(config)
         self.database = open_configured(config, self._notify)
         self._backups = _backup_schedule(config, self.database)
@@ -91,6 +95,8 @@ class NodeProcess:
             self._serve()
         finally:
             switch_interval.restore(self)
+            if self.http is not None:
+                self.http.close()
 
     def _serve(self) -> None:
         wanted = self._config.sql.max_connections
@@ -100,14 +106,17 @@ class NodeProcess:
         self.service.max_connections = min(wanted, max(sockets - pending.limit, 1))
         with _signals(self._stop_on_signal):
             self.service.start()
-            self._greet()
             listener = threading.Thread(target=self._listen, name="exdbsql-listener", daemon=True)
-            if self.database.replication is not None:
-                listener.start()
             try:
+                self._start_http()
+                self._greet()
+                if self.database.replication is not None:
+                    listener.start()
                 with self._backups or nullcontext():
                     self._wait_for_end()
             finally:
+                if self.http is not None:
+                    self.http.begin_shutdown()
                 self.service.stop()
                 self.database.close()
                 if listener.ident is not None:
@@ -116,6 +125,20 @@ class NodeProcess:
             raise self._failure
         self._say(f"{self._name} has stopped")
 
+    def _start_http(self) -> None:
+        section = self._config.http
+        if section is None:
+            return
+        from exdbsql.metrics import HttpService
+
+        self.http = HttpService(
+            self.database,
+            parse_address(section.listen, lowest_port=0),
+            self.service.authenticator,
+            allowed_hosts=section.allowed_hosts,
+            allow_cleartext_passwords=section.allow_cleartext_passwords,
+        )
+
     @property
     def _name(self) -> str:
         node_id = self.database.node_id
@@ -123,6 +146,8 @@ class NodeProcess:
 
     def _greet(self) -> None:
         self._say(f"{self._name} serves SQL at {self.service.address}")
+        if self.http is not None:
+            self._say(f"{self._name} serves its status page at {self.http.url}")
         cluster = self._config.cluster
         if cluster is not None:
             self._say(f"{self._name} takes part in its cluster at {cluster.nodes[cluster.nodeId].addr}")

@@ -18,7 +18,7 @@ ROOT = Path(__file__).parent.parent.parent
 
 def demo() -> list[str]:
     """The command, on ports of its own: others may be using the default ones."""
-    return [sys.executable, str(ROOT / "examples" / "demo.py"), "--port", str(free_ports(6).start)]
+    return [sys.executable, str(ROOT / "examples" / "demo.py"), "--port", str(free_ports(9).start)]
 
 
 def processes_of(folder: Path) -> list[str]:
@@ -41,6 +41,7 @@ def test_away_from_a_terminal_it_ends_by_itself(tmp_path: Path) -> None:
     )
     assert done.returncode == 0, done.stdout + done.stderr
     for part in (
+        "status page: http://127.0.0.1:",
         "Lighthouse",
         "ERROR 40001",
         "seen on node 2 only",

@@ -1,0 +1,115 @@
+// Renders the summary, the nodes, the tables and the slow statements of a status.
+
+import { UNKNOWN, badge, bytes, capitalized, count, duration, element, muted, number, show, time } from "./elements.js";
+
+const KINDS = ["replicated", "distributed", "local"];
+const NODE_COLUMNS = {
+  Node: "", State: "", Address: "", Version: "", Rank: "number", Applied: "number", Lag: "number",
+};
+const TABLE_COLUMNS = { Name: "wrap", Rows: "number", Memory: "number", Conflicts: "number" };
+
+export function showSections(status) {
+  const { cluster } = status;
+  for (const id of ["cluster", "lag-card"]) document.getElementById(id).hidden = !cluster;
+  show("summary", ...(cluster ? clusterCards(cluster) : []), ...nodeCards(status), backupCard(status));
+  if (cluster) show("nodes", table(NODE_COLUMNS, [element("tbody", "", ...cluster.members.map(memberRow))]));
+  show("tables", status.tables.length ? tablesByKind(status) : muted("The database has no tables."));
+  const slow = status.slow_statements.map(slowStatement);
+  show("slow", ...(slow.length ? slow : [muted("No statement has been slow since the node started.")]));
+}
+
+function card(title, figure, detail, tone = "") {
+  return element("section", "", element("h2", "", title), element("p", `figure ${tone}`, figure), muted(detail));
+}
+
+function clusterCards({ quorum, members, leader, term }) {
+  const ranks = members.map((member) => (member.counts ? member.rank : 0)).join(" + ");
+  const sum = `Ranks ${ranks}\n${quorum.needed_rank} needed`;
+  const tone = quorum.present_rank < quorum.total_rank ? "warn" : "good";
+  return [
+    card("Quorum", `${quorum.present_rank} of ${quorum.total_rank}`, sum, quorum.has_quorum ? tone : "bad"),
+    card("Leader", leader === null ? "None" : `Node ${leader}`, `Term ${term}`, leader === null ? "bad" : ""),
+  ];
+}
+
+function nodeCards({ connections, tables, memory_limit }) {
+  const { active, waiting, idle_in_transaction } = connections;
+  const states = `${active - waiting} active, ${waiting} waiting\n${idle_in_transaction} idle in transaction`;
+  const total = (field) => tables.reduce((sum, one) => sum + (one[field] ?? 0), 0);
+  const scope = tables.some((one) => one.rows === null) ? " in readable tables" : "";
+  const limit = memory_limit ? `\nLimit ${bytes(memory_limit)}` : "";
+  return [
+    card("Connections", number(connections.total), states),
+    card("Table memory", bytes(total("memory_bytes")), count(total("rows"), "row") + scope + limit),
+  ];
+}
+
+export const backupHasFailed = (backup) => (backup?.last_failure ?? 0) > (backup?.last_success ?? 0);
+
+function backupCard({ backup, taken_at }) {
+  if (!backup) return card("Last backup", UNKNOWN, "No schedule on this node");
+  const age = backup.last_success && `${duration(Math.max(1, Math.round(taken_at - backup.last_success)))} ago`;
+  const counts = `${number(backup.successes)} written, ${number(backup.failures)} failed`;
+  return card("Last backup", age || "None yet", counts, backupHasFailed(backup) ? "bad" : "");
+}
+
+function table(columns, bodies) {
+  const titles = Object.entries(columns).map(([title, style]) => element("th", `muted ${style}`, title));
+  return element("table", "", element("thead", "", element("tr", "", ...titles)), ...bodies);
+}
+
+function row(columns, values) {
+  const cells = Object.entries(columns).map(([title, style], at) => {
+    const cell = element("td", style, ...[values[at]].flat());
+    cell.dataset.label = title;
+    return cell;
+  });
+  return element("tr", "", ...cells);
+}
+
+function memberRow(member) {
+  const { lag_entries, lag_s } = member;
+  return row(NODE_COLUMNS, [
+    [element("b", "", `Node ${member.node_id}`), muted(member.is_self ? " this node" : "")],
+    [memberState(member), " ", member.is_leader ? badge("leader", "Leader") : ""],
+    member.address || UNKNOWN,
+    member.version ?? UNKNOWN,
+    number(member.rank),
+    number(member.applied),
+    lag_entries ? `${count(lag_entries, "entry", "entries")}, ${duration(lag_s)}` : number(lag_entries),
+  ]);
+}
+
+function memberState({ state, silent_s, counts }) {
+  if (state !== "active") return badge(state === "offline" ? "bad" : "", capitalized(state));
+  if (silent_s) return badge("warn", `Silent for ${duration(silent_s)}`);
+  return counts ? badge("good", "Active") : badge("warn", "Active, not counted");
+}
+
+function tablesByKind({ tables, cluster, database }) {
+  const ships = cluster && tables.some((one) => one.kind === "distributed");
+  const columns = ships ? { ...TABLE_COLUMNS, "Unshipped rows": "number wrap" } : TABLE_COLUMNS;
+  const bodies = KINDS.flatMap((kind) => {
+    const rows = tables.filter((one) => one.kind === kind).map((one) => row(columns, tableCells(one, database)));
+    const title = element("th", "", `${capitalized(kind)} `, muted(count(rows.length, "table")));
+    Object.assign(title, { colSpan: Object.keys(columns).length, scope: "rowgroup" });
+    return rows.length ? [element("tbody", "", element("tr", "", title), ...rows)] : [];
+  });
+  return table(columns, bodies);
+}
+
+function tableCells(one, defaultDatabase) {
+  const prefix = `${one.database === defaultDatabase ? "" : `${one.database}.`}${one.schema}.`;
+  const name = [muted(prefix === "public." ? "" : prefix), element("bdi", "", one.name)];
+  if (one.rows === null) return [[...name, " ", badge("", "No SELECT privilege")], "", "", "", ""];
+  const behind = Object.entries(one.unshipped).filter(([, rows]) => rows);
+  const unshipped = behind.map(([node, rows]) => `${number(rows)} to node\u00a0${node}`).join(", ") || "0";
+  const figures = [number(one.rows), bytes(one.memory_bytes), number(one.conflicts)];
+  return [name, ...figures, one.kind === "distributed" ? unshipped : ""];
+}
+
+function slowStatement(one) {
+  const about = muted(` at ${time(one.finished_at)} · ${one.user} in ${one.database} · pid\u00a0${one.pid}`);
+  const heading = element("p", "", element("b", "", duration(one.duration_ms / 1000)), about);
+  return element("article", "", heading, element("pre", "", one.query));
+}

@@ -1,0 +1,113 @@
+"""Converts a status to Prometheus metrics. Unknown and hidden values have no sample."""
+
+from collections.abc import Iterable
+from functools import partial
+from typing import Final
+
+from prometheus_client import PROCESS_COLLECTOR, CollectorRegistry, Metric, generate_latest
+from prometheus_client.registry import Collector
+
+from exdbsql.backup.information import ScheduleStatus
+from exdbsql.monitoring.status_types import ClusterStatus, MemberStatus, Status, TableStatus
+
+CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
+
+
+def exposition(status: Status) -> bytes:
+    """The body of ``/metrics``. It does not use the default registry, which belongs to the application."""
+    registry = CollectorRegistry()
+    registry.register(_StatusCollector(status))
+    registry.register(PROCESS_COLLECTOR)
+    return generate_latest(registry)
+
+
+class _StatusCollector(Collector):
+    def __init__(self, status: Status) -> None:
+        self._families: dict[str, Metric] = {}
+        self._node(status)
+        self._sessions(status)
+        if status.cluster is not None:
+            self._cluster(status.cluster)
+        if status.backup is not None:
+            self._backup(status.backup)
+        for table in status.tables:
+            self._table(table)
+
+    def collect(self) -> Iterable[Metric]:
+        return self._families.values()
+
+    def _add(self, name: str, value: float | None, description: str, /, **labels: str) -> None:
+        """Add a sample. A name that ends in ``_total`` is a counter, and any other is a gauge."""
+        if value is None:
+            return
+        name = f"exdbsql_{name}"
+        if name not in self._families:
+            kind = "counter" if name.endswith("_total") else "gauge"
+            self._families[name] = Metric(name.removesuffix("_total"), description, kind)
+        # A name may contain lone surrogates, which UTF-8 cannot encode.
+        labels = {key: text.encode(errors="backslashreplace").decode() for key, text in labels.items()}
+        self._families[name].add_sample(name, labels, value)
+
+    def _node(self, status: Status) -> None:
+        add = self._add
+        add("info", 1, "The database name and the version.", database=status.database, version=status.version)
+        add("ready", status.ready, "Whether the node has caught up and can write.")
+        add("start_time_seconds", status.started_at, "When the database was opened, as Unix time.")
+        add("memory_limit_bytes", status.memory_limit, "The memory limit for rows.")
+
+    def _sessions(self, status: Status) -> None:
+        add, counters, connections = self._add, status.counters, status.connections
+        add("commits_total", counters.commits, "Transactions that this node's sessions committed.")
+        add("rollbacks_total", counters.rollbacks, "Transactions that this node's sessions rolled back.")
+        add("conflicts_total", counters.conflicts, "Conflicts that this node's sessions lost.")
+        add("deadlocks_total", counters.deadlocks, "Deadlocks that this node's sessions lost.")
+        add("sessions_total", counters.sessions, "Sessions opened.")
+        add("slow_statements_total", counters.slow_statements, "Slow statements.")
+        for state, count in (
+            ("active", connections.active - connections.waiting),
+            ("waiting", connections.waiting),
+            ("idle", connections.idle),
+            ("idle_in_transaction", connections.idle_in_transaction),
+        ):
+            add("connections", count, "Open sessions by state.", state=state)
+
+    def _cluster(self, cluster: ClusterStatus) -> None:
+        add, quorum = self._add, cluster.quorum
+        add("is_leader", cluster.leader == cluster.node_id, "Whether this node is the leader.")
+        add("has_leader", cluster.leader is not None, "Whether this node knows a leader.")
+        add("has_quorum", quorum.has_quorum, "Whether this node is part of a quorum.")
+        add("quorum_present_rank", quorum.present_rank, "The sum of the ranks that count towards the quorum.")
+        add("quorum_needed_rank", quorum.needed_rank, "The smallest sum of ranks that is a quorum.")
+        add("quorum_configured_rank", quorum.total_rank, "The sum of the ranks of all members.")
+        add("raft_term", cluster.term, "The election term.")
+        add("raft_commit_index", cluster.commit, "The last committed log position.")
+        add("raft_applied_index", cluster.applied, "The last applied log position.")
+        add("remote_commits_total", cluster.remote_commits, "Transactions of other nodes that committed.")
+        add("remote_rollbacks_total", cluster.remote_rollbacks, "Transactions of other nodes that were rejected.")
+        add("cluster_sent_bytes_total", cluster.bytes_sent, "Bytes sent to other nodes.")
+        add("cluster_received_bytes_total", cluster.bytes_received, "Bytes received from other nodes.")
+        for member in cluster.members:
+            self._member(member)
+
+    def _member(self, member: MemberStatus) -> None:
+        add = partial(self._add, member=str(member.node_id))
+        add("member_info", 1, "A member's address and version.", address=member.address, version=member.version or "")
+        add("member_up", member.state == "active", "Whether the member is active.")
+        add("member_rank", member.rank, "The member's voting weight.")
+        add("member_lag_entries", member.lag_entries, "Committed log entries that the member has not applied.")
+        add("member_lag_seconds", member.lag_s, "The age of the oldest entry that the member has not applied.")
+
+    def _backup(self, backup: ScheduleStatus) -> None:
+        add = self._add
+        add("backup_successes_total", backup.successes, "Scheduled backups that succeeded.")
+        add("backup_failures_total", backup.failures, "Scheduled backups that failed.")
+        add("backup_last_success_timestamp_seconds", backup.last_success or 0, "Unix time of the last backup, or 0.")
+        add("backup_last_failure_timestamp_seconds", backup.last_failure or 0, "Unix time of the last failure, or 0.")
+
+    def _table(self, table: TableStatus) -> None:
+        add = partial(self._add, database=table.database, schema=table.schema, table=table.name, kind=table.kind)
+        add("table_rows", table.rows, "The table's rows on this node.")
+        add("table_memory_bytes", table.memory_bytes, "The estimated memory of the table and its indexes.")
+        add("table_conflicts_total", table.conflicts, "Conflicts on the table that this node's sessions lost.")
+        for member, rows in table.unshipped.items():
+            add("table_unshipped_rows", rows, "Changed DISTRIBUTED rows that the member lacks.", member=str(member))

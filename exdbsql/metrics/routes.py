@@ -1,0 +1,117 @@
+"""The responses of the HTTP port."""
+
+import asyncio
+import json
+from concurrent.futures import Future
+from dataclasses import asdict, replace
+from http import HTTPStatus
+from importlib.resources import files
+from typing import Final
+
+from aiohttp import web
+
+from exdbsql.auth.peer import Peer
+from exdbsql.auth.tls_transport import TlsTransport
+from exdbsql.common.workers import Workers
+from exdbsql.database.database import Database
+from exdbsql.metrics import prometheus
+from exdbsql.metrics.access import AccessRules, check_connect
+from exdbsql.monitoring.readiness import STOPPING
+from exdbsql.monitoring.status import database_status
+from exdbsql.monitoring.status_types import Status
+from exdbsql.schema.model.access import SUPERUSER
+
+PAGE_FILES: Final = {
+    "/": ("index.html", "text/html"),
+    "/page.css": ("page.css", "text/css"),
+    "/page.js": ("page.js", "text/javascript"),
+    "/charts.js": ("charts.js", "text/javascript"),
+    "/elements.js": ("elements.js", "text/javascript"),
+    "/sections.js": ("sections.js", "text/javascript"),
+    "/icon.svg": ("icon.svg", "image/svg+xml"),
+}
+
+_HEADERS: Final = {
+    "Cache-Control": "no-store",
+    "Content-Security-Policy": "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
+    "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
+    "require-trusted-types-for 'script'; trusted-types 'none'",
+    "Cross-Origin-Resource-Policy": "same-origin",
+    "Referrer-Policy": "no-referrer",
+    "Server": "exdbsql",
+    "X-Content-Type-Options": "nosniff",
+}
+
+
+class Routes:
+    """Answers requests. Probes run in the event loop, so they never queue behind password checks.
+
+    Attributes:
+        is_stopping: makes the node report that it is not ready.
+    """
+
+    def __init__(self, database: Database, rules: AccessRules, workers: Workers) -> None:
+        self.is_stopping = False
+        self._database = database
+        self._rules = rules
+        self._workers = workers
+        # Read now, because an upgrade replaces the files under a running node.
+        folder = files("exdbsql.metrics") / "page"
+        self._files = {path: ((folder / name).read_bytes(), kind) for path, (name, kind) in PAGE_FILES.items()}
+
+    async def handle(self, request: web.BaseRequest) -> web.Response:
+        """Answer a request, and close its connection afterwards."""
+        try:
+            response = await self._route(request)
+        except web.HTTPException as refusal:
+            response = web.Response(status=refusal.status, headers=refusal.headers, text=refusal.text)
+        if response.status == HTTPStatus.UNAUTHORIZED and "X-Requested-With" in request.headers:
+            # A challenge would suspend the page's poll behind a login dialog.
+            response = web.Response(status=HTTPStatus.FORBIDDEN, text=response.text)
+        response.headers.update(_HEADERS)
+        response.force_close()
+        return response
+
+    async def _route(self, request: web.BaseRequest) -> web.Response:
+        self._rules.check_host(request.headers.get("Host"))
+        if request.method not in ("GET", "HEAD"):
+            raise web.HTTPMethodNotAllowed(request.method, ("GET", "HEAD"), text="the HTTP port is read-only\n")
+        if request.path == "/health":
+            return web.Response(text="ok\n")
+        if request.path == "/ready":
+            if reason := self._status(SUPERUSER, tables=False).why_not_ready:
+                raise web.HTTPServiceUnavailable(text=f"not ready: {reason}\n")
+            return web.Response(text="ready\n")
+        if request.path not in ("/metrics", "/status.json", *self._files):
+            raise web.HTTPNotFound(text="not found: the paths are /, /status.json, /metrics, /health and /ready\n")
+        return await self._in_worker(request)
+
+    async def _in_worker(self, request: web.BaseRequest) -> web.Response:
+        """Unlike asyncio's executor, the workers keep running after an application's main thread has ended."""
+        peer, is_encrypted = Peer.of(request.get_extra_info("peername")), isinstance(request.transport, TlsTransport)
+        response: Future[web.Response] = Future()
+
+        def work() -> None:
+            if response.set_running_or_notify_cancel():
+                try:
+                    response.set_result(self._with_login(request, peer, is_encrypted))
+                except Exception as error:  # noqa: BLE001 - the waiting task raises it
+                    response.set_exception(error)
+
+        self._workers.submit(work)
+        return await asyncio.wrap_future(response)
+
+    def _with_login(self, request: web.BaseRequest, peer: Peer, is_encrypted: bool) -> web.Response:
+        role = self._rules.log_in(peer, request.headers.get("Authorization"), is_encrypted=is_encrypted)
+        check_connect(self._database.dictionary, role)
+        if request.path == "/metrics":
+            body = prometheus.exposition(self._status(role))
+            return web.Response(body=body, headers={"Content-Type": prometheus.CONTENT_TYPE})
+        if request.path == "/status.json":
+            return web.Response(text=json.dumps(asdict(self._status(role))), content_type="application/json")
+        body, kind = self._files[request.path]
+        return web.Response(body=body, content_type=kind, charset="utf-8")
+
+    def _status(self, role: str, *, tables: bool = True) -> Status:
+        status = database_status(self._database, role, tables=tables)
+        return replace(status, ready=False, why_not_ready=STOPPING) if self.is_stopping else status

@@ -1,0 +1,129 @@
+"""Runs the HTTP port in its own thread and event loop, so that it answers while the SQL service is busy or stopping."""
+
+import asyncio
+import errno
+import logging
+import threading
+from collections.abc import Iterable
+from concurrent.futures import Future
+from contextlib import closing, suppress
+from typing import Final, Self
+
+from aiohttp import web
+from aiohttp.http import HttpProcessingError
+
+from exdbsql.auth.authenticator import Authenticator
+from exdbsql.auth.limits import PendingConnections
+from exdbsql.cluster.threads.descriptors import descriptors_of
+from exdbsql.common.address import Address
+from exdbsql.common.forking import close_in_children, let_go
+from exdbsql.common.workers import Workers
+from exdbsql.database.database import Database
+from exdbsql.metrics.access import AccessRules
+from exdbsql.metrics.connection import HttpConnection
+from exdbsql.metrics.routes import Routes
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import OperationalError
+
+log = logging.getLogger("exdbsql.http")
+# aiohttp logs a malformed request with a traceback and the faulty header, which may contain a password.
+log.addFilter(lambda record: not (record.exc_info and isinstance(record.exc_info[1], HttpProcessingError)))
+
+MAX_CONNECTIONS: Final = 64
+WORKERS: Final = 2
+CLOSING_TIMEOUT_S: Final = 1.0
+
+
+class HttpService:
+    """Serves a database's HTTP port from its creation until `close`. It is a context manager.
+
+    Attributes:
+        address: where it listens. Port 0 is replaced by the port that the system chose.
+
+    Raises:
+        OperationalError: the address cannot be bound (58030).
+    """
+
+    _loop: asyncio.AbstractEventLoop
+
+    def __init__(
+        self,
+        database: Database,
+        address: Address,
+        authenticator: Authenticator,
+        *,
+        allowed_hosts: Iterable[str] = (),
+        allow_cleartext_passwords: bool = False,
+    ) -> None:
+        rules = AccessRules(authenticator, (address.host, *allowed_hosts), allow_cleartext_passwords)
+        self._workers = Workers(WORKERS, "exdbsql-http-worker")
+        self._routes = Routes(database, rules, self._workers)
+        self._certificate = authenticator.policy.certificate
+        self._closing = asyncio.Event()
+        port: Future[int] = Future()
+        self._thread = threading.Thread(target=self._run, args=(address, port), name="exdbsql-http", daemon=True)
+        self._thread.start()
+        try:
+            self.address = Address(address.host, port.result())
+        except (OSError, UnicodeError) as error:
+            self._thread.join()
+            is_in_use = isinstance(error, OSError) and error.errno == errno.EADDRINUSE
+            raise OperationalError(
+                f"cannot serve HTTP at {address}: {'the port is in use' if is_in_use else error}",
+                sqlstate=states.IO_ERROR,
+                hint="Stop the process that uses the address, or change http.listen.",
+            ) from error
+        close_in_children(self)
+        if not address.is_loopback and authenticator.policy.method == "trust":
+            log.warning("every host that can reach %s can read table names and statements without a password", self.url)
+
+    @property
+    def url(self) -> str:
+        """The address of the status page."""
+        return f"{'https' if self._certificate else 'http'}://{self.address}/"
+
+    def begin_shutdown(self) -> None:
+        """Make ``/ready`` fail from now on. The port stays open."""
+        self._routes.is_stopping = True
+
+    def close(self) -> None:
+        """Close the port and its connections. Repeated calls have no effect."""
+        if self._thread.is_alive():
+            with suppress(RuntimeError):  # another call has just closed the loop
+                self._loop.call_soon_threadsafe(self._closing.set)
+            self._thread.join()
+            self._workers.end(wait=True, timeout_s=CLOSING_TIMEOUT_S)
+
+    def after_fork(self) -> None:
+        """Release the port and the connections in a forked child."""
+        let_go(descriptors_of(self._loop))
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+    def _run(self, address: Address, port: Future[int]) -> None:
+        try:
+            asyncio.run(self._serve(address, port))
+        except Exception as error:
+            if port.done():
+                raise
+            port.set_exception(error)
+
+    async def _serve(self, address: Address, port: Future[int]) -> None:
+        self._loop = asyncio.get_running_loop()
+        handlers = web.Server(
+            self._routes.handle, handler_cancellation=True, logger=log, access_log=None, auto_decompress=False
+        )
+        connections = PendingConnections(MAX_CONNECTIONS)
+        server = await self._loop.create_server(
+            lambda: HttpConnection(handlers(), self._certificate, connections), address.host, address.port
+        )
+        with closing(server):
+            port.set_result(server.sockets[0].getsockname()[1])
+            await self._closing.wait()
+        handlers.pre_shutdown()
+        await handlers.shutdown(CLOSING_TIMEOUT_S)
+        connections.refuse_all(OperationalError("the node is shutting down", sqlstate=states.ADMIN_SHUTDOWN))

@@ -1,0 +1,138 @@
+"""The status page in Chromium, and /metrics in promtool. Both programs must be on the PATH."""
+
+import re
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+from http_client import get, metric
+from playwright.sync_api import expect, sync_playwright
+
+import exdbsql
+from exdbsql.api import open_in_memory
+from exdbsql.backup.information import ScheduleStatus
+from exdbsql.daemon.initialize import InitPlan, write_cluster
+from exdbsql.metrics import serve_http
+from local_cluster import running
+from loopback import free_ports
+
+FLAGS = ["--disable-gpu", "--disable-quic", "--disable-background-networking", "--disable-component-update"]
+MARKUP = "<img src=x onerror=alert(1)></td><script>alert(2)</script>"
+
+expect.set_options(timeout=30_000)
+
+
+@pytest.fixture(scope="module")
+def browser():
+    chromium = shutil.which("chromium")
+    assert chromium, "chromium is not on the PATH"
+    with sync_playwright() as playwright:
+        yield playwright.chromium.launch(executable_path=chromium, args=[*FLAGS, "--disable-sync", "--no-first-run"])
+
+
+@pytest.fixture
+def page(browser):
+    """Fails the test after a script error, a violation of the security policy or a request to another host."""
+    with browser.new_context() as context:
+        page, errors, messages, urls = context.new_page(), [], [], []
+        page.on("pageerror", lambda error: errors.append(error))
+        page.on("console", lambda message: messages.append(message.text))
+        page.on("request", lambda request: urls.append(request.url))
+        yield page
+    assert errors + [text for text in messages if not text.startswith("Failed to load resource")] == []
+    assert all(re.match(r"http://([\w:]+@)?127\.0\.0\.1:", url) for url in urls)
+
+
+@pytest.fixture
+def cluster(tmp_path):
+    ports = free_ports(9)
+    write_cluster(tmp_path, InitPlan(3, ports[0], ports[3], http_port=ports[6]))
+    for path in tmp_path.glob("*.toml"):
+        text = path.read_text(encoding="utf-8").replace("is_disk = false", "is_disk = true")
+        path.write_text(text + '[backup]\ndirectory = "backups"\ninterval = "2s"\n', encoding="utf-8")
+    with running(tmp_path) as nodes:
+        yield nodes
+
+
+@pytest.fixture
+def database():
+    with open_in_memory(MARKUP, exdbsql.load_dictionary("CREATE TABLE t (id integer)"), None, None, None, False) as db:
+        yield db
+
+
+def run(database, *statements):
+    with database.connect() as connection:
+        connection.autocommit = True
+        for statement in statements:
+            connection.execute(statement)
+
+
+def test_the_page_follows_the_loss_and_return_of_nodes(page, cluster):
+    (leader,) = [node for node in range(3) if metric(cluster.status_page(node), "is_leader") == [1]]
+    own, other = {0, 1, 2} - {leader}
+    page.goto(cluster.status_page(own))
+    state, summary, rows = page.locator("#state"), page.locator("#summary"), page.locator("#nodes tbody tr")
+    expect(summary).to_contain_text("Ranks 1 + 1 + 1 2 needed")
+    expect(summary).to_contain_text("s ago")
+    expect(rows.filter(has_text="Leader")).to_have_count(1)
+
+    cluster.kill(leader)
+    expect(page.get_by_role("alert")).to_contain_text(f"Node {leader} is offline.")
+    expect(rows.nth(leader)).to_contain_text("Offline")
+    expect(rows.filter(has_text="Leader")).to_contain_text("Active")
+    expect(summary).to_contain_text("2 of 3")
+    with cluster.connect(own) as connection:
+        connection.execute("INSERT INTO sites VALUES (1, 'Quay', 'NL')")
+        connection.execute("INSERT INTO observations VALUES (1, 0, '')")
+    expect(page.locator("#tables")).to_contain_text(f"1 to node {other}")
+    expect(page.locator("#lag")).to_contain_text(re.compile(rf"Node {leader}: [1-9]"))
+    heights = re.findall(r",([\d.]+)", page.locator("#commits path").first.get_attribute("d"))
+    assert len(set(heights)) > 1
+
+    cluster.kill(other)
+    expect(state).to_have_text("No quorum")
+    cluster.kill(own)
+    expect(state).to_have_text("Unreachable")
+    expect(page.locator("main")).to_have_class("stale")
+    cluster.start(own)
+    cluster.start(other)
+    expect(state).to_have_text("Ready")
+    expect(page.locator("main")).not_to_have_class("stale")
+
+
+def test_names_and_sql_stay_text_and_fit_a_narrow_screen(page, database):
+    query = f"SELECT '{MARKUP}{'w' * 200}'"
+    run(database, f'CREATE TABLE "{MARKUP}" (id integer)', "SET log_min_duration_statement = 0", query)
+    database.backups.schedule = ScheduleStatus(last_failure=1.0, last_error=MARKUP, failures=1)
+    page.set_viewport_size({"width": 340, "height": 700})
+    with serve_http(database, "127.0.0.1:0") as http:
+        page.goto(http.url)
+        for part in ("h1", "#notices", "#tables", "#slow"):
+            expect(page.locator(part)).to_contain_text(MARKUP)
+        expect(page.locator("img, script")).to_have_count(2)
+        expect(page.locator("#cluster")).to_be_hidden()
+        assert page.evaluate("document.documentElement.scrollWidth") == 340
+
+        page.get_by_text(query).select_text()
+        expect(page.locator("#updated")).not_to_have_text(page.locator("#updated").inner_text())
+        assert page.evaluate("getSelection().toString()") == query
+
+
+def test_a_login_lasts_until_the_password_changes(page, database):
+    run(database, "CREATE USER ann PASSWORD 'sesame'")
+    with serve_http(database, "127.0.0.1:0", auth="password") as http:
+        page.goto(f"http://ann:sesame@{http.address}/")
+        expect(page.locator("#tables")).to_contain_text("No SELECT privilege")
+        run(database, "ALTER ROLE ann PASSWORD 'new'")
+        expect(page.locator("#state")).to_have_text("Access denied")
+        assert get(http.url, "ann:new").status == 200
+
+
+def test_metrics_pass_promtool_and_are_documented(cluster):
+    text = get(cluster.status_page(0) + "metrics").text
+    subprocess.run(["promtool", "check", "metrics"], input=text.encode(), check=True)
+    names = re.findall(r"^# TYPE exdbsql_(\w+)", text, re.MULTILINE)
+    assert {"member_up", "backup_failures_total", "table_unshipped_rows"} <= set(names)
+    manual = (Path(__file__).parents[2] / "docs/http.md").read_text(encoding="utf-8")
+    assert [name for name in names if f"`{name}`" not in manual] == []
