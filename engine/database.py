@@ -24,7 +24,7 @@ from exdbsql.engine.txn.serializable import (
 )
 from exdbsql.engine.txn.serialized_read_set import serialize_reads
 from exdbsql.engine.txn.state import EngineState
-from exdbsql.engine.txn.transaction import REPEATABLE_READ, Transaction
+from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import WriteSet, write_set_of
 from exdbsql.schema.errors import Error, InternalError, ProgrammingError
 from exdbsql.schema.model.ddl_statements import AlterTable, DdlStatement
@@ -69,7 +69,7 @@ class Database(EngineState):
     # Commits
 
     def commit_locally(self, transaction: Transaction) -> None:
-        """Commit without the log; called by ``Transaction.commit``.
+        """Commit without the log. The caller ends a transaction that fails or has executed DDL.
 
         Raises:
             ConflictError, IntegrityError: as ``Transaction.commit`` says.
@@ -86,13 +86,7 @@ class Database(EngineState):
         with self.commit_lock:
             version, position = self.head
             # If nothing was committed since the snapshot, the checks of the statements still hold.
-            is_valid = (
-                version == transaction.snapshot
-                and transaction.isolation == REPEATABLE_READ
-                and transaction.temporary is None
-                and self.memory_limit is None
-                and not (self.in_cluster or self.code.has_deferrable)
-            )
+            is_valid = version == transaction.snapshot and transaction.is_plain and not self.code.has_deferrable
             for store in by_table:
                 writes = by_table[store].writes
                 if not writes or store.dropped or store.kind is not REPLICATED:
@@ -103,6 +97,9 @@ class Database(EngineState):
             elif changes := commits.changes_of(transaction):
                 self._validate(transaction, changes)
                 self.publish(changes, position, None, (), False, transaction)
+        if not changes:
+            transaction.end()
+        transaction.is_open = False  # `publish` has released the snapshot
         if self.prune_wanted:
             self.prune()
 

@@ -24,6 +24,7 @@ from exdbsql.engine.query.bind_statement import bind_statement
 from exdbsql.engine.query.binder.locking_clauses import locked_tables
 from exdbsql.engine.query.codegen.bulk import BulkChange, compile_bulk
 from exdbsql.engine.query.codegen.function import compile_statement
+from exdbsql.engine.query.codegen.inline_binding import Signature
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath, compile_read
 from exdbsql.engine.query.codegen.write_fast_path import WriteFastPath, compile_write
 from exdbsql.engine.query.definitions.compiler import COMPILER
@@ -94,7 +95,7 @@ class PreparedStatement:
         generic_converters: the same, but raise NeedsTypedPlan; see `parameter_types`.
         prepare_typed: plans a text with given parameter types, for the same definitions.
         read: the fast path of a small query.
-        write: the autocommit form of a single-row change.
+        write, buffer: the fast paths of a single-row change, for autocommit and for a transaction.
         bulk: the fast path of an INSERT, or an UPDATE by key, for many rows of parameters.
         is_short: whether it finishes quickly and never blocks.
         is_index_read: whether it reads one index range and never blocks.
@@ -119,6 +120,7 @@ class PreparedStatement:
     call: Callable[[Any, tuple[Any, ...]], Any] = field(repr=False)
     read: Lazy[ReadFastPath] = field(repr=False, default_factory=Lazy)
     write: Lazy[WriteFastPath] = field(repr=False, default_factory=Lazy)
+    buffer: Lazy[WriteFastPath] = field(repr=False, default_factory=Lazy)
     bulk: Lazy[BulkChange] = field(repr=False, default_factory=Lazy)
     is_index_read: Lazy[bool] = field(repr=False, default_factory=Lazy)
     is_short: Lazy[bool] = field(repr=False, default_factory=Lazy)
@@ -298,6 +300,7 @@ class _Plans:
         function = compile_statement(bound, self.database)
         count = len(lifted.literals)
         call = self._watched(function.call, bound, context, sql, lifted, types)
+        signature = Signature(parsed.placeholders, context.slots[count:], count)
         returns_rows = bound.query is not None or bound.columns
         statement = PreparedStatement(
             kind=bound.kind,
@@ -318,7 +321,8 @@ class _Plans:
             literal_types=tuple(slot.type for slot in context.slots[:count]),
             call=with_row_locks(call) if locked_tables(context) else call,
             read=self._fast_path(_read_fast_path, bound, parsed.placeholders, context.slots, count, self.database),
-            write=self._fast_path(compile_write, bound, self.database),
+            write=self._fast_path(compile_write, bound, signature, self.database, self.catalog, False),
+            buffer=self._fast_path(compile_write, bound, signature, self.database, self.catalog, True),
             bulk=self._fast_path(
                 compile_bulk,
                 None if bound.tables else bound.change,

@@ -112,6 +112,10 @@ class SessionValues:
         if self.statement is not None:
             self.statement.setdefault(sequence_id, []).append(value)
 
+    def repeat(self, *sequence_ids: int) -> None:
+        """Make nextval return its last results once more, for a statement that restarts. The session clears `former`."""
+        self.former = {one: iter((self.by_id[one],)) for one in sequence_ids}
+
     def random_uuid(self) -> UUID:
         """gen_random_uuid(): a statement that runs again gets the same ones, as from a sequence."""
         value: UUID = next(self.former.get(_UUIDS, _NONE), None) or uuid4()

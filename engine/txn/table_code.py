@@ -115,11 +115,6 @@ def free_columns(store: TableStore) -> frozenset[int]:
     )
 
 
-def is_unconstrained(store: TableStore) -> bool:
-    """Whether a row with a new primary key needs no further key checks."""
-    return not (store.size_of or store.checked_indexes or store.definition.foreign_keys)
-
-
 def _changed(positions: Sequence[int]) -> str:
     return " or ".join(f"old[{at}] != row[{at}]" for at in positions)
 

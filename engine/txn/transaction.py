@@ -44,8 +44,6 @@ REPEATABLE_READ: Final = "repeatable read"
 _FEW: Final = 8
 """Up to this number of rows, separate checks are faster than the check of a batch."""
 
-_NO_ARBITERS: Final[frozenset[tuple[str, tuple[str, ...]]]] = frozenset()
-
 
 class Savepoint(NamedTuple):
     """The undo log length, deferred constraints and catalogs that a rollback restores."""
@@ -72,50 +70,43 @@ class Transaction(Reads):
         given_values: the session's sequence values and settings.
         arbiters: the tables and unique constraints that ON CONFLICT consulted. No names means all constraints.
         began_at: the value of now(); None until first use.
+        is_plain: set by a session for a writable REPEATABLE READ transaction of a standalone database, without a memory
+            limit, temporary tables or waiting locks. DDL, an error, or a change of modes or settings clears it.
+        has_savepoints: whether completed statements may be undone. Otherwise a fast path need not log its write.
     """
 
-    __slots__ = (
-        "_checks_wanted",
-        "_moved",
-        "_moves",
-        "_statement_start",
-        "_undo",
-        "arbiters",
-        "began_at",
-        "bytes_bound",
-        "catalog",
-        "deferral",
-        "former",
-        "given_values",
-        "is_open",
-        "is_read_only",
-        "isolation",
-        "shared",
-        "temporary",
-        "temporary_before",
-    )
+    # Most transactions never change these attributes, so creating one does not assign them.
+    began_at: datetime | None = None
+    shared: ReadSet | None = None
+    former: "Transaction | None" = None
+    temporary_before: PrivateCatalog | None = None
+    arbiters: frozenset[tuple[str, tuple[str, ...]]] = frozenset()
+    deferral = AS_DEFINED
+    bytes_bound = 0
+    _moves: list[tuple[TableStore, Key, Row]] | None = None
+    _moved: dict[tuple[TableStore, Key], Key] | None = None
+    _statement_start = 0
+    _checks_wanted = False
 
-    def __init__(self, database: "EngineState", read_only: bool, isolation: str) -> None:
+    def __init__(
+        self,
+        database: "EngineState",
+        read_only: bool,
+        isolation: str,
+        given_values: SessionValues = NO_SESSION_VALUES,
+        is_plain: bool = False,
+    ) -> None:
         self._database = database
         self.is_read_only = read_only
         self.isolation = isolation
+        self.given_values = given_values
+        self.is_plain = is_plain
         self.is_open = True
-        self.began_at: datetime | None = None
-        self.shared: ReadSet | None = None
-        self.former: Transaction | None = None
+        self.has_savepoints = False
         self.catalog: PrivateCatalog | None = None
         self.temporary: PrivateCatalog | None = None
-        self.temporary_before: PrivateCatalog | None = None
-        self.given_values: SessionValues = NO_SESSION_VALUES
-        self.arbiters: frozenset[tuple[str, tuple[str, ...]]] = _NO_ARBITERS
         self.by_table: dict[TableStore, Overlay] = {}
         self._undo: list[tuple[Overlay, Any, Any]] = []
-        self._moves: list[tuple[TableStore, Key, Row]] = []
-        self._moved: dict[tuple[TableStore, Key], Key] = {}
-        self.deferral = AS_DEFINED
-        self._statement_start = 0
-        self._checks_wanted = False
-        self.bytes_bound = 0
 
     def __repr__(self) -> str:
         state = "open" if self.is_open else "ended"
@@ -175,11 +166,12 @@ class Transaction(Reads):
             self._database.code[store].write(self, store, key, Reads.get(self, store, key), new_row)
         else:
             self.put(store, key, None)
+            self._moves, self._moved = self._moves or [], self._moved or {}
             self._moves.append((store, new_key, new_row))
             self._moved[store, key] = new_key
 
-    def end_with_update(self, store: TableStore, key: Key, row: Row) -> None:
-        """Buffer the only change of a statement, which assigns no column of a key, and end the statement."""
+    def end_with_row(self, store: TableStore, key: Key, row: Row | None) -> None:
+        """Buffer the only change of a statement, which is known to preserve all keys, and end the statement."""
         if self.is_read_only or not self.is_open or self.catalog is not None:
             self.put(store, key, row)
             self.end_statement()
@@ -301,7 +293,7 @@ class Transaction(Reads):
             links = self._database.links if self.catalog is None and self.temporary is None else self.links
             if links:
                 settle_statement(self, links, self._undo, self._statement_start)
-                self._moved.clear()
+                self._moved = None
             if any(overlay.store.checked_indexes for overlay, _, _ in self._undo[self._statement_start :]):
                 for overlay, keys in self._statement_keys().items():
                     if overlay.store.checked_indexes:
@@ -331,7 +323,7 @@ class Transaction(Reads):
         Raises:
             IntegrityError: 23505, the key is taken.
         """
-        moves, self._moves = self._moves, []
+        moves, self._moves = self._moves or (), None
         for store, key, row in moves:
             if self.get(store, key) is not None:
                 assert store.primary is not None
@@ -353,6 +345,7 @@ class Transaction(Reads):
 
     def savepoint(self) -> Savepoint:
         """A mark that `rollback_to` can go back to; take it between statements."""
+        self.has_savepoints = True
         return Savepoint(len(self._undo), self.deferral, self.catalog, self.temporary)
 
     def rollback_to(self, mark: Savepoint) -> None:
@@ -376,8 +369,7 @@ class Transaction(Reads):
         }
 
     def _undo_to(self, length: int) -> None:
-        self._moves.clear()
-        self._moved.clear()
+        self._moves = self._moved = None
         self._checks_wanted = False
         undo = self._undo
         while len(undo) > length:
@@ -436,7 +428,7 @@ class Transaction(Reads):
 
     def moved_to(self, store: TableStore, key: Key) -> Key | None:
         """The key that the statement gave to the row of `key`, or None if it gave none."""
-        return self._moved.get((store, key))
+        return self._moved.get((store, key)) if self._moved else None
 
     def row_rules(self, store: TableStore) -> "RowFunctions":
         """Return the compiled row constraints and defaults of a table."""
@@ -484,6 +476,7 @@ class Transaction(Reads):
             raise OperationalError(
                 "cannot change definitions in a read-only transaction", sqlstate=READ_ONLY_SQL_TRANSACTION
             )
+        self.is_plain = False
         self._database.execute_ddl_in(self, statement, text)
 
     def drop_temporary(self) -> None:

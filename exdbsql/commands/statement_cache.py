@@ -33,7 +33,7 @@ from exdbsql.engine.query.semantics.parameter_types import (
     rejects_floats,
     wanted_types,
 )
-from exdbsql.engine.query.semantics.parameters import in_order
+from exdbsql.engine.query.semantics.parameters import Converter, in_order
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.statements import NO_USAGE
 from exdbsql.schema import sqlstate as states
@@ -69,7 +69,8 @@ class PlannedStatement:
         run: the compiled statement, called with a transaction and its values.
         bind: the user's parameters to those values; in a generic plan it may raise NeedsTypedPlan.
         read: the fast path of a small query: rows from the user's parameters and a snapshot, or None; none on the first run.
-        write: the autocommit form of a single-row change, compiled on its second use.
+        write, buffer: the fast paths of a single-row change, compiled on its second use.
+        converters, by_operands: see :class:`~exdbsql.engine.query.codegen.inline_binding.Binding`.
         with_floats: by parameter classes, the typed plans for floats that this plan never accepts.
         literals: what the fast paths want to know of the text.
         usage: its statistics. The texts that differ only in literals pass them on through `shared_usage`.
@@ -90,6 +91,9 @@ class PlannedStatement:
         "_lazy_short",
         "_typed",
         "bind",
+        "buffer",
+        "by_operands",
+        "converters",
         "dictionary",
         "gives_rows",
         "literals",
@@ -118,11 +122,15 @@ class PlannedStatement:
         self._bound = bound
         self._typed: dict[ParameterTypes | tuple[type, ...], PlannedStatement] = {}
         self.with_floats: dict[tuple[type, ...] | None, PlannedStatement] = {}
-        self.bind = fast_binder(bound, statement.converters if typed else statement.generic_converters)
+        self.by_operands: dict[tuple[type, ...], Any] = {}
+        converters = statement.converters if typed else statement.generic_converters
+        self.converters: Sequence[Converter] = [convert or adapt for convert in converters]
+        self.bind = fast_binder(bound, converters)
         self.literals = bound.literals
         self.read: ReadFastPath | None = self._first_read if columns is not None and not statement.writes else None
         self._lazy_read = statement.read
-        self.write: WriteFastPath | None = self._first_write if statement.writes else None
+        self.write: WriteFastPath | None = _first_write if statement.writes else None
+        self.buffer: WriteFastPath | None = _first_buffer if statement.writes else None
         self._lazy_bulk = statement.bulk
         self._lazy_short = statement.is_short
         self._call: Callable[[Any, tuple[Any, ...]], Any] = statement.call
@@ -143,11 +151,10 @@ class PlannedStatement:
         other = PlannedStatement.__new__(PlannedStatement)
         for name in _SHARED:
             setattr(other, name, getattr(self, name))
-        other._bound, other._typed, other.with_floats = bound, {}, {}
+        other._bound, other._typed, other.with_floats, other.by_operands = bound, {}, {}, {}
         other.bind = fast_binder(bound, bound.statement.generic_converters)
         other.literals = bound.literals
         other.read = None if self.read is None else self._lazy_read.get()
-        other.write = None if self.write is None else other._first_write
         return other
 
     def typed_for(self, parameters: Parameters) -> "PlannedStatement":
@@ -173,6 +180,16 @@ class PlannedStatement:
         planned = self.with_floats.get(deciding_classes(parameters), self)
         return planned if planned.dictionary is self.dictionary else self
 
+    def find_typed(self, operands: tuple[type, ...], parameters: Parameters) -> "PlannedStatement | None":
+        """Return the existing typed plan for the parameters and add it to `by_operands`, or return None."""
+        planned = self._typed.get(self._types_of(parameters))
+        if planned is None or planned.dictionary is not self.dictionary:
+            return None
+        if planned.shape.columns != self.shape.columns:  # a fast path returns the shape of the generic plan
+            return None
+        _remember(self.by_operands, operands, planned, _TYPED_PLANS)
+        return planned
+
     def _types_of(self, parameters: Parameters) -> ParameterTypes:
         return wanted_types(self.statement.slots, in_order(self.statement.parameters, parameters))
 
@@ -191,10 +208,6 @@ class PlannedStatement:
         """Stands in the place of the fast path until a text comes again: then it is worth compiling."""
         self.read = self._lazy_read.get()
         return None if self.read is None else self.read(literals, parameters, snapshot, own)
-
-    def _first_write(self, *arguments: Any) -> int | None:
-        write = self.write = self.statement.write.get()
-        return None if write is None else write(*arguments)
 
     @property
     def is_short(self) -> bool:
@@ -233,9 +246,19 @@ class PlannedStatement:
 
 
 _SHARED: Final = tuple(
-    name for name in PlannedStatement.__slots__ if name not in ("_bound", "_typed", "bind", "literals", "read", "write")
+    name for name in PlannedStatement.__slots__ if name not in ("_bound", "_typed", "bind", "literals", "read")
 )
 """What does not depend on the literals."""
+
+
+def _first_write(planned: Any, parameters: Parameters, session: object) -> Any:
+    write = planned.write = planned.statement.write.get()
+    return write and write(planned, parameters, session)
+
+
+def _first_buffer(planned: Any, parameters: Parameters, transaction: object) -> Any:
+    buffer = planned.buffer = planned.statement.buffer.get()
+    return buffer and buffer(planned, parameters, transaction)
 
 
 def _column_info(column: Any) -> ColumnInfo:

@@ -17,6 +17,7 @@ from exdbsql.session.coordination import SessionCoordination
 from exdbsql.session.owner import SessionOwner
 from exdbsql.session.statement_timer import StatementTimer
 from exdbsql.session.transaction_block import TransactionBlock
+from exdbsql.session.transaction_modes import UNSPECIFIED
 
 
 class SessionCommits(ConcurrencyGuard):
@@ -34,6 +35,7 @@ class SessionCommits(ConcurrencyGuard):
     def __init__(self, database: SessionOwner) -> None:
         super().__init__(in_cluster=database.replication is not None)
         self._database = database
+        self._engine = database.engine
         self._replication = database.replication
         self._commits_wait = database.replication is not None or database.storage is not None
         self.consistency = Consistency(database)
@@ -59,22 +61,37 @@ class SessionCommits(ConcurrencyGuard):
             OperationalError: a statement had failed (25P02); the transaction is rolled back.
             Error: what :meth:`Database.commit` raises; the transaction is over.
         """
-        block, running = self.block, self._running
-        if running.thread or callbacks.inside:
-            self._check_not_running("commit()")
-        if block.failed:
-            block.rollback()
-            raise OperationalError(
-                "the transaction was rolled back, because a statement in it had failed",
-                sqlstate=states.IN_FAILED_SQL_TRANSACTION,
-            )
-        if running.thread:  # another thread has ended the session and rolled back its transaction
-            raise self._why_not()
-        timer = self.timer
-        timer.started = perf_counter() if timer.untimed_above or self._commits_wait else 0.0
+        block, running, timer = self.block, self._running, self.timer
+        if running.thread or callbacks.inside or block.failed:
+            self._check_may_commit()
         running.thread = BUSY
         try:
-            self._commit_block()
+            timer.started = perf_counter() if timer.untimed_above or self._commits_wait else 0.0
+            transaction = block.transaction
+            if (
+                transaction is None
+                or not transaction.is_plain
+                or transaction.has_savepoints
+                or block.cursors
+                or self.settings.before is not None
+                or block.modes.chosen is not UNSPECIFIED
+            ):
+                self._commit_block()
+                return
+            # The block has no state besides its transaction, so this is all that `take` would do.
+            block.transaction = None
+            block.is_explicit = False
+            block.started = 0.0
+            block.autocommitting = block.default_autocommit
+            try:
+                self._commit_transaction(transaction)
+            except BaseException:
+                block.locks.counters.rollbacks += 1
+                transaction.rollback()
+                raise
+            finally:
+                if block.locks.active:
+                    block.locks.end()
         except Error as error:
             self.redact(error)
             raise
@@ -82,6 +99,17 @@ class SessionCommits(ConcurrencyGuard):
             running.thread = running.at_rest
             if timer.started:
                 timer.end("COMMIT")
+
+    def _check_may_commit(self) -> None:
+        self._check_not_running("commit()")
+        if self.block.failed:
+            self.block.rollback()
+            raise OperationalError(
+                "the transaction was rolled back, because a statement in it had failed",
+                sqlstate=states.IN_FAILED_SQL_TRANSACTION,
+            )
+        if self._running.thread:  # another thread has ended the session and rolled back its transaction
+            raise self._why_not()
 
     def _commit_block(self) -> None:
         self._running.thread = BUSY
@@ -119,7 +147,22 @@ class SessionCommits(ConcurrencyGuard):
         self.notifications.commit(self.coordination.database_name, partial(self.consistency.commit, transaction))
 
     def _commit_transaction(self, transaction: Transaction) -> None:
-        """Every commit of a session passes through this method."""
+        """Every transaction of a session commits through this method. If it raises, the caller must roll back."""
+        locks = self.coordination
+        try:
+            if not transaction.is_plain or locks.guarded or locks.active or self._commits_wait or transaction.arbiters:
+                self._commit_with_hooks(transaction)
+            elif transaction.by_table:
+                self._engine.commit_locally(transaction)
+            else:
+                transaction.end()
+        except ConflictError as conflict:
+            locks.lost(transaction, conflict)
+            raise
+        locks.counters.commits += 1
+
+    def _commit_with_hooks(self, transaction: Transaction) -> None:
+        """Commit with the steps that locks, notifications, temporary tables, disks and clusters add."""
         temporary, locks = self.block.temporary, self.block.locks
         before = temporary.catalog
         try:
@@ -133,10 +176,6 @@ class SessionCommits(ConcurrencyGuard):
                 self._database.commit(transaction, self.consistency.sync)
             else:
                 temporary.commit(transaction, self.consistency.commit)
-            locks.counters.commits += 1
-        except ConflictError as conflict:
-            locks.lost(transaction, conflict)
-            raise
         finally:
             if temporary.catalog is not before:
                 try:

@@ -21,7 +21,17 @@ from typing import Any, Final, TypeVar
 
 from exdbsql.cluster.threads.callbacks import inside as in_callbacks
 from exdbsql.commands.cluster_calls import NodeCalls
-from exdbsql.commands.control import READ_COMMITTED, Begin, Commit, Control, Modes, Rollback, RollbackTo
+from exdbsql.commands.control import (
+    READ_COMMITTED,
+    Begin,
+    Commit,
+    Control,
+    Modes,
+    Release,
+    Rollback,
+    RollbackTo,
+    SetSavepoint,
+)
 from exdbsql.commands.copy.copy_in import CopyIn
 from exdbsql.commands.copy.copy_out import CopyOut
 from exdbsql.commands.copy.statement import Copy
@@ -69,7 +79,8 @@ _BEGUN: Final[Answer] = (Shape("BEGIN"), None, 0, None)
 _COMMITTED: Final[Answer] = (Shape("COMMIT"), None, 0, None)
 _PLAIN_BEGIN: Final = Begin(Modes())
 _PLAIN_COMMIT: Final = Commit()
-_MOST_BOUNDARIES: Final = 16
+_TRANSACTION_CONTROL: Final = (Begin, Commit, Rollback, SetSavepoint, Release, RollbackTo)
+_MOST_CONTROLS: Final = 64
 
 
 class Session(SessionDefinitions):
@@ -87,8 +98,8 @@ class Session(SessionDefinitions):
         self._notices: list[str] = []
         self._cluster = NodeCalls(database, self)
         self.prepared: dict[str, Prepare] = {}
-        self._boundaries: dict[str, bool] = {}
-        """The texts of plain BEGIN (True) and COMMIT (False) that the session has parsed."""
+        self._controls: dict[str, Callable[[str], Answer]] = {}
+        """The methods that run the transaction control statements which the session has parsed."""
         self._writes_directly = (
             database.replication is None and database.storage is None and database.engine.memory_limit is None
         )
@@ -205,88 +216,79 @@ class Session(SessionDefinitions):
     def run(self, sql: str, parameters: Parameters = None) -> Answer:
         """Run one statement. This is the only entry point, apart from the batches of `run_many`.
 
-        Small queries and autocommit changes of one row may need no transaction; see docs/write-path.md.
+        It tries the statement's fast path, if there is one; see docs/write-path.md.
         """
         planned = self._planned.get(sql)
-        running, block, timer = self._running, self.block, self.timer
+        running = self._running
         self.last_query = sql
         if running.thread or in_callbacks:
             self._check_may_start()
         if planned is None or planned.dictionary is not self._catalog.dictionary:
-            if sql in self._boundaries and not (parameters or block.failed):
-                if self._boundaries[sql]:
-                    if block.begin_if_idle():
-                        if timer.untimed_above:
-                            block.started = timer.started = timer.ended = perf_counter()
-                        return _BEGUN
-                elif not block.autocommitting:
-                    self.commit()
-                    return _COMMITTED
-            planned = None
-            timer.started = started = perf_counter()
-        elif (read := planned.read) is not None:
-            usage = planned.usage
-            timer.started = started = 0.0 if usage.credit > timer.untimed_above else perf_counter()
-            transaction, rows = block.transaction, None
-            if transaction is None:
-                if block.autocommitting:
+            control = self._controls.get(sql)
+            if control is None or parameters:
+                return self._run_general(sql, None, parameters)
+            return control(sql)
+        block, timer, usage = self.block, self.timer, planned.usage
+        outcome: Any = None
+        running.thread = BUSY
+        try:
+            timer.started = 0.0 if usage.credit > timer.untimed_above else perf_counter()
+            if block.autocommitting:
+                if (read := planned.read) is not None:
                     if not self.consistency.linearizable:
-                        rows = read(planned.literals, parameters, self.engine.head[0], ())
-                elif block.modes.is_plain and block.modes.isolation == REPEATABLE_READ and not block.locks.active:
-                    version = self.engine.head[0]
-                    rows = read(planned.literals, parameters, version, ())
-                    if rows is not None and not self._enter_at(version, planned):
-                        return self.run(sql, parameters)
-            elif transaction.isolation == REPEATABLE_READ and not block.failed:
-                rows = read(planned.literals, parameters, transaction.snapshot, transaction.by_table)
-            if rows is not None:
-                length = len(rows)
-                if started:
-                    timer.finish(planned, sql, started, length)
-                else:
-                    usage.credit -= 1
-                    usage.rows += length
-                return planned.shape, rows, length, None
-        elif block.autocommitting and (write := planned.write) is not None and self._writes_directly:
-            count, call, usage = None, self._in_own_context, planned.usage
-            timer.started = started = 0.0 if usage.credit > timer.untimed_above else perf_counter()
-            generic = planned
-            running.thread = BUSY
-            try:
-                if not block.locks.guarded and (
-                    block.modes.is_plain or not (block.locks.waits or block.modes.read_only)
+                        outcome = read(planned.literals, parameters, self.engine.head[0], ())
+                elif (write := planned.write) is not None and self._writes_directly:
+                    locks = block.locks
+                    if not locks.guarded and (block.modes.is_plain or not (locks.waits or block.modes.read_only)):
+                        outcome = write(planned, parameters, block.given_values)
+                        if outcome is not None:
+                            locks.counters.commits += 1
+            else:
+                transaction = block.transaction
+                if transaction is None and block.modes.is_plain and not block.locks.active:
+                    transaction = block.transaction = block.start()
+                    if planned.dictionary is not self._catalog.dictionary:
+                        transaction = None
+                if transaction is None:
+                    pass
+                elif (write := planned.buffer) is not None:
+                    if transaction.is_plain:
+                        outcome = write(planned, parameters, transaction)
+                elif (read := planned.read) is not None and (
+                    transaction.is_plain or (transaction.isolation == REPEATABLE_READ and not block.failed)
                 ):
-                    if planned.with_floats:
-                        planned = planned.for_floats(parameters)
-                        write = planned.write
-                    if write is not None:
-                        bind = planned.bind
-                        count = write(self.engine, bind(parameters, call), call)
-            except NeedsTypedPlan:
-                pass
-            except BaseException as problem:
-                timer.fail(sql, problem)
-                self._fail(problem)
-                raise
-            finally:
-                running.thread = running.at_rest
-            if count is not None:
-                block.locks.counters.commits += 1
-                if started:
-                    timer.finish(generic, sql, started, count)
-                else:
-                    usage.credit -= 1
-                    usage.rows += count
-                return planned.shape, None, count, None
-            timer.started = started = perf_counter()
-        elif planned.usage.credit > timer.untimed_above and not block.autocommitting:  # a commit may wait
-            timer.started = started = 0.0
+                    outcome = read(planned.literals, parameters, transaction.snapshot, transaction.by_table)
+        except BaseException as problem:
+            timer.fail(sql, problem)
+            self._fail(problem)
+            raise
+        finally:
+            running.thread = running.at_rest
+        if outcome is None:
+            return self._run_general(sql, planned, parameters)
+        if planned.gives_rows:
+            count = len(outcome)
         else:
-            timer.started = started = perf_counter()
+            count, outcome = outcome, None
+        if timer.started:
+            timer.finish(planned, sql, timer.started, count)
+        else:
+            usage.credit -= 1
+            usage.rows += count
+        return planned.shape, outcome, count, None
+
+    def _run_general(self, sql: str, planned: PlannedStatement | None, parameters: Parameters) -> Answer:
+        """Plan a statement if necessary, and run its general form, which can be cancelled."""
+        running, timer = self._running, self.timer
+        if planned is None or (planned.writes and self.block.autocommitting):  # a commit may wait
+            timer.started = perf_counter()
+        started = timer.started
         while True:
             if planned is None:
                 found = self._prepare(sql, parameters)
                 if not isinstance(found, PlannedStatement):
+                    if isinstance(found, _TRANSACTION_CONTROL):
+                        self._remember_control(sql, found)
                     return timer.finish_utility(sql, started, self._run_utility(sql, found, parameters))
                 planned, started = found, perf_counter()
             if running.thread:
@@ -308,6 +310,8 @@ class Session(SessionDefinitions):
                 raise
             finally:
                 running.thread = running.at_rest
+                if self.block.given_values.former:  # left by a fast path that gave up
+                    self.block.given_values.former = {}
             if answer is not None:
                 if started:
                     timer.finish(planned, sql, started, answer[2])
@@ -317,18 +321,6 @@ class Session(SessionDefinitions):
                     usage.rows += answer[2]
                 return answer
             planned = None
-
-    def _enter_at(self, version: int, planned: PlannedStatement) -> bool:
-        """Begin the block's transaction. Return whether it sees `version` and the definitions of the plan."""
-        running, block = self._running, self.block
-        if running.thread:
-            raise self._why_not()
-        running.thread = BUSY
-        try:
-            transaction = block.transaction = block.start()
-        finally:
-            running.thread = running.at_rest
-        return transaction.snapshot == version and planned.dictionary is self._catalog.dictionary
 
     def known_plan(self, sql: str) -> PlannedStatement | None:
         """Return the plan of a text if it needs no planning. This is for scheduling, and checks no privileges."""
@@ -453,7 +445,7 @@ class Session(SessionDefinitions):
             if self.consistency.linearizable:
                 self.consistency.before_statement(block, uses_replicated=planned.uses_replicated)
         elif block.log is None and block.modes.isolation != READ_COMMITTED and not block.locks.waits:
-            block.modes.is_plain = True
+            block.skip_hooks()
         if block.autocommitting:
             return self._run_autocommit(call, planned, values)
         transaction = block.transaction or block.enter()
@@ -607,11 +599,42 @@ class Session(SessionDefinitions):
 
     # --- the session's own statements --------------------------------------------------------------------------------
 
+    def _remember_control(self, sql: str, statement: Control) -> None:
+        if len(self._controls) >= _MOST_CONTROLS:
+            self._controls.clear()
+        if statement == _PLAIN_BEGIN:
+            self._controls[sql] = self._run_begin
+        elif statement == _PLAIN_COMMIT:
+            self._controls[sql] = self._run_commit
+        else:
+            self._controls[sql] = partial(self._run_control, statement)
+
+    def _run_control(self, statement: Control, sql: str) -> Answer:
+        timer = self.timer
+        if not timer.untimed_above:
+            timer.started = 0.0
+            return self._run_utility(sql, statement, None)
+        timer.started = started = perf_counter()
+        return timer.finish_utility(sql, started, self._run_utility(sql, statement, None))
+
+    def _run_begin(self, sql: str) -> Answer:
+        block = self.block
+        if not block.autocommitting and block.is_open:
+            return self._run_control(_PLAIN_BEGIN, sql)
+        block.is_explicit, block.autocommitting = True, False
+        if self.timer.untimed_above:
+            block.started = self.timer.started = self.timer.ended = perf_counter()
+        return _BEGUN
+
+    def _run_commit(self, sql: str) -> Answer:
+        if self.block.failed or self.block.autocommitting:
+            return self._run_control(_PLAIN_COMMIT, sql)
+        self.commit()
+        return _COMMITTED
+
     def _run_utility(self, sql: str, statement: Control | DdlText, parameters: Parameters) -> Answer:
         if parameters:
             raise ProgrammingError("this statement takes no parameters", sqlstate=states.UNDEFINED_PARAMETER)
-        if statement in (_PLAIN_BEGIN, _PLAIN_COMMIT) and len(self._boundaries) < _MOST_BOUNDARIES:
-            self._boundaries[sql] = isinstance(statement, Begin)
         try:
             if not isinstance(statement, (Commit, Rollback, RollbackTo)):
                 self.block.check_not_failed()
@@ -626,7 +649,7 @@ class Session(SessionDefinitions):
 
     def _apply_settings(self) -> None:
         """Put the settings into force."""
-        self.block.modes.is_plain = False
+        self.block.require_hooks()
         if not self.block.is_open:  # what is set for transactions is for the next one
             self.block.modes.refresh()
         self.consistency.refresh(self.settings)

@@ -13,7 +13,7 @@ from exdbsql.commands.declared_cursors import DeclaredCursor
 from exdbsql.commands.settings import Settings, Values
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.txn.session_sequences import SessionValues
-from exdbsql.engine.txn.transaction import Savepoint, Transaction
+from exdbsql.engine.txn.transaction import REPEATABLE_READ, Savepoint, Transaction
 from exdbsql.replication.early_data import EarlyData
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError, ProgrammingError
@@ -43,6 +43,7 @@ class TransactionBlock:
     Attributes:
         transaction: the engine's, or None where no statement has begun it.
         autocommitting: each statement is a transaction of its own: autocommit, and no BEGIN. Kept, because every statement asks.
+        default_autocommit: the value of `autocommitting` outside a block.
         early: sends rows while the transaction runs, where the node was told to; else None.
         failed: a statement failed.
         started: the `perf_counter` value at its first timed statement, or 0.
@@ -59,7 +60,7 @@ class TransactionBlock:
 
     __slots__ = (
         *(
-            "_autocommit",
+            "default_autocommit",
             "_engine",
             "_savepoints",
             "_settings",
@@ -76,7 +77,7 @@ class TransactionBlock:
         self._engine = engine
         self.definitions_changed: Callable[[], None] = lambda: None
         self.dictionary: Callable[[], Dictionary] = lambda: engine.dictionary
-        self._autocommit = False
+        self.default_autocommit = False
         self.is_explicit = False
         self._savepoints: list[NamedSavepoint] = []
         self.log: StatementLog | None = None
@@ -112,11 +113,11 @@ class TransactionBlock:
     @property
     def autocommit(self) -> bool:
         """Whether statements outside an explicit block are transactions of their own."""
-        return self._autocommit
+        return self.default_autocommit
 
     @autocommit.setter
     def autocommit(self, value: bool) -> None:
-        if value == self._autocommit:
+        if value == self.default_autocommit:
             return
         if self.is_open:
             raise ProgrammingError(
@@ -124,13 +125,19 @@ class TransactionBlock:
                 sqlstate=states.ACTIVE_SQL_TRANSACTION,
                 hint="commit or roll back first",
             )
-        self._autocommit = value
+        self.default_autocommit = value
         self.take()  # what was set stays, and is not undone with a later transaction; SET TRANSACTION was for the one that has not come
 
     def start(self) -> Transaction:
         """An engine's transaction with the block's modes."""
         if self.locks.active:
             self.locks.before_snapshot()
+        if self.modes.starts_plain and self.temporary.catalog is None:
+            transaction = Transaction(self._engine, False, REPEATABLE_READ, self.given_values, True)
+            if self._savepoints:
+                transaction.has_savepoints = True
+            transaction.open_snapshot()
+            return transaction
         transaction = self._engine.begin(self.modes.read_only, self.modes.isolation)
         transaction.given_values = self.given_values
         if self.temporary.catalog is not None:
@@ -160,6 +167,7 @@ class TransactionBlock:
             NotSupportedError: an isolation level that this version does not keep.
         """
         if modes.isolation is not None or modes.read_only is not None:
+            self.require_hooks()
             self.modes.choose(modes)
         self.is_explicit = True
         self.autocommitting = False
@@ -175,7 +183,7 @@ class TransactionBlock:
         """End the block, and hand its transaction to whoever commits it or rolls it back; `undo`: what it has set, too."""
         self.is_explicit = self.failed = False
         self.started = 0.0
-        self.autocommitting = self._autocommit
+        self.autocommitting = self.default_autocommit
         if self._savepoints:
             self._savepoints.clear()
         if self._settings.before is not None:
@@ -239,9 +247,26 @@ class TransactionBlock:
         if self.early is not None:
             self.early.drop(self.early.take(transaction))
 
+    def require_hooks(self) -> None:
+        """Send the next statement through `Session._run_with_hooks`, which decides anew what it needs."""
+        self.modes.is_plain = self.modes.starts_plain = False
+        if self.transaction is not None:
+            self.transaction.is_plain = False
+
+    def skip_hooks(self) -> None:
+        """Note that statements need none of the steps of `Session._run_with_hooks`."""
+        modes, transaction = self.modes, self.transaction
+        modes.is_plain = True
+        modes.starts_plain = modes.isolation == REPEATABLE_READ and self._engine.memory_limit is None
+        if transaction is not None and modes.starts_plain and transaction.isolation == REPEATABLE_READ:
+            transaction.has_savepoints = self.has_savepoints
+            transaction.is_plain = (
+                transaction.catalog is None and transaction.temporary is None and self.temporary.catalog is None
+            )
+
     def fail(self) -> None:
         """A statement failed: refuse the next ones, where there is a block; undo it, where it was alone."""
-        self.modes.is_plain = False
+        self.require_hooks()
         if self.autocommitting and self.transaction is not None:
             self.rollback()
         self.failed = self.is_open
@@ -292,6 +317,7 @@ class TransactionBlock:
         self._set_read_only(read_only)
 
     def _set_read_only(self, value: bool) -> None:
+        self.require_hooks()
         self.modes.choose(Modes(read_only=value))
         if self.transaction is not None:
             self.transaction.is_read_only = value

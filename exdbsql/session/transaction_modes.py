@@ -23,9 +23,10 @@ class TransactionModes:
         chosen: the modes specified for this transaction only.
         is_plain: statements need none of the steps in `Session._run_with_hooks`. That method sets the flag, and any
             error or change of modes or settings clears it.
+        starts_plain: `is_plain`, and the modes allow `Transaction.is_plain`.
     """
 
-    __slots__ = ("_settings", "chosen", "is_plain", "isolation", "isolation_name", "read_only")
+    __slots__ = ("_settings", "chosen", "is_plain", "isolation", "isolation_name", "read_only", "starts_plain")
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
@@ -67,7 +68,7 @@ class TransactionModes:
 
     def refresh(self) -> None:
         """Work out the modes from what was said."""
-        self.is_plain = False
+        self.is_plain = self.starts_plain = False
         chosen = self.chosen
         self.isolation_name = name = chosen.isolation or self._settings.get("default_transaction_isolation")
         self.isolation = READ_COMMITTED if name == "read uncommitted" else name

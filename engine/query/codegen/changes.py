@@ -100,7 +100,7 @@ class ChangeCompiler:
         store = self.module.store(table.name)
         self._fold_only_for_subqueries((values, *(conflict and conflict.new_row or ())))
         lines = self._new_row(change.row, values, self.frame)
-        insert = self._add(change.row)
+        insert = [f"txn.insert({store}, row)", "txn.end_statement()"]
         if conflict is None:
             lines += insert
         else:
@@ -169,15 +169,12 @@ class ChangeCompiler:
     def _get(self, table: str, key: str) -> str:
         return f"txn.get({self.module.store(table)}, {key})"
 
-    def _add(self, row: CheckedRow) -> list[str]:
-        return [f"txn.insert({self.module.store(row.table.name)}, row)", "txn.end_statement()"]
-
     def _write(
         self, row: CheckedRow, key: str, old: str, new: str, assigned: frozenset[int] | None = None
     ) -> list[str]:
         store = self.module.store(row.table.name)
         if self._is_free(row, assigned):
-            return [f"txn.end_with_update({store}, {key}, {new})"]
+            return [f"txn.end_with_row({store}, {key}, {new})"]
         return [
             f"write = txn._database.code[{store}].write",
             f"write(txn, {store}, {key}, {old}, {new})",

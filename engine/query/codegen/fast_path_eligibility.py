@@ -34,8 +34,8 @@ HARMLESS: Final = (Column, Param, Const, Compare, Logical, Not, IsNull)
 """Expressions that cannot fail and look at nothing but rows and parameters."""
 
 _ARITHMETIC: Final = re.compile(r"\(\{0\} [-+*] \{1\}\)|\(-\{0\}\)")
-_CONVERSION: Final = re.compile(
-    r"(coerce_numeric\w*|numeric|float|numeric_to_float|float_to_numeric|Decimal|without_zone)\(\{0\}\)|\{0\}"
+_BRIEF_CALLS: Final = frozenset(
+    ("+", "-", "*", "/", "%", "||", "cast", "greatest", "least", "nullif", "abs", "lower", "upper", "length")
 )
 _KNOWN: Final[dict[type, frozenset[str]]] = {
     Table: frozenset(("id", "name", "kind", "columns", "primary_key", "uniques", "checks", "is_populated")),
@@ -66,14 +66,22 @@ def is_harmless(parts: Any) -> bool:
 
 
 def is_brief(parts: Any) -> bool:
-    """Like `is_harmless`, but also accepts conditionals, clocks and conversions of numbers."""
+    """Whether expressions finish quickly, never wait and need no transaction."""
     for part in walk(parts):
         if isinstance(part, Call):
-            if not (_ARITHMETIC.fullmatch(part.template) or _CONVERSION.fullmatch(part.template)):
+            if part.name not in _BRIEF_CALLS or "txn" in part.template or not _has_simple_types(part):
+                return False
+            if part.names and part.name.isalpha() and part.name != "cast":  # it may be user-defined
                 return False
         elif isinstance(part, Expr) and not isinstance(part, (*HARMLESS, InList, Case, Coalesce, Clock)):
             return False
     return True
+
+
+def _has_simple_types(call: Call) -> bool:
+    """The cost of an operation on arrays or JSON depends on their size."""
+    types = [part.type for part in (call, *call.args) if part.type is not None]
+    return not any(t.is_array or t.is_json for t in types)
 
 
 def is_column(expr: Expr, rel: int, index: int) -> bool:

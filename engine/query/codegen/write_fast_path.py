@@ -1,96 +1,243 @@
-"""Generates the autocommit form of a statement that changes at most one row.
+"""Generates one function for a whole statement that changes at most one row.
 
-    write(database, values, call) -> 0, 1 or None
+    write(plan, parameters, session_values)    commits the row
+    buffer(plan, parameters, transaction)      adds the row to a transaction that `is_plain`
 
-The function reads the newest row under the commit lock, so it needs no snapshot, buffer or conflict check. It shares its
-row code with the general form, and uses the table's commit checks and `publish`. It returns None, with no effect, if
-the checks prove nothing. Code under the lock cannot be cancelled, so only brief expressions are accepted.
+Both bind the parameters, find and compute the row, prove its constraints and only then write it. They return what the
+general form returns. If a proof fails, they return None with no effect, and the general form runs.
+
+`write` reads the newest rows under the commit lock, so it needs no snapshot, buffer or conflict check. Neither function
+can be cancelled, so only brief expressions are accepted.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime
+from functools import partial
 from typing import Any
 
 from exdbsql.engine.mvcc.catalog import Catalog
-from exdbsql.engine.query.codegen.changes import ChangeCompiler, assigned_columns, is_by_key, is_one_row
+from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.query.codegen.brief_expressions import BriefExpressions, reads_context
+from exdbsql.engine.query.codegen.changes import ChangeCompiler, is_one_row
 from exdbsql.engine.query.codegen.fast_path_eligibility import is_brief
-from exdbsql.engine.query.codegen.function import clock_lines, parameter_lines
-from exdbsql.engine.query.codegen.module import Module, indented
+from exdbsql.engine.query.codegen.inline_binding import Binding, Signature
+from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.rows import RowsCompiler
-from exdbsql.engine.query.ir.statements import BoundStatement, Change, CheckedRow, Delete, Insert, Update
-from exdbsql.engine.txn.table_code import is_unconstrained
+from exdbsql.engine.query.functions.reals import with_shortest_reals
+from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.plan import PointAccess, Scan, SeekAccess, Values
+from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Insert, OnConflict, Update
+from exdbsql.engine.txn.overlay import Overlay
+from exdbsql.engine.txn.row_proof import RowProof
+from exdbsql.engine.txn.state import EngineState
+from exdbsql.schema.model.access import SUPERUSER, ObjectKey
 from exdbsql.schema.model.table import REPLICATED
 
-WriteFastPath = Callable[[Any, tuple[Any, ...], Callable[..., Any]], int | None]
+WriteFastPath = Callable[[Binding, Any, Any], Any]
 
 
-def compile_write(bound: BoundStatement, catalog: Catalog) -> WriteFastPath | None:
-    """Generate the function, if the statement has one. Its argument `call` supplies the session's context variables."""
-    if bound.tables or bound.change is None or not _is_eligible(bound.change):
+class _Ineligible(Exception):
+    """The statement has only its general form."""
+
+
+def compile_write(
+    bound: BoundStatement, signature: Signature, catalog: Catalog, database: Catalog, in_transaction: bool
+) -> WriteFastPath | None:
+    """Generate `buffer` or `write`, if the statement has them. `catalog` has the current definitions of `database`."""
+    change = bound.change
+    if bound.tables or not isinstance(change, (Insert, Update, Delete)) or not isinstance(database, EngineState):
         return None
-    module = Module(catalog)
-    result = _Compiler(module, RowsCompiler(module)).compile(bound)
-    locked = ["if database.dictionary is not dictionary:", "    return None", *module.root.lines]
-    body = [
-        *parameter_lines(module.slots),
-        *clock_lines(module),
-        "try:",
-        "    with database.commit_lock:",
-        *indented(locked, 2),
-        "finally:",
-        "    if database.prune_wanted:",
-        "        database.prune()",
-        f"return {result}",
-    ]
-    if module.numeric or any("without_zone(" in line for line in locked):
-        body = ["if call is not None:", "    return call(write, database, p, None)", *body]
-    lines = ["def write(database, p, call):", *indented(body)]
-    return module.function("write", lines, txn=None, dictionary=catalog.dictionary)
-
-
-def _is_eligible(change: Change) -> bool:
     table = change.row.table
-    if table.kind is not REPLICATED or not table.key_positions or change.returning or change.row.generated:
-        return False
-    parts: list[Any] = [change.source, change.row.checks]
-    assigned: frozenset[int] = frozenset()
-    if isinstance(change, Insert) and is_one_row(change.source):
-        if (conflict := change.conflict) is not None:
-            if conflict.arbiters != (table.primary_key,):
-                return False
-            parts += [conflict.new_row, conflict.condition]
-            assigned = assigned_columns(conflict.new_row or (), conflict.old_rel)
-    elif isinstance(change, Update) and is_by_key(change.source):
-        parts.append(change.new_row)
-        assigned = assigned_columns(change.new_row, change.target_rel)
-    elif not (isinstance(change, Delete) and is_by_key(change.source)):
-        return False
-    return assigned.isdisjoint(table.key_positions) and is_brief(tuple(parts))
+    if table.kind is not REPLICATED or not all(key.is_valid for key in table.foreign_keys):
+        return None
+    try:
+        function = _Compiler(Module(catalog), change, database, in_transaction).function(signature)
+    except _Ineligible:
+        return None
+    return with_shortest_reals(function, [column.type for column in bound.columns])
 
 
 class _Compiler(ChangeCompiler):
-    """Replaces the transaction's reads and writes with those of the newest rows."""
+    """Compiles one function. It shares the computation of rows, NOT NULL and CHECK with the general form."""
 
-    def _get(self, table: str, key: str) -> str:
-        return f"{self.module.store(table)}.rows.get({key})"
+    def __init__(
+        self, module: Module, change: Insert | Update | Delete, database: EngineState, in_transaction: bool
+    ) -> None:
+        super().__init__(module, RowsCompiler(module))
+        self.change = change
+        self.in_transaction = in_transaction
+        self.in_context = False
+        self.store = module.database.table(change.row.table.name)
+        self.table = module.store(self.store.name)
+        self.database = module.bind("database", database)
+        self.brief = BriefExpressions(module)
+        self.proof = RowProof(self.store, database.links, module.bind, "return None", in_transaction)
+        self.unchanged = "return []" if change.returning else "return 0"
 
-    def _add(self, row: CheckedRow) -> list[str]:
-        taken = f"key in {self.module.store(row.table.name)}.rows"
+    def function(self, signature: Signature) -> WriteFastPath:
+        change, module = self.change, self.module
+        self._require_brief(change.row.checks, change.row.generated, change.returning and change.returning.exprs)
+        lines = self._insertion(change) if isinstance(change, Insert) else self._change_by_key(change)
+        if change.returning:
+            lines.append(f"result = {self._row_result(change, 'old' if isinstance(change, Delete) else 'row')}")
+        lines = self._buffering(lines) if self.in_transaction else self._committing(lines)
+        body = [*self._clocks(), *module.root.lines, *lines, "return result" if change.returning else "return 1"]
+        name, last = ("buffer", "txn") if self.in_transaction else ("write", "session")
+        return signature.define(module, name, last, body, in_context=self.in_context or module.numeric)
+
+    def _require_brief(self, *parts: Any) -> None:
+        if not is_brief(parts):
+            raise _Ineligible
+        self.in_context |= reads_context(parts)
+
+    def _clocks(self) -> list[str]:
+        now = f"{self.module.bind('now', datetime.now)}({self.module.bind('UTC', UTC)})"
+        sources = {"transaction_start": "txn.now()" if self.in_transaction else now, "statement_start": now}
+        return [f"{clock} = {source}" for clock, source in sources.items() if clock in self.module.clocks]
+
+    # These methods return lines that assign and check ``key`` and ``row``. A row of None is a deletion.
+
+    def _insertion(self, change: Insert) -> list[str]:
+        if not (isinstance(change.source, Values) and is_one_row(change.source)):
+            raise _Ineligible
+        values = self.brief.rewritten(change.source.rows[0], may_draw=True)
+        self._require_brief(values)
+        lines = [*self._drawing(), *self._new_row(change.row, values, self.frame)]
+        if change.conflict is not None:
+            return lines + self._upsert(change.conflict)
+        return lines + self._new_key() + self.proof.of_insert()
+
+    def _drawing(self) -> list[str]:
+        """Lines that call nextval. If a later proof fails, the general form reuses the values."""
+        if not self.brief.drawn:
+            return []
+        module = self.module
+        lines = ["session = txn.given_values"] if self.in_transaction else []
+        for variable, sequence, needs_privilege in self.brief.drawn:
+            if needs_privilege:
+                require = module.bind("require", partial(_require_usage, module.database, sequence.name))
+                lines += [
+                    f"if session.current_user != {module.constant(SUPERUSER)}:",
+                    f"    {require}(session.current_user)",
+                ]
+            lines += [
+                f"{variable} = {self.database}.sequences.next({module.bind('sequence', sequence)})",
+                f"session.note({sequence.id}, {variable})",
+            ]
+        ids = ", ".join(str(sequence.id) for _, sequence, _ in self.brief.drawn)
+        self.proof = replace(self.proof, give_up=f"return session.repeat({ids})")
+        return lines
+
+    def _new_key(self) -> list[str]:
+        if self.store.primary is None:
+            return [*self._unless_rebuilt(), f"key = {self.database}.row_ids.take(1)"]
+        return [*self._find(self._key_of(self.change.row)), *self.proof.unless("old is not None")]
+
+    def _upsert(self, conflict: OnConflict) -> list[str]:
+        store, names = self.store, tuple(key.name for key in conflict.arbiters)
+        primary = store.definition.primary_key
+        by_primary = primary is not None and (not names or primary.name in names)
+        others = [index for index in store.unique_indexes if not names or index.name in names]
+        if others and self.in_transaction:
+            search = f"find_conflict(txn, {self.table}, {self.module.bind('arbiters', names)}, row)"
+            lines = [*self._unless_rebuilt(), f"key, old = {search} or (None, None)"]
+        else:
+            lines = self._find(self._key_of(self.change.row)) if by_primary else ["old = None"]
+            for index in others:
+                lines += ["if old is None:", *indented(self.proof.if_comparable(index, self._seek(index)))]
+        insert = [*([] if by_primary and not others else self._new_key()), *self.proof.of_insert()]
+        update = [self.unchanged]
+        if conflict.new_row is not None:
+            body = Frame(self.module, ["excluded = row"], {conflict.old_rel: "old", conflict.excluded_rel: "excluded"})
+            update = self._filtering([] if conflict.condition is None else [conflict.condition], body)
+            update += self._replacement(conflict.new_row, conflict.old_rel, body)
+            update = body.lines + update
+        return [*lines, "if old is None:", *indented(insert or ["pass"]), "else:", *indented(update)]
+
+    def _change_by_key(self, change: Update | Delete) -> list[str]:
+        scan = change.source
+        if not isinstance(scan, Scan) or scan.keyed or not isinstance(scan.access, (PointAccess, SeekAccess)):
+            raise _Ineligible
+        self._require_brief(scan.access.key)
+        key = self._key(scan.access.key)
+        if isinstance(scan.access, PointAccess):
+            lines = self._find(key)
+        elif (index := self.store.indexes[scan.access.index]).unique:
+            has_null = "value is None" if index.width == 1 else "None in value"
+            lines = [f"value = {key}", *self.proof.unless(has_null), *self._seek(index)]
+        else:
+            raise _Ineligible
+        self.module.scanned[scan.rel], self.frame.env[scan.rel] = scan.table, "old"
+        lines += ["if old is None:", f"    {self.unchanged}", *self._filtering(scan.filters, self.frame)]
+        lines.append(f"key = {self._key(change.key)}")  # an equal parameter may be of another type
+        if isinstance(change, Update):
+            return lines + self._replacement(change.new_row, scan.rel, self.frame)
+        return [*lines, "row = None", *self.proof.of_delete("old")]
+
+    def _replacement(self, values: Sequence[Expr], old_rel: int, frame: Frame) -> list[str]:
+        row, values = self.change.row, self.brief.rewritten(tuple(values))
+        self._require_brief(values)
+        assigned = self._assigned(row, values, old_rel)
+        if not assigned.isdisjoint(row.table.key_positions):
+            raise _Ineligible
+        return self._new_row(row, values, frame, assigned) + self.proof.of_update("old", assigned)
+
+    def _filtering(self, tests: Sequence[Expr], frame: Frame) -> list[str]:
+        self._require_brief(*tests)
+        passes = " and ".join(f"({self.rows.streams.expressions(frame).true(test)})" for test in tests)
+        return [f"if not ({passes}):", f"    {self.unchanged}"] if tests else []
+
+    def _find(self, key: str) -> list[str]:
+        return [f"key = {key}", *self.proof.read(self.store, "key", "old")]
+
+    def _seek(self, index: Index) -> list[str]:
+        """Lines that assign ``key`` and ``old`` for ``value`` in a unique index."""
+        name = self.module.bind("index", index)
+        if not self.in_transaction:
+            return [f"key = {name}.buckets.get(value)", f"old = {self.table}.rows.get(key)"]
         return [
-            f"key = {self._key_of(row)}",
-            f"if {taken}:",
-            "    return None",
-            *self._write(row, "key", "None", "row"),
+            *self._unless_rebuilt(),
+            f"found = txn.seek_items({name}, value)",
+            *self.proof.unless("len(found) > 1"),  # the constraint may be deferred
+            "key, old = found[0] if found else (None, None)",
         ]
 
-    def _write(
-        self, row: CheckedRow, key: str, old: str, new: str, assigned: frozenset[int] | None = None
-    ) -> list[str]:
-        store = self.module.store(row.table.name)
-        lines = [f"writes = {{{key}: {new}}}"]
-        if not (
-            is_unconstrained(self.module.database.table(row.table.name))
-            if old == "None"
-            else self._is_free(row, assigned)
-        ):
-            lines += [f"holds = database.code[{store}].holds", "if not holds(writes, {}):", "    return None"]
-        return [*lines, f"database.publish([({store}, writes)], database.head[1], ())"]
+    def _unless_rebuilt(self) -> list[str]:
+        return self.proof.unless(f"{self.table}.rebuilt_at > txn.snapshot") if self.in_transaction else []
+
+    # These methods add the write.
+
+    def _buffering(self, lines: list[str]) -> list[str]:
+        table = self.table
+        return [
+            "own = txn.by_table",
+            *lines,
+            "if txn.has_savepoints:",
+            f"    txn.end_with_row({table}, key, row)",
+            f"elif {table} not in own:",
+            f"    overlay = own[{table}] = {self.module.bind('Overlay', Overlay)}({table})",
+            "    overlay.writes[key] = row",
+            f"elif (overlay := own[{table}]).indexed:",
+            "    overlay.put(key, row)",
+            "else:",
+            "    overlay.writes[key] = row",
+        ]
+
+    def _committing(self, lines: list[str]) -> list[str]:
+        database = self.database
+        return [
+            "try:",
+            f"    with {database}.commit_lock:",
+            f"        if {database}.dictionary is not plan.dictionary:",
+            "            return None",
+            *indented(lines, 2),
+            f"        {database}.publish([({self.table}, {{key: row}})], {database}.head[1], ())",
+            "finally:",
+            f"    if {database}.prune_wanted:",
+            f"        {database}.prune()",
+        ]
+
+
+def _require_usage(catalog: Catalog, sequence: str, role: str) -> None:
+    catalog.dictionary.access.require_use(role, ObjectKey("sequence", sequence), "USAGE", "UPDATE")

@@ -175,8 +175,12 @@ def deciding_classes(values: Any) -> tuple[type, ...] | None:
 def _wanted_type(slot: Slot, value: Any) -> SqlType | None:
     if slot.given:
         return own_type(value) or slot.type
-    is_computed_with = slot.mode not in (ASSIGN, COMPARE) and slot.type is not None and slot.type.is_numeric
-    return own_type(value) if is_computed_with or not _fits(slot, value) else None
+    return own_type(value) if keeps_own_type(slot) or not _fits(slot, value) else None
+
+
+def keeps_own_type(slot: Slot) -> bool:
+    """Whether a typed plan uses the type of this slot's value even if the value fits the slot."""
+    return slot.given or (slot.mode not in (ASSIGN, COMPARE) and slot.type is not None and slot.type.is_numeric)
 
 
 def groups_to_try(slots: Sequence[Slot], types: ParameterTypes) -> list[set[int]]:

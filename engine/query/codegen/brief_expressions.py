@@ -1,0 +1,75 @@
+"""Prepares the expressions of a single-row change, which runs without cancellation and may have no transaction."""
+
+from dataclasses import replace
+from datetime import UTC, datetime
+from typing import Any, Final
+from uuid import uuid4
+
+from exdbsql.engine.query.codegen.fast_path_eligibility import is_harmless
+from exdbsql.engine.query.codegen.function import compile_function
+from exdbsql.engine.query.codegen.module import Module
+from exdbsql.engine.query.codegen.rows import RowsCompiler
+from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
+from exdbsql.engine.query.ir.plan import walk
+from exdbsql.engine.txn.session_sequences import plain_name
+from exdbsql.schema.errors import Error
+from exdbsql.schema.model.table import Sequence
+
+_EPOCHS: Final = (("local_epoch", datetime.fromisoformat("2000-01-01")), ("epoch", datetime(2000, 1, 1, tzinfo=UTC)))
+_LOCAL_TIME: Final = "(local_epoch + ({0} - epoch))"
+"""The session's zone is UTC, because a session with another zone does not use the fast paths."""
+
+
+class BriefExpressions:
+    """Rewrites the values of a new row.
+
+    Attributes:
+        drawn: for each call of nextval, its variable, its sequence, and whether it needs a privilege.
+    """
+
+    def __init__(self, module: Module) -> None:
+        self._module = module
+        self.drawn: list[tuple[str, Sequence, bool]] = []
+
+    def rewritten(self, values: tuple[Expr, ...], *, may_draw: bool = False) -> tuple[Expr, ...]:
+        """Equivalent values. With `may_draw`, a column's nextval becomes a variable that the caller must assign."""
+        return tuple(self._call(value, may_draw) if isinstance(value, Call) else value for value in values)
+
+    def _call(self, call: Call, may_draw: bool) -> Expr:
+        if call.template == "random_uuid(txn)":
+            return replace(call, name="cast", template="uuid4()", names=(("uuid4", uuid4),))
+        call = replace(call, args=self.rewritten(call.args, may_draw=may_draw and len(call.args) == 1))
+        match call.args:
+            case (Clock(),) if call.template == "without_zone({0})":
+                return replace(call, template=_LOCAL_TIME, names=_EPOCHS)
+            case (Const(value=str(text)),) if may_draw and call.template.startswith("txn.sequences.next("):
+                name = plain_name(text)
+                sequence = self._module.database.dictionary.sequences.get(name)
+                if sequence is not None and all(sequence is not other for _, other, _ in self.drawn):
+                    variable = self._module.name("drawn")
+                    self.drawn.append((variable, sequence, "identity" not in call.template))
+                    return replace(call, name="cast", template=variable, args=())
+            case (Const(type=source),) if call.name == "cast" and source and call.type:
+                if (source.is_numeric and call.type.is_numeric) or (source.is_text and call.type.is_text):
+                    return self._folded(call)
+        return call
+
+    def _folded(self, call: Call) -> Expr:
+        module = Module(self._module.database)
+        source = RowsCompiler(module).streams.expressions(module.root).value(call)
+        try:
+            return Const(call.type, call.nullable, compile_function(module, (), source)())
+        except Error:  # the statement raises it if it needs the value
+            return call
+
+
+def reads_context(parts: Any) -> bool:
+    """Whether rewritten expressions may depend on the DateStyle or the time zone."""
+    return any(
+        isinstance(part, Call)
+        and part.args
+        and part.template not in ("{0}", _LOCAL_TIME)
+        and not all(one.type and (one.type.is_text or one.type.is_integer) for one in (part, *part.args))
+        and not is_harmless(replace(part, args=()))
+        for part in walk(parts)
+    )

@@ -1,0 +1,129 @@
+"""Generates the unique and foreign key checks for a statement that changes one row.
+
+The lines run before the row is written. Like those of :mod:`.table_code`, they can only prove that the constraints hold.
+They are specific to a statement, so they omit the columns that it does not assign.
+"""
+
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from exdbsql.engine.mvcc.generated_code import indented
+from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference
+from exdbsql.schema.model.table import REPLICATED
+
+
+@dataclass(frozen=True, slots=True)
+class RowProof:
+    """Writes the checks of the variables ``key`` and ``row``.
+
+    Attributes:
+        bind: returns the global name of an object, given a label.
+        give_up: the statement to execute if a proof fails.
+        in_transaction: whether the checks see the transaction ``txn``, whose buffers are ``own``. Otherwise they see
+            the newest rows and run under the commit lock.
+    """
+
+    store: TableStore
+    links: ForeignKeyGraph
+    bind: Callable[[str, Any], str]
+    give_up: str
+    in_transaction: bool
+
+    def of_insert(self) -> list[str]:
+        """The checks of a row whose primary key is free."""
+        lines = [line for index in self.store.checked_indexes for line in self._is_unique(index)]
+        return lines + [line for one in self.links.outgoing.get(self.store, ()) for line in self._has_parent(one)]
+
+    def of_update(self, old: str, assigned: Collection[int]) -> list[str]:
+        """The checks of a row that replaces `old` under the same primary key."""
+
+        def if_changed(positions: Sequence[int], lines: list[str]) -> list[str]:
+            changed = " or ".join(f"{old}[{at}] != row[{at}]" for at in positions if at in assigned)
+            return [f"if {changed}:", *indented(lines)] if changed else []
+
+        lines = []
+        for reference in self.links.incoming.get(self.store, ()):
+            lines += if_changed(reference.parent_positions, [self.give_up])
+        for index in self.store.checked_indexes:
+            test = self._is_unique(index)
+            lines += test if index.is_computed else if_changed(index.positions, test)
+        for reference in self.links.outgoing.get(self.store, ()):
+            lines += if_changed(reference.child_positions, self._has_parent(reference))
+        return lines
+
+    def of_delete(self, old: str) -> list[str]:
+        """The checks that no row references `old`."""
+        lines = []
+        for reference in self.links.incoming.get(self.store, ()):
+            lookup, child = reference.children, self.bind("child", reference.child)
+            if lookup is None or lookup.reorder is not None or reference.child.kind is not REPLICATED:
+                return [self.give_up]
+            value = f"{self.bind('referenced', reference.parent_value)}({old})"
+            found = f"{self.bind('index', lookup.index)}.buckets.get({value}) is not None"
+            if self.in_transaction:
+                found += f" or {child} in own or {child}.changed_at > txn.snapshot"
+            lines += self.unless(found)
+        return lines
+
+    def unless(self, doubt: str) -> list[str]:
+        """Lines that give up if a condition is true."""
+        return [f"if {doubt}:", f"    {self.give_up}"]
+
+    def read(self, store: TableStore, key: str, into: str) -> list[str]:
+        """Lines that assign the visible row of a key, or None. They inline the usual case of `Reads.get`."""
+        table = self.bind("table", store)
+        newest = f"{into} = {table}.rows.get({key})"
+        if not self.in_transaction:
+            return [newest]
+        return [
+            newest,
+            f"if {table}.changed_at > txn.snapshot:",
+            *indented(self.unless(f"{table}.rebuilt_at > txn.snapshot")),
+            f"    {into} = txn.get({table}, {key})",
+            f"elif {table} in own:",
+            f"    {into} = own[{table}].writes.get({key}, {into})",
+        ]
+
+    def if_comparable(self, index: Index, lines: list[str]) -> list[str]:
+        """Lines that assign the row's ``value`` in a unique index, and run `lines` if it can equal another value."""
+        if index.is_computed or index.order.may_be_nan or index.nulls_equal:
+            value = f"{self.bind('verify', index.verify)}(row)"
+            present = f"not {self.bind('index', index)}.is_null(value)"
+        else:
+            value, present = _columns(index.positions), " and ".join(_present(index.positions))
+        return [f"value = {value}", f"if {present}:", *indented(lines)]
+
+    def _is_unique(self, index: Index) -> list[str]:
+        if not index.unique:  # its expression may fail
+            return [f"{self.bind('verify', index.verify)}(row)"]
+        name, table = self.bind("index", index), self.bind("table", self.store)
+        taken = f"{name}.buckets.get(value, key) != key"
+        if self.in_transaction:  # concurrent readers must read the bucket first
+            taken += f" or value in {name}.gone or ({table} in own and own[{table}].own_keys({name}, value))"
+        return self.if_comparable(index, self.unless(taken))
+
+    def _has_parent(self, reference: Reference) -> list[str]:
+        present = _present(reference.child_positions)
+        value = f"{self.bind('referencing', reference.child_value)}(row)"
+        if not reference.is_to_key:
+            search = "parent_is_seen(txn, value)" if self.in_transaction else "parent_keys(value)"
+            lines = self.unless(f"not {self.bind('reference', reference)}.{search}")
+        else:
+            if not reference.parents.index.order.may_be_nan:
+                value = _columns(reference.child_positions)
+            lines = [*self.read(reference.parent, "value", "parent"), *self.unless("parent is None")]
+        lines = [f"if {' and '.join(present)}:", *indented([f"value = {value}", *lines])]
+        if reference.key.match_full:
+            lines += [f"elif {' or '.join(present)}:", f"    {self.give_up}"]
+        return lines
+
+
+def _columns(positions: Sequence[int]) -> str:
+    return ", ".join(f"row[{at}]" for at in positions)
+
+
+def _present(positions: Sequence[int]) -> list[str]:
+    return [f"row[{at}] is not None" for at in positions]
