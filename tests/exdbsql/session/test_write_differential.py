@@ -45,8 +45,10 @@ STATEMENTS = [
     ("INSERT INTO post (author, slug) VALUES (?, ?) RETURNING id", "kt"),
     ("INSERT INTO post (author, slug) VALUES (?, ?), (?, ?) RETURNING id", "ktkt"),
     (
-        "INSERT INTO post (author, slug) VALUES (?, ?) ON CONFLICT (author, slug) "
-        "DO UPDATE SET views = post.views + 1 WHERE post.views < 2 RETURNING id, twice",
+        (
+            "INSERT INTO post (author, slug) VALUES (?, ?) ON CONFLICT (author, slug) "
+            "DO UPDATE SET views = post.views + 1 WHERE post.views < 2 RETURNING id, twice"
+        ),
         "kt",
     ),
     ("UPDATE post SET slug = ?, views = views + ? WHERE author = ? AND slug = ?", "tnkt"),
