@@ -218,46 +218,40 @@ class Session(SessionDefinitions):
 
         It tries the statement's fast path, if there is one; see docs/write-path.md.
         """
-        planned = self._planned.get(sql)
         running = self._running
         self.last_query = sql
+        planned = self._planned.get(sql)
         if running.thread or in_callbacks:
             self._check_may_start()
         if planned is None or planned.dictionary is not self._catalog.dictionary:
-            control = self._controls.get(sql)
-            if control is None or parameters:
-                return self._run_general(sql, None, parameters)
-            return control(sql)
+            if sql in self._controls and not parameters:
+                return self._controls[sql](sql)
+            return self._run_general(sql, None, parameters)
         block, timer, usage = self.block, self.timer, planned.usage
         outcome: Any = None
         running.thread = BUSY
         try:
             timer.started = 0.0 if usage.credit > timer.untimed_above else perf_counter()
-            if block.autocommitting:
-                if (read := planned.read) is not None:
-                    if not self.consistency.linearizable:
-                        outcome = read(planned.literals, parameters, self.engine.head[0], ())
-                elif (write := planned.write) is not None and self._writes_directly:
-                    locks = block.locks
-                    if not locks.guarded and (block.modes.is_plain or not (locks.waits or block.modes.read_only)):
-                        outcome = write(planned, parameters, block.given_values)
-                        if outcome is not None:
-                            locks.counters.commits += 1
-            else:
-                transaction = block.transaction
-                if transaction is None and block.modes.is_plain and not block.locks.active:
-                    transaction = block.transaction = block.start()
-                    if planned.dictionary is not self._catalog.dictionary:
-                        transaction = None
-                if transaction is None:
-                    pass
-                elif (write := planned.buffer) is not None:
+            transaction = block.transaction
+            if transaction is not None:
+                if (write := planned.buffer) is not None:
                     if transaction.is_plain:
                         outcome = write(planned, parameters, transaction)
                 elif (read := planned.read) is not None and (
                     transaction.is_plain or (transaction.isolation == REPEATABLE_READ and not block.failed)
                 ):
                     outcome = read(planned.literals, parameters, transaction.snapshot, transaction.by_table)
+            elif not block.autocommitting:
+                outcome = self._run_first(planned, parameters)
+            elif (read := planned.read) is not None:
+                if not self.consistency.linearizable:
+                    outcome = read(planned.literals, parameters, self.engine.head[0], ())
+            elif (write := planned.write) is not None and self._writes_directly:
+                locks = block.locks
+                if not locks.guarded and (block.modes.is_plain or not (locks.waits or block.modes.read_only)):
+                    outcome = write(planned, parameters, block.given_values)
+                    if outcome is not None:
+                        locks.counters.commits += 1
         except BaseException as problem:
             timer.fail(sql, problem)
             self._fail(problem)
@@ -276,6 +270,23 @@ class Session(SessionDefinitions):
             usage.credit -= 1
             usage.rows += count
         return planned.shape, outcome, count, None
+
+    def _run_first(self, planned: PlannedStatement, parameters: Parameters) -> Any:
+        """Begin the block's transaction with a fast path. Return None, with no effect, if that is not possible."""
+        block, buffer = self.block, planned.buffer
+        if not block.modes.starts_plain or block.locks.active or (buffer is None and planned.read is None):
+            return None
+        outcome = None
+        transaction = block.transaction = block.start()
+        if transaction.is_plain and planned.dictionary is self._catalog.dictionary:
+            if buffer is not None:
+                outcome = buffer(planned, parameters, transaction)
+            elif (read := planned.read) is not None:
+                outcome = read(planned.literals, parameters, transaction.snapshot, ())
+        if outcome is None:  # invalid parameters must not open a transaction
+            transaction.end()
+            block.transaction = None
+        return outcome
 
     def _run_general(self, sql: str, planned: PlannedStatement | None, parameters: Parameters) -> Answer:
         """Plan a statement if necessary, and run its general form, which can be cancelled."""

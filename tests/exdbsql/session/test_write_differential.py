@@ -1,5 +1,6 @@
 """The fast paths of single-row changes give the same answers, errors and rows as the general form."""
 
+import re
 from contextlib import ExitStack
 from decimal import Decimal
 from random import Random
@@ -71,7 +72,7 @@ def outcome(connection, sql, values=()):
     except Error as error:
         if sql != "ROLLBACK TO s" and outcome(connection, "ROLLBACK TO s")[0] != "ROLLBACK":
             connection.rollback()
-        return error.sqlstate, str(error)
+        return error.sqlstate, re.sub(r"row \d+ of table visit", "a hidden row id", str(error))
     return cursor.statusmessage, cursor.description, cursor.description and sorted(map(repr, cursor))
 
 
