@@ -18,7 +18,7 @@ import platformdirs
 from exdbsql.backup.files import PathName, as_path
 from exdbsql.backup.in_memory import StagedBackup, open_staged
 from exdbsql.backup.information import BackupInfo, Progress
-from exdbsql.backup.restore import Destination, restore_backup
+from exdbsql.backup.restore import Destination, restore_backup, warn_of_unused_data
 from exdbsql.client.remote_session import connect_remote
 from exdbsql.cluster.host.duplicate_id import refuse_duplicate_id
 from exdbsql.cluster.host.incarnations import usable
@@ -340,6 +340,7 @@ def join_cluster(
         staged: the backup from which an in-memory node starts.
         options: passed to the replicator.
     """
+    warn_of_unused_data(folder, params, is_disk=storage is not None)
     replication = Replication(
         engine,
         params.nodeId,

@@ -1,6 +1,7 @@
 """Writes data directories from a backup, without loading its rows."""
 
 import hashlib
+import logging
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
@@ -19,6 +20,8 @@ from exdbsql.schema.ddl.files import canonical
 from exdbsql.schema.errors import InvalidParameterError, OperationalError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.sqlstate import OBJECT_NOT_IN_PREREQUISITE_STATE
+
+log = logging.getLogger("exdbsql.backup")
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,7 +44,7 @@ class Destination:
 def restore_backup(
     path: Path, destinations: Sequence[Destination], token: str, node: int | None, progress: Progress | None
 ) -> BackupInfo:
-    """Create all destinations, or none. See :func:`exdbsql.restore`."""
+    """Create the destinations, and remove them after an error. See :func:`exdbsql.restore`."""
     for destination in destinations:
         _check(destination, token, node)
     with open_backup(path, progress) as backup, ExitStack() as folders:
@@ -53,6 +56,18 @@ def restore_backup(
             folders.enter_context(_new_folder(destination.folder))
             _write(backup, destination, token, info.node_id if node is None else node)
     return info
+
+
+def warn_of_unused_data(state_dir: Path, params: ClusterParams, *, is_disk: bool) -> None:
+    """Log if a node without a cluster ignores data that may have been restored for it in the wrong form."""
+    with suppress(OSError):
+        if MembershipFile(state_dir, params.nodeId).path.exists():
+            return
+        advice = "to start a cluster from a backup, run exdbsql restore FILE -c with this node's configuration"
+        if any(state_dir.glob("*.checkpoint")):
+            log.warning("this node ignores the standalone database in %s; %s", state_dir, advice)
+        elif (other := Destination(state_dir, None, params, not is_disk).folder).exists():
+            log.warning("this node ignores %s, which was written for another value of is_disk; %s", other, advice)
 
 
 def _check(destination: Destination, token: str, node: int | None) -> None:

@@ -204,3 +204,14 @@ def test_an_in_memory_node_starts_from_a_backup_only_once(standalone_backup, tmp
         cluster.crash(0)
         with pytest.raises(exdbsql.OperationalError, match="stopped before its cluster had formed"):
             cluster.open(0)
+
+
+def test_a_node_reports_a_restore_of_the_wrong_kind(standalone_backup, tmp_path, caplog):
+    with nodes(tmp_path, start=False) as cluster:
+        exdbsql.restore(standalone_backup, tmp_path / "0")
+        restore(cluster, standalone_backup, 1)
+        cluster.is_disk = True
+        for node, message in enumerate(["ignores the standalone database", "another value of is_disk"]):
+            cluster.open(node)
+            cluster.databases.pop(node).close()
+            assert message in caplog.text
