@@ -15,7 +15,7 @@ from typing import Final
 
 from exdbsql.cluster.host.proposals import DETACH
 from exdbsql.cluster.host.runtime import Runtime, carry_out
-from exdbsql.cluster.threads import callbacks
+from exdbsql.cluster.threads import callbacks, fibers
 from exdbsql.cluster.threads.descriptors import descriptors_of
 from exdbsql.cluster.threads.event_loop import ListenerSelector, NotifyingLoop
 from exdbsql.cluster.threads.io_lock import IoLock, get_ident
@@ -294,6 +294,28 @@ class Listener:
     def put(self, item: Submission | Request) -> None:
         """Queue a request for the event loop."""
         self._request_queue.put(item)
+
+    def run_or_put(self, request: Request) -> None:
+        """Run a fiber's brief request inline if the I/O lock is free and no request precedes it. Otherwise queue it."""
+        io_lock, request_queue = self._io_lock, self._request_queue
+        may_run = fibers.current() is not None and not self.is_current_thread and io_lock.may_commit_inline()
+        if not (may_run and io_lock.lock.acquire(False)):
+            request_queue.put(request)
+            return
+        io_lock.begin_inline_commit()
+        try:
+            ready_loop = self.runtime.ready_loop
+            if ready_loop.can_commit_inline and not (ready_loop.ended or request_queue.has_requests):
+                assert ready_loop.transport is not None
+                ready_loop.transport.turn.hold()
+                carry_out(request)
+                ready_loop.transport.turn.let_go()
+            else:
+                request_queue.put(request)
+        finally:
+            io_lock.end_inline()
+        if io_lock.has_events or request_queue.has_submissions:  # another thread may have found the lock taken
+            request_queue.wake()
 
     def leave(self, submission: Submission) -> None:
         """Queue a fiber's commit without waiting.

@@ -1,4 +1,4 @@
-"""The cluster-wide locks as application threads use them. Each call queues work for the listener."""
+"""The cluster-wide locks as application threads use them. Each call is work for the holder of the I/O lock."""
 
 from collections.abc import Callable
 from typing import cast
@@ -21,12 +21,12 @@ class LockCalls:
         """The lock client of the current runtime."""
         return self._listener.runtime.locks.service.client
 
-    def acquire(self, request: LockRequest) -> Call:
-        """Return a call whose result is the outcome of the request, or an error."""
+    def acquire(self, request: LockRequest) -> Call | int:
+        """Return the outcome, or a call that will have it or an error. The caller must be shielded from cancellation."""
         call = self._request(lambda: self.client.acquire(request))
         request.notify = call.settle
-        self._listener.put(call)
-        return call
+        self._listener.run_or_put(call)
+        return call.result if isinstance(call.result, int) else call
 
     def poll(self, request: LockRequest) -> None:
         """Raise NoQuorumError or ClusterStoppedError if a waiting request cannot be answered."""
@@ -39,7 +39,8 @@ class LockCalls:
 
     def release(self, owner: Owner, session_ends: bool = False) -> None:
         """Release the locks of a transaction or a session."""
-        self._listener.put(self._request(lambda: self.client.release(owner, session_ends)))
+        put = self._listener.put if session_ends else self._listener.run_or_put
+        put(self._request(lambda: self.client.release(owner, session_ends)))
 
     def listing(self) -> list[LockInfo]:
         """The cluster-wide locks that this node's sessions hold or await."""

@@ -18,7 +18,7 @@ UNLOCK: Final = 3
 RELEASE: Final = 4
 """A session number, whether the session has ended, and the applied position."""
 GUARDED: Final = 5
-"""From the server: all guarded spaces. It is also the server's first message."""
+"""From the server: all guarded spaces and keys. It is also the server's first message."""
 OUTCOME: Final = 6
 """From the server: a session number, a request number, the outcome and the commit index."""
 LOST: Final = 7

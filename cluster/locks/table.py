@@ -7,7 +7,7 @@ Conflicting requests are granted in arrival order, unless that order would cause
 request at a time. A cycle can therefore only form when a wait begins, and it is detected then.
 """
 
-from collections.abc import Callable, Hashable, Iterable, Iterator
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
 from typing import Any, Final, NamedTuple
 
 from exdbsql.cluster.locks.modes import CONFLICTS, EXPLICIT, GUARDING, IMPLICIT, PRIORITY
@@ -33,6 +33,21 @@ IMPLICIT_WAIT_S: Final = 1.0
 
 GUARD_S: Final = 1.0
 """How long a space stays guarded after its last guarding lock."""
+
+PRIORITY_GUARD_S: Final = 0.2
+"""The same after a PRIORITY lock, which occasional conflicts also cause."""
+
+MAX_KEY_GUARDS: Final = 64
+"""PRIORITY locks guard single keys while there are at most this many guards, and then whole spaces."""
+
+
+def is_guarded(guards: Collection[Space], space: Space, keys: Collection[Hashable]) -> bool:
+    """Whether an optimistic commit of the keys must take a lock. A guard is a space, or a pair of space and key."""
+    if space in guards:
+        return True
+    if len(keys) > len(guards):
+        return any(guard[0] == space and guard[1] in keys for guard in guards)
+    return any((space, key) in guards for key in keys)
 
 
 class LockRequest:
@@ -91,7 +106,7 @@ class LockTable:
 
     Attributes:
         now: the time in seconds, which the caller sets.
-        guarded: the spaces in which optimistic commits must take locks, with the time of their last use.
+        guarded: the guards (see `is_guarded`), with the time at which they end unless a lock still needs them.
     """
 
     def __init__(self) -> None:
@@ -104,8 +119,10 @@ class LockTable:
 
     def acquire(self, request: LockRequest) -> int:
         """Return GRANTED, BUSY, DEADLOCK or WAITING. After WAITING, the caller sets `request.notify`."""
-        if request.mode & GUARDING:
-            self.guarded[request.space] = self.now
+        if request.mode == PRIORITY:
+            self._guard_priority(request.space, request.keys)
+        elif request.mode & GUARDING:
+            self.guarded[request.space] = self.now + GUARD_S
         if self._waiting or request.space in self._held:
             request.blocker = self._blocker(request)
         if request.blocker is None:
@@ -118,6 +135,11 @@ class LockTable:
         self._waiting[request.owner] = request
         self._resolve_cycles(request)
         return int(outcomes[-1])
+
+    def _guard_priority(self, space: Space, keys: set[Hashable]) -> None:
+        by_key = ALL not in keys and len(self.guarded) + len(keys) <= MAX_KEY_GUARDS
+        for guard in [(space, key) for key in keys] if by_key else [space]:
+            self.guarded[guard] = max(self.guarded.get(guard, 0.0), self.now + PRIORITY_GUARD_S)
 
     def grant(self, request: LockRequest) -> None:
         """Record a lock without checking for conflicts."""
@@ -165,13 +187,22 @@ class LockTable:
             is_due = request.mode & IMPLICIT and request.since + IMPLICIT_WAIT_S <= now
             if is_due and request.owner in self._waiting and self._awaits_explicit(request):
                 self._refuse(request, BUSY)
-        for space, used in list(self.guarded.items()):
-            if used + GUARD_S <= now:
-                is_awaited = any(request.space == space for request in self._waiting.values())
-                if is_awaited or any(hold[1] & GUARDING for hold in self._held.get(space, ())):
-                    self.guarded[space] = now
+        for guard, end in list(self.guarded.items()):
+            if end <= now:
+                if self._is_needed(guard):
+                    self.guarded[guard] = now + PRIORITY_GUARD_S
                 else:
-                    del self.guarded[space]
+                    del self.guarded[guard]
+
+    def _is_needed(self, guard: Space) -> bool:
+        """Whether a held or awaited lock depends on a guard."""
+        is_of_key = isinstance(guard[0], tuple)
+        space = guard[0] if is_of_key else guard
+        locked = [keys for hold, keys in self._held.get(space, {}).items() if hold[1] & GUARDING]
+        locked += [one.keys for one in self._waiting.values() if one.space == space and one.mode & GUARDING]
+        if is_of_key:
+            return any(guard[1] in keys for keys in locked)
+        return any((space, key) not in self.guarded for keys in locked for key in keys)
 
     def holds(self, request: LockRequest) -> bool:
         """Whether all keys of a request are granted. Any thread may call it."""

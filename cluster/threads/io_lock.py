@@ -55,6 +55,7 @@ class IoLock:
     Attributes:
         lock: held by the thread that drives the node.
         wanted: the listener's thread waits for the lock.
+        has_events: the listener has stopped polling the connections, and is working or standing by.
         inline_commits: the number of inline commits so far.
         is_inline: it is not the listener's thread that drives the node.
         inline_thread: identity of the holder while `is_inline`, else 0.
@@ -65,6 +66,7 @@ class IoLock:
         "_expires_at",
         "_loop",
         "_main_thread",
+        "has_events",
         "inline_commits",
         "inline_thread",
         "is_inline",
@@ -75,7 +77,7 @@ class IoLock:
 
     def __init__(self) -> None:
         self.lock = threading.RLock()
-        self.wanted = False
+        self.wanted = self.has_events = False
         self.inline_commits = 0
         self.is_inline = False
         self.inline_thread = 0
@@ -105,12 +107,16 @@ class IoLock:
         self.is_inline = True
         self.inline_thread = get_ident()
 
-    def end_inline_commit(self) -> None:
-        """Release the lock and postpone the listener's timer."""
-        self.inline_commits += 1
+    def end_inline(self) -> None:
+        """Release the lock. The caller must then wake the listener if `has_events` is set."""
         self.is_inline = False
         self.inline_thread = 0
         self.lock.release()
+
+    def end_inline_commit(self) -> None:
+        """Release the lock and postpone the listener's timer."""
+        self.inline_commits += 1
+        self.end_inline()
         now, timer = monotonic(), self.timer
         if self._expires_at < now + STANDBY_S and timer is not None:
             self._expires_at = now + 2 * STANDBY_S

@@ -65,12 +65,14 @@ class Poller:
     def _listen(self, rest: float | None, end: float | None) -> Events:
         """What happened, with the I/O lock in our hands again."""
         io_lock = self._io_lock
+        io_lock.has_events = False
         try:
             io_lock.lock.release()
             if self._request_queue.has_submissions:
                 events: Events = []  # of one who found the I/O lock taken
             else:
                 events = self._polled.wait_for_all(rest)
+            io_lock.has_events = True  # before the lock is tried: its holder reads this after the release
             if io_lock.lock.acquire(False):
                 return events
             if self._stand_by(end):

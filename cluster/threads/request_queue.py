@@ -259,6 +259,11 @@ class RequestQueue:
         """Whether there are commands that should not wait."""
         return not self.expecting and bool(self._submissions)
 
+    @property
+    def has_requests(self) -> bool:
+        """Whether requests wait for the listener."""
+        return bool(self._requests)
+
     def look(self) -> None:
         """Handle the queue if it holds commands. Call it in the listener thread."""
         if self._submissions and not self.expecting:

@@ -46,7 +46,7 @@ class Losses:
         self._began_at = self._lost_at = monotonic()
 
     def add(self, transaction: Transaction, contested: TableStore, *, is_guarded: bool) -> None:
-        """Record a conflict. `is_guarded` means that other transactions already queue for the table."""
+        """Record a conflict. `is_guarded` means that other transactions already queue for its rows."""
         self._lost_at = monotonic()
         duration_s = self._lost_at - self._began_at
         self._expired += self._is_due and duration_s > self.lease_s

@@ -140,7 +140,23 @@ class Node:
         self.listener = SimpleNamespace(
             _request_queue=self.queue, _io_lock=self.lock, _polled=self, runtime=SimpleNamespace(ready_loop=loop)
         )
-        self.queue.attach(self, lambda: (self.queue.take_requests(), loop.work([])))
+        self.listener.is_current_thread = False
+        self.queue.attach(self, self.handle_requests)
+
+    def handle_requests(self):
+        requests = self.queue.take_requests()
+        self.handler.work([])
+        for request in requests:
+            request.action(request)
+
+    def request_locks(self, done):
+        def act(number, request):
+            self.check_owner()
+            done.append((number, self.lock.is_inline))
+
+        self.schedule.wait(lambda: self.batches)
+        for number in range(4):
+            listener.Listener.run_or_put(self.listener, request_queue.Request(partial(act, number)))
 
     def check_owner(self):
         assert self.lock.lock.owner == threading.get_ident()
@@ -208,14 +224,19 @@ class Node:
             self.finished.append(command)
 
 
+def new_node(monkeypatch, seed):
+    node = Node(seed)
+    clock = partial(getattr, node, "now")
+    monkeypatch.setattr(io_lock, "monotonic", clock)
+    monkeypatch.setattr(ready_loop, "time", SimpleNamespace(monotonic=clock))
+    return node
+
+
 def explore(monkeypatch, ways, seeds):
     """Check that every command is sent once and gets its outcome. Return the number of inline commits."""
     inline_commits = 0
     for seed in seeds:
-        node = Node(seed)
-        clock = partial(getattr, node, "now")
-        monkeypatch.setattr(io_lock, "monotonic", clock)
-        monkeypatch.setattr(ready_loop, "time", SimpleNamespace(monotonic=clock))
+        node = new_node(monkeypatch, seed)
         node.schedule.run([node.listen, node.reply, *(partial(node.commit, *each) for each in enumerate(ways))])
         expected = [(number, i) for number in range(len(ways)) for i in range(2)]
         assert sorted(node.sent) == sorted(node.finished) == expected, f"lost commit with seed {seed}"
@@ -244,3 +265,16 @@ def test_the_schedules_find_a_lost_wakeup(monkeypatch, target, name, fault):
     monkeypatch.setattr(target, name, fault)
     with pytest.raises(AssertionError, match="lost commit"):
         explore(monkeypatch, (THREAD, THREAD, THREAD), range(500))
+
+
+@pytest.mark.parametrize("way", [THREAD, FIBER])
+@pytest.mark.parametrize("seeds", [range(40), pytest.param(range(40, 1000), marks=pytest.mark.soak)])
+def test_inline_requests_keep_their_order_and_lose_no_commit(monkeypatch, way, seeds):
+    monkeypatch.setattr(listener.fibers, "current", object)
+    were_inline = set()
+    for seed in seeds:
+        node, done = new_node(monkeypatch, seed), []
+        node.schedule.run([node.listen, node.reply, partial(node.commit, 0, way), partial(node.request_locks, done)])
+        assert ([number for number, _ in done], len(node.finished)) == ([0, 1, 2, 3], 2), f"seed {seed}"
+        were_inline.update(is_inline for _, is_inline in done)
+    assert were_inline == {False, True}
