@@ -4,17 +4,15 @@ The cluster treats commands and rows as opaque. :class:`StateMachine` applies th
 :class:`ExchangeStore` holds the rows of DISTRIBUTED tables. Tests implement both with small models.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
-from typing import Any, NamedTuple, Protocol
+from collections.abc import Generator, Iterable, Iterator, Mapping, Sequence
+from typing import NamedTuple, Protocol
 
+from exdbsql.schema.base.shipment import Progress, TableShipment
+from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.model.difference import Sides
 
 Vector = Mapping[int, int]
 """Version vector: origin node id -> up to which counter of that origin everything is here (no gaps below, R10)."""
-
-Change = tuple[Any, Sequence[Any] | None, int, int]
-"""One row on its way: (key, row or None for a tombstone, origin node id, counter); the last two are its dot."""
 
 
 class Origin(NamedTuple):
@@ -69,19 +67,6 @@ class StateMachine(Protocol):
         ...
 
 
-@dataclass(frozen=True, slots=True)
-class TableShipment:
-    """What one table sends: the changes, and the sender's version vector at that moment.
-
-    `form` is the store's: equal on two nodes whose rows of the table mean the same.
-    """
-
-    table: str
-    vector: Vector
-    changes: Sequence[Change]
-    form: str = ""
-
-
 class ExchangeStore(Protocol):
     """The DISTRIBUTED tables of one node. Calls come from the listener's thread."""
 
@@ -101,14 +86,20 @@ class ExchangeStore(Protocol):
         """The number of rows and tombstones that `vector` does not cover. Any thread may call."""
         ...
 
-    def changes_unknown_to(self, table: str, vector: Vector) -> TableShipment:
-        """All rows and tombstones of `table` whose dot `vector` does not cover; cost in proportion to these."""
+    def read_changes(self, wanted: Mapping[str, Vector]) -> Generator[TableShipment | None, None, None]:
+        """Yield the changes that each table's vector does not cover, from one snapshot. None means: ask again later."""
+        ...
+
+    def progress(self, operation: str) -> Progress | None:
+        """The progress of an operation between `prepare` and the end of `finish`. Any thread may call."""
         ...
 
     def prepare(
-        self, operation: str, shipped: Sequence[tuple[int, Sequence[TableShipment]]], keep: str | None
-    ) -> list[dict[str, int]]:
+        self, operation: str, shipped: Sequence[tuple[int, Iterable[TableShipment]]], keep: str | None
+    ) -> Steps[list[dict[str, int]]]:
         """Validate the incoming rows by R10 and every constraint, and reserve their keys until the verdict.
+
+        A caller that abandons the steps must call `finish` too.
 
         Args:
             operation: its name.
@@ -125,7 +116,7 @@ class ExchangeStore(Protocol):
         """
         ...
 
-    def keep(self, operation: str) -> bool:
+    def keep(self, operation: str) -> Steps[bool]:
         """Make a prepared operation durable, on a durable node, before it is acknowledged to its origin.
 
         Returns:
@@ -143,7 +134,7 @@ class ExchangeStore(Protocol):
         """
         ...
 
-    def finish(self, operation: str, commit: bool) -> None:
+    def finish(self, operation: str, commit: bool) -> Steps[None]:
         """The verdict for a prepared operation: apply its rows, visible all at once, and merge the vectors, or drop it.
         Unknown: ignored.
 
@@ -152,10 +143,14 @@ class ExchangeStore(Protocol):
         """
         ...
 
+    def free_garbage(self) -> None:
+        """Free a part of the memory that finished operations have left. Called ten times a second."""
+        ...
+
     def has_tombstones(self, table: str) -> bool:
         """Whether deleted rows of a table are remembered. Cheap."""
         ...
 
-    def forget_tombstones(self, table: str, members: Sequence[Vector]) -> int:
+    def forget_tombstones(self, table: str, members: Sequence[Vector]) -> Steps[int]:
         """Forget the deleted rows that these vectors, of all members, cover; how many."""
         ...

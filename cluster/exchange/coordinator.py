@@ -18,7 +18,7 @@ also reports the affected operations to it (replies.py).
 
 A gather has one target, the requesting node, which decides locally. It queries the sources in turn, each for the
 changes that neither it nor earlier sources had, so no row is shipped twice. It drops rows that another source has
-superseded, then prepares and applies the rest in one step. Conflicting rows from two sources abort the gather.
+superseded, then prepares and applies the rest atomically. Conflicting rows from two sources abort the gather.
 
 Tombstones are kept until every member has seen them. While tombstones exist and all members are connected, a node
 periodically collects all vectors (:class:`Sweep`) and removes the tombstones that they all cover.
@@ -26,24 +26,37 @@ periodically collects all vectors (:class:`Sweep`) and removes the tombstones th
 A durable target syncs prepared rows before it acknowledges them. After a crash it prepares them again and reads the
 verdict from the log; without one, it acts as if it had lost the origin. The number of retained verdicts is bounded
 (cluster/replica/agreements.py). A node that was down for longer gets "abort", and the next scatter ships the rows
-again. An in-memory target loses its distributed rows in a crash. A gather needs no recovery, because it is one step.
+again. An in-memory target loses its distributed rows in a crash. One log record commits a gather.
+
+Sending, preparing and applying are tasks (tasks.py). A small exchange completes them at once. For a large one, frames,
+verdicts and failures arrive between their steps. A task that applies a verdict is never cancelled.
 """
 
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import closing
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, ClassVar, Protocol
 
-from exdbsql.cluster.exchange import frames
-from exdbsql.cluster.exchange.operations import Done, Gather, Operation, Scatter, Sweep, changes_behind, check_complete
+from exdbsql.cluster.exchange import frames, tasks
+from exdbsql.cluster.exchange.operations import Done, Gather, Operation, Scatter, Sweep, count_unknown, prepare_complete
 from exdbsql.cluster.exchange.peer_vectors import SURVEY, PeerVectors
 from exdbsql.cluster.exchange.replies import Replies
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.state_machine import ExchangeStore, Vector
 from exdbsql.cluster.threads.waits import cancelled
 from exdbsql.cluster.transport.wire import Frame
-from exdbsql.schema.errors import ClusterError, CommitOutcomeUnknownError, Error, ProgrammingError, ProtocolError
+from exdbsql.schema.base.shipment import Phase, Progress
+from exdbsql.schema.base.steps import BLOCKED, Steps
+from exdbsql.schema.errors import (
+    ClusterError,
+    CommitOutcomeUnknownError,
+    Error,
+    InternalError,
+    ProgrammingError,
+    ProtocolError,
+)
 
 log = logging.getLogger("exdbsql.cluster")
 
@@ -66,8 +79,12 @@ class ExchangeHost(Protocol):
         """Send over the bulk connection; False if the node is not connected."""
         ...
 
-    def expect_silence(self, rows: int) -> None:
-        """Announce a pause for processing this many rows, so that peers do not consider this node dead."""
+    def is_congested(self, node_id: int, operation: str) -> bool:
+        """Whether so much waits on the operation's connection that a sender should pause."""
+        ...
+
+    def run_tasks(self) -> None:
+        """Call ``tasks.work()`` of the coordinator from now on, until no task is left."""
         ...
 
     def connected(self) -> list[int]:
@@ -97,13 +114,11 @@ class Prepared:
 
     Attributes:
         origin: whose operation it is.
-        rows: how many there are to take, as far as this incarnation of the node has counted them.
         unsaid: what the origin is to hear as soon as a crash cannot take it back any more; None when it has.
         age: calls of `settle_orphans` that it has seen.
     """
 
     origin: int
-    rows: int = 0
     unsaid: dict[str, int] | None = None
     age: int = 0
 
@@ -117,6 +132,9 @@ class ExchangeCoordinator:
         self._store = store
         self._host = host
         self.peers = PeerVectors(store, host)
+        self.tasks = tasks.Tasks(host.run_tasks)
+        self._serving: dict[str, int] = {}  # the origins of the operations for which a task sends or prepares rows
+        self._watchers: dict[str, int] = {}  # the origins that want PROGRESS frames
         self._count = 0
         self._own: dict[str, Operation] = {}
         self._incoming: dict[tuple[int, str], frames.ShipmentReader] = {}
@@ -166,7 +184,9 @@ class ExchangeCoordinator:
             return
         self._count += 1
         name = f"{self._name}-{self._count}"
-        operation = kind(name, self.node_id, others, vectors, self._store, self._host, done, self._ended, keep)
+        operation = kind(
+            name, self.node_id, others, vectors, self._store, self._host, self.tasks, done, self._ended, keep
+        )
         self._own[name] = operation
         self._guarded(operation, operation.start)
 
@@ -186,6 +206,15 @@ class ExchangeCoordinator:
         """
         for operation in [operation for operation in self._own.values() if operation.asker == done]:
             operation.fail(cancelled())
+
+    def progress(self, done: Done) -> Progress | None:
+        """The progress of the operation that was begun with this `done`. Any thread may call."""
+        return next((one.progress() for one in list(self._own.values()) if one.asker == done), None)
+
+    @property
+    def is_applying(self) -> bool:
+        """Whether a verdict is still being applied."""
+        return None in self.tasks
 
     def sweep(self) -> None:
         """Forget deleted rows that all members know of, if there are any and all members are connected."""
@@ -255,7 +284,10 @@ class ExchangeCoordinator:
         for key in begun:
             del self._incoming[key]
         self._told = {key: vectors for key, vectors in self._told.items() if key[0] != node_id}
-        self._answers.doubt(node_id, [name for _, name in begun])
+        served = [name for name, origin in self._serving.items() if origin == node_id]
+        for name in served:
+            self._abort(name)
+        self._answers.doubt(node_id, [*(name for _, name in begun), *served])
         self._orphans.update(name for name, prepared in self._prepared.items() if prepared.origin == node_id)
         self.settle_orphans()
 
@@ -266,13 +298,16 @@ class ExchangeCoordinator:
         """
         self._turns += 1
         self._answers.look()
+        self._store.free_garbage()
         if self._turns % SWEEP_EVERY == 0:
             self.sweep()
         for name, prepared in list(self._prepared.items()):
             self._say_prepared(name, prepared)
-            prepared.age += 1
-            if prepared.age % TIMEOUT_CHECKS == 0:
-                self._orphans.add(name)
+            if name not in self.tasks:
+                prepared.age += 1
+                if prepared.age % TIMEOUT_CHECKS == 0:
+                    self._orphans.add(name)
+        self._report_progress()
         for operation in list(self._own.values()):
             operation.silent_for += 1
             if operation.silent_for >= TIMEOUT_CHECKS:
@@ -280,6 +315,15 @@ class ExchangeCoordinator:
         for name in list(self._orphans):
             self._orphans.discard(name)
             self._host.propose_verdict(name, False, partial(self._orphan_settled, name))
+
+    def _report_progress(self) -> None:
+        """The reports also keep the origin from timing out."""
+        for name, origin in list(self._watchers.items()):
+            progress = self._store.progress(name)
+            if progress is None:
+                del self._watchers[name]
+            elif name in self.tasks or name not in self._prepared:
+                self._answers.send(origin, name, frames.progress_frame(name, progress))
 
     def _orphan_settled(self, name: str, result: object) -> None:
         if isinstance(result, bool):
@@ -293,17 +337,32 @@ class ExchangeCoordinator:
         self._orphans.discard(name)
         self._in_doubt.discard(name)
         if prepared is not None:
-            self._host.expect_silence(prepared.rows if commit else 0)
-            try:
-                self._store.finish(name, commit)
-            except Error as error:  # the others have the rows: this node gets them when it starts again
-                self._host.finish(error)
-                return
-            self.peers.has_news = True
-            self._answers.send(prepared.origin, name, frames.frame(frames.FINISHED, name, commit))
+            self.tasks.cancel(name)
+            self._serving.pop(name, None)
+            self.tasks.start(self._apply(name, prepared.origin, commit))
         operation = self._own.get(name)
         if operation is not None:
             self._guarded(operation, lambda: operation.verdict(commit))
+
+    def _apply(self, name: str, origin: int, commit: bool) -> Steps[None]:
+        try:
+            yield from self._store.finish(name, commit)
+        except Error as error:  # the others have the rows: this node gets them when it starts again
+            self._host.finish(error)
+        except Exception as error:
+            self._host.finish(InternalError(f"cannot apply the rows of an exchange: {error!r:.200}"))
+            raise
+        else:
+            self.peers.has_news = True
+            self._answers.send(origin, name, frames.frame(frames.FINISHED, name, commit))
+
+    def _abort(self, name: str) -> None:
+        """Drop another node's operation that cannot commit."""
+        self.tasks.cancel(name)
+        for operations in (self._serving, self._watchers, self._prepared):
+            operations.pop(name, None)
+        self._orphans.discard(name)
+        self.tasks.start(self._store.finish(name, False))
 
     def close(self, *, leaves: bool = True) -> None:
         """End running operations without a result and drop prepared ones, at shutdown.
@@ -315,22 +374,14 @@ class ExchangeCoordinator:
             operation.stop()
         self._own.clear()
         self.peers.close()
-        for name in self._prepared.keys() - (() if leaves else self._store.kept().keys()):
-            self._store.finish(name, False)
+        for name in [*self._serving, *self._prepared.keys() - (() if leaves else self._store.kept().keys())]:
+            self._abort(name)
         self._prepared.clear()
+        self.tasks.close()
 
     def _guarded(self, operation: Operation, work: Callable[[], None]) -> None:
-        """Do the next step of an own operation; an error of the database ends it."""
-        try:
+        with operation.guard():
             work()
-        except ProtocolError:
-            operation.fail(ClusterError("a node violated the exchange protocol, so nothing was shipped"))
-            raise
-        except Error as error:
-            operation.fail(error)
-        except Exception as error:
-            operation.fail(ClusterError("a node shipped invalid rows, so no rows were applied"))
-            raise ProtocolError(f"invalid exchange frame: {error!r:.200}") from error
 
     # ---- the other side of an operation ----
 
@@ -347,21 +398,45 @@ class ExchangeCoordinator:
         self._told[sender, name] = vectors
         if len(self._told) > MANY:  # most come to nothing: their origin has no more than this node
             del self._told[next(iter(self._told))]
-        self._answers.send(sender, name, frames.frame(frames.VECTORS, name, frames.vectors_to_wire(vectors)))
+        self._answers.send(sender, name, frames.frame(frames.VECTORS, name, frames.vectors_to_wire(vectors), True))
 
     def _ship(self, sender: int, name: str, fields: Sequence[Any]) -> None:
         wanted = frames.vectors_from_wire(fields[0])
-        try:
-            vectors = self._store.vectors(list(wanted))  # an unknown table is told before anything travels
-            self._host.expect_silence(sum(changes_behind(wanted[table], vector) for table, vector in vectors.items()))
-            shipments = [self._store.changes_unknown_to(table, vector) for table, vector in wanted.items()]
-        except Error as error:
-            self._tell_failure(sender, name, error)
-            return
-        for shipment in shipments:
-            for frame in frames.shipment_frames(name, shipment):
-                self._answers.send(sender, name, frame)
-        self._answers.send(sender, name, frames.frame(frames.SHIPPED, name))
+        self._serve(sender, name, self._stream(sender, name, wanted, frames.is_extended(fields)))
+
+    def _serve(self, origin: int, name: str, steps: Steps[None]) -> None:
+        """Run a task for another node's operation. A failure aborts the operation and is reported to its origin."""
+
+        def guarded() -> Steps[None]:
+            try:
+                yield from steps
+            except Error as error:
+                self._abort(name)
+                self._tell_failure(origin, name, error)
+            except Exception as error:
+                self._abort(name)
+                self._tell_failure(origin, name, ClusterError("the shipped rows are invalid"))
+                raise ProtocolError(f"invalid exchange frame: {error!r:.200}") from error
+            self._serving.pop(name, None)
+
+        self._serving[name] = origin
+        self.tasks.start(guarded(), name)
+
+    def _stream(self, origin: int, name: str, wanted: Mapping[str, Vector], is_extended: bool) -> Steps[None]:
+        if is_extended and (total := count_unknown(self._store, wanted)) > tasks.TURN_ROWS:
+            self._answers.send(origin, name, frames.progress_frame(name, Progress(Phase.TRANSFERRING, 0, total)))
+        with closing(self._store.read_changes(wanted)) as pieces:
+            for piece in pieces:
+                if piece is None:
+                    yield BLOCKED
+                    continue
+                frame, cost = frames.shipment_frame(name, piece, is_extended)
+                if not self._answers.send(origin, name, frame):
+                    return
+                yield cost
+                while piece.more and self._host.is_congested(origin, name):
+                    yield BLOCKED
+        self._answers.send(origin, name, frames.frame(frames.SHIPPED, name))
 
     def _take_shipment(self, sender: int, name: str, fields: Sequence[Any]) -> None:
         operation = self._own.get(name)
@@ -384,41 +459,35 @@ class ExchangeCoordinator:
         if reader is None or told is None:  # lost sight of the origin since, which may not know it
             self._tell_failure(sender, name, ClusterError("an earlier part of the shipment was lost", retryable=True))
             return
-        try:
-            keep = frames.keep_from_wire(fields)
-            self._host.expect_silence(reader.count)
-            shipments = reader.shipments()
-            check_complete(self._store, told, shipments)
-            (taken,) = self._store.prepare(name, [(sender, shipments)], keep)
-        except Error as error:
-            self._tell_failure(sender, name, error)
-            return
-        prepared = self._prepared[name] = Prepared(sender, reader.count, taken)
-        self._say_prepared(name, prepared)
+        if frames.is_extended(fields):
+            self._watchers[name] = sender
+        told = {table: told.get(table, {}) for table in reader.vectors}
+        self._serve(sender, name, self._validate(sender, name, reader, told, fields))
+
+    def _validate(
+        self, origin: int, name: str, reader: frames.ShipmentReader, told: Mapping[str, Vector], fields: Sequence[Any]
+    ) -> Steps[None]:
+        keep = frames.keep_from_wire(fields)
+        (taken,) = yield from prepare_complete(self._store, name, told, [(origin, reader.shipments())], keep)
+        prepared = self._prepared[name] = Prepared(origin, taken)
+        yield from self._keep(name, prepared, taken)
 
     def _say_prepared(self, name: str, prepared: Prepared) -> None:
-        """Tell the origin, if it does not know yet and a crash cannot take it back any more."""
-        taken, origin = prepared.unsaid, prepared.origin
-        if taken is None:
-            return
-        try:
-            if not self._store.keep(name):
-                return
-        except Error as error:
-            self._cancelled(origin, name, ())
-            self._tell_failure(origin, name, error)
-            return
-        prepared.unsaid = None
-        self._answers.send(origin, name, frames.frame(frames.PREPARED, name, frames.counts_to_wire(taken)))
+        """Try again to make an operation durable, if that was not possible."""
+        if prepared.unsaid is not None and name not in self.tasks:
+            self._serve(prepared.origin, name, self._keep(name, prepared, prepared.unsaid))
+
+    def _keep(self, name: str, prepared: Prepared, taken: Mapping[str, int]) -> Steps[None]:
+        if (yield from self._store.keep(name)):
+            prepared.unsaid = None
+            self._answers.send(prepared.origin, name, frames.frame(frames.PREPARED, name, frames.counts_to_wire(taken)))
 
     def _cancelled(self, sender: int, name: str, fields: Sequence[Any]) -> None:
         self._incoming.pop((sender, name), None)
         self._told.pop((sender, name), None)
         prepared = self._prepared.get(name)
-        if prepared is not None and prepared.origin == sender:
-            del self._prepared[name]
-            self._orphans.discard(name)
-            self._store.finish(name, False)
+        if sender == (self._serving.get(name) if prepared is None else prepared.origin):
+            self._abort(name)
 
     def _tell_failure(self, sender: int, name: str, error: Error) -> None:
         waits_for = isinstance(error, ProgrammingError) and self._host.waits_for()
@@ -435,7 +504,7 @@ class ExchangeCoordinator:
     }
 
 
-_TO_ORIGIN = frozenset({frames.VECTORS, frames.PREPARED, frames.FAILED, frames.FINISHED, frames.LOST})
+_TO_ORIGIN = frozenset({frames.VECTORS, frames.PREPARED, frames.FAILED, frames.FINISHED, frames.LOST, frames.PROGRESS})
 
 
 def _listed(nodes: Iterable[int]) -> str:

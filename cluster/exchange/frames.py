@@ -16,17 +16,27 @@ FAILED       anyone  an error: the operation cannot be done here
 CANCEL       origin  nothing: the origin will never ask for a commit of this operation
 FINISHED     target  whether the rows were taken
 LOST         anyone  nothing: what the origin and this node told each other may be lost
+PROGRESS     anyone  phase, rows done, total
 ============ ======= ===========================================================================================
+
+A node of feature level 1 appends true to VECTORS, WANT and SHIPPED, which older nodes ignore. Only such a node receives
+PROGRESS, and changes by column: keys, rows, origins (one if all are equal) and counters. Such a SHIPMENT frame ends with
+the number of its changes.
 """
 
 import struct
+from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
+from operator import itemgetter
 from typing import Any, Final
 
-from exdbsql.cluster.state_machine import Change, TableShipment
+import msgpack
+
 from exdbsql.cluster.transport.frames import EXCHANGE
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema import errors
+from exdbsql.schema.base.shipment import ChangeColumns, Phase, Progress, TableShipment, columns_of
+from exdbsql.schema.base.steps import BYTES_PER_ROW
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.types.codec import pack_rows, unpack_rows
 
@@ -40,9 +50,7 @@ FAILED: Final = 7
 CANCEL: Final = 8
 FINISHED: Final = 9
 LOST: Final = 10
-
-ROWS_PER_FRAME: Final = 1000
-"""Rows in one SHIPMENT frame; rows are not bounded in size, so neither is the frame, but the wire's limit holds."""
+PROGRESS: Final = 11
 
 _ERRORS: Final = {
     cls.__name__: cls
@@ -64,14 +72,39 @@ def frame(step: int, operation: str, *rest: object) -> Frame:
     return [EXCHANGE, step, operation, *rest]
 
 
-def shipment_frames(operation: str, shipment: TableShipment) -> Iterator[Frame]:
-    """The frames that carry one table's shipment; at least one, for the vector travels even without rows."""
-    changes = shipment.changes
-    for start in range(0, max(1, len(changes)), ROWS_PER_FRAME):
-        part = changes[start : start + ROWS_PER_FRAME]
-        more = start + ROWS_PER_FRAME < len(changes)
-        vector = vector_to_wire(shipment.vector)
-        yield frame(SHIPMENT, operation, shipment.table, vector, pack_rows(part), more, shipment.form)
+def shipment_frame(operation: str, piece: TableShipment, by_column: bool) -> tuple[Frame, int]:
+    """The frame for one piece, and the cost of making it in narrow rows."""
+    count = len(piece.changes)
+    if by_column and count:
+        changes = columns_of(piece.changes)
+        origins = changes.origins[:1] if changes.origins.count(changes.origins[0]) == count else changes.origins
+        packed, end = pack_rows([changes.keys, changes.rows, origins, changes.counters]), [count]
+    else:
+        packed, end = pack_rows(piece.changes), []
+    made = frame(SHIPMENT, operation, piece.table, vector_to_wire(piece.vector), packed, piece.more, piece.form, *end)
+    return made, max(count, len(packed) // BYTES_PER_ROW)
+
+
+def rows_in(piece: TableShipment) -> int:
+    """The number of rows and tombstones, without the marker of a complete shipment."""
+    return len(piece.changes) - (bool(piece.changes) and piece.changes[0][2] < 0)
+
+
+def progress_frame(operation: str, progress: Progress) -> Frame:
+    """A PROGRESS frame."""
+    return frame(PROGRESS, operation, *map(int, progress))
+
+
+def progress_from_wire(fields: Sequence[Any]) -> Progress:
+    """Inverse of `progress_frame`. Raises ProtocolError."""
+    if list(map(type, fields)) != [int] * 3 or fields[0] not in list(Phase):
+        raise ProtocolError("a progress report is malformed")
+    return Progress(Phase(fields[0]), *fields[1:])
+
+
+def is_extended(fields: Sequence[Any]) -> bool:
+    """Whether the sender of a VECTORS, WANT or SHIPPED frame understands PROGRESS and changes by column."""
+    return len(fields) > 1 and fields[1] is True
 
 
 def vector_to_wire(vector: Mapping[int, int]) -> bytes:
@@ -122,7 +155,7 @@ def tables_from_wire(wire: object) -> list[str]:
 
 
 def keep_from_wire(fields: Sequence[Any]) -> str | None:
-    """Which side's row stays where both changed it: the only field of SHIPPED. Raises ProtocolError."""
+    """Which side's row stays where both changed it: the first field of SHIPPED. Raises ProtocolError."""
     keep = fields[0] if fields else None
     if keep not in (None, "source", "target"):
         raise ProtocolError("unknown conflict option in an exchange frame")
@@ -171,41 +204,65 @@ def _on_node(error: errors.Error, node_id: int) -> errors.Error:
 
 
 class ShipmentReader:
-    """Puts the SHIPMENT frames of one source together again.
+    """Collects the SHIPMENT frames of one source. The rows stay encoded until they are merged.
 
     Attributes:
         count: how many changes have come.
+        vectors: the source's vector of each table.
     """
 
     def __init__(self) -> None:
         self.count = 0
-        self._changes: dict[str, list[Change]] = {}
-        self._vectors: dict[str, dict[int, int]] = {}
+        self.vectors: dict[str, dict[int, int]] = {}
+        self._pieces: dict[str, deque[tuple[bytes, bool]]] = {}
         self._forms: dict[str, str] = {}
 
     def take(self, fields: Sequence[Any]) -> None:
         """One SHIPMENT frame's fields after the operation. Raises ProtocolError."""
-        if len(fields) != 5 or type(fields[2]) is not bytes:
+        by_column = len(fields) == 6 and type(fields[5]) is int
+        if not (len(fields) == 5 or by_column) or type(fields[2]) is not bytes:
             raise ProtocolError("a shipment is malformed")
-        table, vector = text(fields[0]), vector_from_wire(fields[1])
-        changes = self._changes.setdefault(table, [])
-        before = len(changes)
-        self._vectors[table] = vector
-        self._forms[table] = text(fields[4])
-        for row in unpack_rows(fields[2]):
-            if len(row) != 4 or not (row[1] is None or type(row[1]) is tuple):
-                raise ProtocolError("a change is malformed")
-            if type(row[2]) is not int or type(row[3]) is not int:
-                raise ProtocolError("a change has no dot")
-            changes.append((row[0], row[1], row[2], row[3]))
-        self.count += len(changes) - before
+        table, vector, form = text(fields[0]), vector_from_wire(fields[1]), text(fields[4])
+        self.count += fields[5] if by_column else _length_of(fields[2])
+        self.vectors[table], self._forms[table] = vector, form
+        self._pieces.setdefault(table, deque()).append((fields[2], by_column))
 
-    def shipments(self) -> list[TableShipment]:
-        """Everything that was shipped, by table."""
-        return [
-            TableShipment(table, self._vectors[table], changes, self._forms[table])
-            for table, changes in self._changes.items()
-        ]
+    def shipments(self) -> Iterator[TableShipment]:
+        """Decode and release the pieces, table by table. Raises ProtocolError."""
+        for table, pieces in self._pieces.items():
+            while pieces:
+                changes = _changes(*pieces.popleft())
+                yield TableShipment(table, self.vectors[table], changes, self._forms[table], bool(pieces))
+
+    def peek(self, table: str) -> Iterator[ChangeColumns]:
+        """Decode the pieces of one table without releasing them. Raises ProtocolError."""
+        return (_changes(*piece) for piece in self._pieces[table])
+
+
+def _length_of(packed: bytes) -> int:
+    """The length of an encoded list, from its header."""
+    header = msgpack.Unpacker(read_size=8)
+    header.feed(packed[:5])
+    try:
+        return int(header.read_array_header())
+    except (ValueError, msgpack.UnpackException) as error:
+        raise ProtocolError("a shipment is malformed") from error
+
+
+def _changes(packed: bytes, by_column: bool) -> ChangeColumns:
+    parts = unpack_rows(packed)
+    if not by_column:
+        if set(map(len, parts)) - {4}:
+            raise ProtocolError("a change is malformed")
+        parts = [tuple(map(itemgetter(at), parts)) for at in range(4)]
+    if len(parts) != 4:
+        raise ProtocolError("a shipment is malformed")
+    keys, rows, origins, counters = parts
+    if len(rows) != len(keys) or set(map(type, rows)) - {tuple, type(None)}:
+        raise ProtocolError("a change is malformed")
+    if len(counters) != len(keys) or len(origins) not in (1, len(keys)) or set(map(type, origins + counters)) - {int}:
+        raise ProtocolError("a change has no dot")
+    return ChangeColumns(keys, rows, origins * len(keys) if len(origins) == 1 else origins, counters)
 
 
 def _list(value: object) -> list[Any]:

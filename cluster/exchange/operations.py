@@ -1,14 +1,17 @@
 """State machines for the origin of a scatter, gather or tombstone sweep. coordinator.py describes the protocol."""
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
+from dataclasses import replace
 from typing import Any, Protocol
 
-from exdbsql.cluster.exchange import frames
+from exdbsql.cluster.exchange import frames, tasks
 from exdbsql.cluster.information import ExchangeReport
-from exdbsql.cluster.state_machine import ExchangeStore, TableShipment, Vector
+from exdbsql.cluster.state_machine import ExchangeStore, Vector
 from exdbsql.cluster.transport.wire import Frame
+from exdbsql.schema.base.shipment import Phase, Progress, TableShipment
+from exdbsql.schema.base.steps import BLOCKED, Steps
 from exdbsql.schema.errors import ClusterError, CommitOutcomeUnknownError, Error, ProtocolError
 
 Done = Callable[[ExchangeReport | Exception], None]
@@ -20,7 +23,7 @@ class OperationHost(Protocol):
 
     def send_bulk(self, node_id: int, frame: Frame) -> bool: ...
 
-    def expect_silence(self, rows: int) -> None: ...
+    def is_congested(self, node_id: int, operation: str) -> bool: ...
 
     def connected(self) -> list[int]: ...
 
@@ -46,6 +49,7 @@ class Operation(ABC):
         vectors: Mapping[str, Vector],
         store: ExchangeStore,
         host: OperationHost,
+        runner: tasks.Tasks,
         asker: Done,
         on_end: "Callable[[Operation, ExchangeReport | Exception], None]",
         keep: str | None = None,
@@ -60,6 +64,7 @@ class Operation(ABC):
         self._vectors = vectors
         self._store = store
         self._host = host
+        self._tasks = runner
         self._on_end = on_end
         self._keep = keep
         self._report = ExchangeReport()
@@ -71,6 +76,34 @@ class Operation(ABC):
     @abstractmethod
     def received(self, sender: int, step: int, fields: Sequence[Any]) -> None:
         """A frame of a node that takes part. Raises ProtocolError, or the error that ends the operation."""
+
+    def progress(self) -> Progress:
+        """How far the operation is. Any thread may call."""
+        return Progress(Phase.TRANSFERRING)
+
+    @contextmanager
+    def guard(self) -> Iterator[None]:
+        """End the operation if the block fails. A peer's invalid data is also raised as ProtocolError."""
+        try:
+            yield
+        except ProtocolError:
+            self.fail(ClusterError("a node violated the exchange protocol, so nothing was shipped"))
+            raise
+        except Error as error:
+            self.fail(error)
+        except Exception as error:
+            self.fail(ClusterError("a node shipped invalid rows, so no rows were applied"))
+            raise ProtocolError(f"invalid exchange frame: {error!r:.200}") from error
+
+    def _run(self, steps: Steps[None], *, is_cancellable: bool = True) -> None:
+        def guarded() -> Steps[None]:
+            with self.guard(), closing(steps):
+                for cost in steps:
+                    if cost != BLOCKED:
+                        self.silent_for = 0
+                    yield cost
+
+        self._tasks.start(guarded(), self.name if is_cancellable else None)
 
     def lost(self, node_id: int) -> None:
         """Handle the loss of a participant."""
@@ -104,34 +137,17 @@ class Operation(ABC):
         """Tell the result, once."""
         if not self.ended:
             self.ended = True
+            self._tasks.cancel(self.name)
             self._on_end(self, result)
 
     def _count_travelled(self, shipment: TableShipment, source: int, target: int) -> None:
-        rows = sum(change[2] >= 0 for change in shipment.changes)  # the store's own marks have no origin
-        if rows:
-            self._report.travelled[shipment.table, source, target] = rows
+        if rows := frames.rows_in(shipment):
+            way = shipment.table, source, target
+            self._report.travelled[way] = self._report.travelled.get(way, 0) + rows
 
     def _send(self, node_id: int, step: int, *rest: object) -> None:
         if not self._host.send_bulk(node_id, frames.frame(step, self.name, *rest)):
             raise ClusterError(f"node {node_id} cannot be reached, so nothing was shipped to or from any node")
-
-
-@dataclass(frozen=True, slots=True)
-class Packed:
-    """A table's encoded shipment, shared by targets with the same version vector.
-
-    Attributes:
-        known: their vector, as far as the shipment's own goes.
-        frames: the shipment, ready to be sent.
-    """
-
-    shipment: TableShipment
-    known: Vector
-    frames: Sequence[Frame]
-
-    def serves(self, vector: Vector) -> bool:
-        """Whether a target with this vector lacks the same."""
-        return _common(vector, self.shipment.vector) == self.known
 
 
 class Scatter(Operation):
@@ -139,7 +155,10 @@ class Scatter(Operation):
 
     def __init__(self, *arguments: Any) -> None:
         super().__init__(*arguments)
-        self._packed: dict[str, Packed] = {}  # by table, while there may be another target for it
+        self._waiting: dict[int, dict[str, Vector]] = {}  # targets whose stream has not begun, with their vectors
+        self._streams = 0
+        self._extended: set[int] = set()
+        self._progress: dict[int, Progress] = {}
         self._asked = set(self.nodes)  # vectors not told yet
         self._unprepared: set[int] = set()
         self._targets: set[int] = set()  # what was shipped to, and has not told that it finished
@@ -153,12 +172,18 @@ class Scatter(Operation):
     def received(self, sender: int, step: int, fields: Sequence[Any]) -> None:
         if step == frames.VECTORS and sender in self._asked and fields:
             self._asked.discard(sender)
+            if frames.is_extended(fields):
+                self._extended.add(sender)
             self._ship(sender, frames.vectors_from_wire(fields[0]))
         elif step == frames.PREPARED and sender in self._unprepared and fields:
             self._unprepared.discard(sender)
+            self._progress[sender] = Progress(Phase.APPLYING, 0, self._progress[sender].total)
             for table, count in frames.counts_from_wire(fields[0]).items():
                 if count:
                     self._report.taken[table, self.node_id, sender] = count
+        elif step == frames.PROGRESS and sender in self._progress:
+            reported = frames.progress_from_wire(fields)
+            self._progress[sender] = reported._replace(total=reported.total or self._progress[sender].total)
         elif step == frames.FAILED and not self._deciding and sender in self.nodes and fields:
             raise frames.error_from_wire(fields[0], sender)
         elif step == frames.FINISHED and self._deciding:
@@ -169,36 +194,54 @@ class Scatter(Operation):
             raise ProtocolError(f"unexpected exchange step {step}")
         self._go_on()
 
-    def _ship(self, target: int, known: Mapping[str, Vector]) -> None:
-        behind = (changes_behind(known.get(table, {}), vector) for table, vector in self._vectors.items())
-        self._host.expect_silence(sum(behind))  # also where all is packed: it may have to be compressed
-        self._pack({table: known.get(table, {}) for table in self._vectors})
-        sent = [packed for packed in self._packed.values() if packed.frames]
-        if not self._asked:
-            self._packed = {}
-        if not sent:
-            return
-        self._targets.add(target)
-        self._unprepared.add(target)
-        for packed in sent:
-            self._count_travelled(packed.shipment, self.node_id, target)
-            for frame in packed.frames:
-                self._host.send_bulk(target, frame)
-        self._send(target, frames.SHIPPED, self._keep)
+    def progress(self) -> Progress:
+        """The progress of the slowest target."""
+        return min((self._progress[target] for target in list(self._targets)), default=super().progress())
 
-    def _pack(self, known: Mapping[str, Vector]) -> None:
-        """Have ready what a target with these vectors lacks. Most often that is what the one before it lacked."""
-        for table, vector in known.items():
-            packed = self._packed.get(table)
-            if packed is not None and packed.serves(vector):
-                continue
-            shipment = self._store.changes_unknown_to(table, vector)
-            lacks = bool(shipment.changes) or not _covers(vector, shipment.vector)
-            made = list(frames.shipment_frames(self.name, shipment)) if lacks else []
-            self._packed[table] = Packed(shipment, _common(vector, shipment.vector), made)
+    def _ship(self, target: int, known: Mapping[str, Vector]) -> None:
+        """Begin to send. A large shipment waits for all vectors, so that targets which lack the same can share it."""
+        own = self._store.vectors(list(self._vectors))
+        self._waiting[target] = {table: known.get(table, {}) for table in own}
+        if self._asked and sum(changes_behind(known.get(table, {}), own[table]) for table in own) > tasks.TURN_ROWS:
+            return
+        lacks = {
+            node: {table: _common(vectors[table], own[table]) for table in own}
+            for node, vectors in self._waiting.items()
+        }
+        while self._waiting and not self.ended:
+            wanted = lacks[next(iter(self._waiting))]
+            group = [node for node in self._waiting if lacks[node] == wanted]
+            for node in group:
+                del self._waiting[node]
+            self._streams += 1
+            self._run(self._stream(group, wanted))
+
+    def _stream(self, group: list[int], known: Mapping[str, Vector]) -> Steps[None]:
+        sent, total = 0, count_unknown(self._store, known)
+        with closing(self._store.read_changes(known)) as pieces:
+            for piece in pieces:
+                if piece is None:
+                    yield BLOCKED
+                elif piece.changes or not _covers(known[piece.table], piece.vector):
+                    frame, cost = frames.shipment_frame(self.name, piece, self._extended.issuperset(group))
+                    sent += frames.rows_in(piece)
+                    for target in group:
+                        self._progress[target] = Progress(Phase.TRANSFERRING, sent, max(sent, total))
+                        self._targets.add(target)
+                        self._count_travelled(piece, self.node_id, target)
+                        self._send(target, frames.SHIPMENT, *frame[3:])
+                    yield cost
+                    while piece.more and any(self._host.is_congested(target, self.name) for target in group):
+                        yield BLOCKED
+        for target in group:
+            if target in self._targets:
+                self._unprepared.add(target)
+                self._send(target, frames.SHIPPED, self._keep, True)
+        self._streams -= 1
+        self._go_on()
 
     def _go_on(self) -> None:
-        if self._asked or self._unprepared or self.ended:
+        if self._asked or self._waiting or self._streams or self._unprepared or self.ended:
             return
         if self._deciding:
             if self._committed and not self._targets:
@@ -275,8 +318,9 @@ class Gather(Operation):
         super().__init__(*arguments)
         self._left = list(self.nodes)
         self._reader = frames.ShipmentReader()
-        self._shipped: Shipped = []
-        self._prepared = False
+        self._shipped: list[tuple[int, frames.ShipmentReader]] = []
+        self._announced = 0  # the rows that the current source will send, if they are many
+        self._prepared = self._committed = False
 
     def start(self) -> None:
         self._ask_next()
@@ -284,19 +328,27 @@ class Gather(Operation):
     def _ask_next(self) -> None:
         """Ask the next source for what neither this node nor the earlier sources cover."""
         covered = {table: dict(vector) for table, vector in self._vectors.items()}
-        for _, shipments in self._shipped:
-            for shipment in shipments:
-                vector = covered[shipment.table]
-                for origin, counter in shipment.vector.items():
+        for _, reader in self._shipped:
+            for table, theirs in reader.vectors.items():
+                vector = covered[table]
+                for origin, counter in theirs.items():
                     vector[origin] = max(vector.get(origin, 0), counter)
-        self._reader = frames.ShipmentReader()
-        self._send(self._left[0], frames.WANT, frames.vectors_to_wire(covered))
+        self._reader, self._announced = frames.ShipmentReader(), 0
+        self._send(self._left[0], frames.WANT, frames.vectors_to_wire(covered), True)
+
+    def progress(self) -> Progress:
+        if self._left:
+            return Progress(Phase.TRANSFERRING, self._reader.count, self._announced)
+        found = self._store.progress(self.name) or Progress(Phase.APPLYING if self._committed else Phase.MERGING)
+        return found._replace(total=found.total or sum(reader.count for _, reader in self._shipped))
 
     def received(self, sender: int, step: int, fields: Sequence[Any]) -> None:
         if not self._left or sender != self._left[0]:
             raise ProtocolError(f"unexpected exchange step {step}")
         if step == frames.SHIPMENT:
             self._reader.take(fields)
+        elif step == frames.PROGRESS:
+            self._announced = frames.progress_from_wire(fields).total
         elif step == frames.FAILED and fields:
             raise frames.error_from_wire(fields[0], sender)
         elif step == frames.SHIPPED:
@@ -305,41 +357,86 @@ class Gather(Operation):
             raise ProtocolError(f"unexpected exchange step {step}")
 
     def _take(self, source: int) -> None:
-        shipments = self._reader.shipments()
-        for shipment in shipments:
-            if shipment.table not in self._vectors:
-                raise ProtocolError("a node shipped a table that was not asked for")
-            self._count_travelled(shipment, source, self.node_id)
-        self._shipped.append((source, shipments))
+        if not self._reader.vectors.keys() <= self._vectors.keys():
+            raise ProtocolError("a node shipped a table that was not asked for")
+        self._shipped.append((source, self._reader))
         self._left.pop(0)
         if self._left:
             self._ask_next()
         else:
-            self._prepare_and_take()
+            self._run(self._prepare())
 
-    def _prepare_and_take(self) -> None:
-        """All sources' rows in one step: they become visible together, or not at all."""
-        self._host.expect_silence(sum(len(one.changes) for _, shipments in self._shipped for one in shipments))
-        for _, shipments in self._shipped:
-            check_complete(self._store, self._vectors, shipments)
-        shipped = without_superseded(self._shipped)
+    def _prepare(self) -> Steps[None]:
+        """Prepare the rows of all sources as one operation, so that they become visible together."""
+        later = yield from self._later_changes()
+        shipped = [(source, self._pieces(place, later)) for place, (source, _) in enumerate(self._shipped)]
         self._prepared = True
-        for (source, _), counts in zip(shipped, self._store.prepare(self.name, shipped, self._keep), strict=True):
-            for table, count in counts.items():
-                if count:
-                    self._report.taken[table, source, self.node_id] = count
-        self._end(True)
+        taken = yield from prepare_complete(self._store, self.name, self._vectors, shipped, self._keep)
+        for (source, _), counts in zip(shipped, taken, strict=True):
+            self._report.taken.update({(table, source, self.node_id): n for table, n in counts.items() if n})
+        self._committed = True
+        self._run(self._commit(), is_cancellable=False)
+
+    def _later_changes(self) -> Steps[dict[tuple[int, str], dict[Any, None]]]:
+        """By place of the source and table, the keys of each shipment that may supersede rows of an earlier one."""
+        found: dict[tuple[int, str], dict[Any, None]] = {}
+        for place, (_, reader) in enumerate(self._shipped):
+            for table, vector in reader.vectors.items():
+                shared = (_common(vector, earlier.vectors.get(table, {})) for _, earlier in self._shipped[:place])
+                if not all(_covers(self._vectors[table], one) for one in shared):
+                    keys = found[place, table] = {}
+                    for changes in reader.peek(table):
+                        keys.update(dict.fromkeys(changes.keys))
+                        yield len(changes)
+        return found
+
+    def _pieces(self, place: int, later: Mapping[tuple[int, str], Mapping[Any, None]]) -> Iterator[TableShipment]:
+        """One source's pieces, without the rows that a later source has seen and changed since.
+
+        The later source was not asked for what the earlier ones cover, so the other direction does not occur.
+        """
+        source, reader = self._shipped[place]
+        for piece in reader.shipments():
+            self._count_travelled(piece, source, self.node_id)
+            changes = piece.changes
+            for (other, table), keys in later.items():
+                if other > place and table == piece.table and keys:
+                    seen = self._shipped[other][1].vectors[table].get
+                    changes = [one for one in changes if one[0] not in keys or one[2] < 0 or seen(one[2], 0) < one[3]]
+            yield replace(piece, changes=changes)
+
+    def _commit(self) -> Steps[None]:
+        try:
+            yield from self._store.finish(self.name, True)
+        finally:
+            self._prepared = self._committed = False
         self.finish(self._report)
 
-    def _end(self, commit: bool) -> None:
-        if self._prepared:
-            self._prepared = False
-            self._store.finish(self.name, commit)
+    def lost(self, node_id: int) -> None:
+        if self._left:
+            super().lost(node_id)
+
+    def give_up(self) -> None:
+        if self._left:
+            super().give_up()
+
+    def stop(self) -> None:
+        if not self._committed:
+            self._discard()
+            super().stop()
 
     def fail(self, error: Error) -> None:
-        if not self.ended:
-            self._end(False)
+        if not (self.ended or self._committed):
+            self._discard()
             self.finish(error)
+
+    def _discard(self) -> None:
+        self._tasks.cancel(self.name)
+        if self._prepared:
+            self._prepared = False
+            self._tasks.start(self._store.finish(self.name, False))
+        elif self._left and self._announced:
+            self._host.send_bulk(self._left[0], frames.frame(frames.CANCEL, self.name))
 
 
 class Sweep(Operation):
@@ -369,40 +466,15 @@ class Sweep(Operation):
 
     def _go_on(self) -> None:
         if not self._asked:
-            for table, vectors in self._told.items():
-                self._store.forget_tombstones(table, vectors)
-            self.finish(self._report)
+            self._run(self._forget())
+
+    def _forget(self) -> Steps[None]:
+        for table, vectors in self._told.items():
+            yield from self._store.forget_tombstones(table, vectors)
+        self.finish(self._report)
 
     def fail(self, error: Error) -> None:
         self.finish(error)
-
-
-Shipped = list[tuple[int, list[TableShipment]]]
-
-
-def without_superseded(shipped: Shipped) -> Shipped:
-    """What several sources shipped, without the rows that a later source has seen and changed since.
-
-    The later source was not sent for what the earlier ones cover, so the other direction does not occur.
-    """
-    kept: Shipped = []
-    for place, (source, shipments) in enumerate(shipped):
-        later = [shipment for _, others in shipped[place + 1 :] for shipment in others]
-        kept.append((source, [_without(shipment, later) for shipment in shipments]))
-    return kept
-
-
-def _without(shipment: TableShipment, later: Sequence[TableShipment]) -> TableShipment:
-    changes = shipment.changes
-    for other in later:
-        if other.table == shipment.table and other.changes:
-            theirs = {change[0] for change in other.changes}
-            changes = [
-                change
-                for change in changes
-                if change[2] < 0 or change[0] not in theirs or other.vector.get(change[2], 0) < change[3]
-            ]
-    return TableShipment(shipment.table, shipment.vector, changes, shipment.form)
 
 
 def _common(vector: Vector, own: Vector) -> Vector:
@@ -416,16 +488,35 @@ def _covers(vector: Vector, other: Vector) -> bool:
     return all(vector.get(origin, 0) >= counter for origin, counter in other.items())
 
 
-def check_complete(store: ExchangeStore, told: Mapping[str, Vector], shipments: Iterable[TableShipment]) -> None:
-    """Raise ClusterError if this node lost rows after it sent its vectors, which makes the shipment incomplete.
+def count_unknown(store: ExchangeStore, known: Mapping[str, Vector]) -> int:
+    """The number of rows and tombstones that a node with these vectors lacks."""
+    return sum(store.count_unknown_to(table, vector) for table, vector in known.items())
 
-    That happens where a node was away while a table was altered, and its rows could not follow.
+
+def prepare_complete(
+    store: ExchangeStore,
+    operation: str,
+    told: Mapping[str, Vector],
+    shipped: Sequence[tuple[int, Iterable[TableShipment]]],
+    keep: str | None,
+) -> Steps[list[dict[str, int]]]:
+    """Prepare shipments that build on the vectors `told`. After an error, the caller aborts the operation.
+
+    Raises:
+        ClusterError: this node has lost rows since, which makes the shipments incomplete. That happens if it was away
+            while a table was altered, and its rows could not be converted.
     """
-    for shipment in shipments:
-        if changes_behind(store.vectors([shipment.table])[shipment.table], told.get(shipment.table, {})):
+    _check_complete(store, told)
+    taken = yield from store.prepare(operation, shipped, keep)
+    _check_complete(store, told)
+    return taken
+
+
+def _check_complete(store: ExchangeStore, told: Mapping[str, Vector]) -> None:
+    for table, vector in store.vectors(list(told)).items():
+        if changes_behind(vector, told[table]):
             raise ClusterError(
-                f"table {shipment.table} was altered while rows were shipped, so no node applied them",
-                retryable=True,
+                f"table {table} was altered while rows were shipped, so no node applied them", retryable=True
             )
 
 

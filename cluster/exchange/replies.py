@@ -33,8 +33,8 @@ class Replies:
         self._lost: dict[int, dict[str, int]] = {}  # origin -> operations of which something may be lost -> since when
         self._untold: set[int] = set()  # origins that have not been told of all of these
 
-    def send(self, origin: int, name: str, frame: Frame) -> None:
-        """Answer an origin."""
+    def send(self, origin: int, name: str, frame: Frame) -> bool:
+        """Answer an origin. Return False if it is not connected."""
         given = self._given.setdefault(origin, {})
         given.pop(name, None)
         given[name] = self._turn
@@ -42,6 +42,8 @@ class Replies:
             del given[next(iter(given))]
         if not self._host.send_bulk(origin, frame):
             self._lose(origin, (name,))
+            return False
+        return True
 
     def doubt(self, origin: int, begun: Iterable[str]) -> None:
         """Frames to or from this node may be lost: those of `begun`, and of every operation that was answered."""

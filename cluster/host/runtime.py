@@ -22,6 +22,7 @@ from exdbsql.cluster.features import EXTENDED_DDL, ExtendedCommand, MemberLevels
 from exdbsql.cluster.host.admission import Admission
 from exdbsql.cluster.host.apply_wait import ApplyWait
 from exdbsql.cluster.host.departure import Departure
+from exdbsql.cluster.host.exchange_worker import ExchangeWorker
 from exdbsql.cluster.host.leader_transfer import ContentionTransfer, ReachabilityTransfer
 from exdbsql.cluster.host.lock_host import NodeLockHost
 from exdbsql.cluster.host.member_progress import MemberProgress
@@ -79,11 +80,8 @@ from exdbsql.schema.sqlstate import DISK_FULL
 
 log = logging.getLogger("exdbsql.cluster")
 
-LONG_ROWS: Final = 50_000
-"""From so many rows on, an exchange tells the others that it deals with them in one step."""
-
-ROW_MS: Final = 0.05
-"""What a row takes there at most, in ms; ten times what was measured."""
+CONGESTED_BYTES: Final = 1 << 20
+"""An exchange pauses while this much waits to be sent on its connection."""
 
 FAR_S: Final = 0.0002
 """Where the network takes longer than this to the nearest node and back, in s, it is most of what a commit takes. (Loopback has 10 µs.)"""
@@ -166,6 +164,7 @@ class Runtime:
         self._why_no_leader = ""
         self.proposals = Proposals(self.replica)
         self.coordinator = ExchangeCoordinator(self.node_id, secrets.randbits(63), store, self)
+        self._exchange_worker = ExchangeWorker(self.coordinator.tasks)
         self.apply_wait = ApplyWait(self, secrets.randbits(62))
         self.peer_calls = PeerCalls(self.send_control, self.send_bulk)
         plain = params.nwtype == "TCP" and params.tcp.ssl_params is None and params.quorumCallback is None
@@ -428,6 +427,8 @@ class Runtime:
             if command is not None:
                 awaited = self._propose_first(command, status)
                 status = replace(status, ready=False, waiting_for=awaited)
+        if status.ready and not self.was_ready and self.coordinator.is_applying:
+            status = replace(status, ready=False, waiting_for="the rows of an exchange to be applied")
         if status.ready:
             if not self.was_ready:
                 self._compare_rank(status)
@@ -600,15 +601,17 @@ class Runtime:
 
         An operation always uses the same one, separate from snapshots if the pool allows.
         """
-        if self._transport is None:
-            return False
-        lane = 1 + crc32(str(frame[2]).encode()) % max(1, self._transport.pool - 1)
-        return self._transport.send(node_id, frame, lane)
+        transport = self._transport
+        return transport is not None and transport.send(node_id, frame, _lane(transport, str(frame[2])))
 
-    def expect_silence(self, rows: int) -> None:
-        """The exchange coordinator is about to deal with so many rows in one step."""
-        if rows >= LONG_ROWS and self._transport is not None:
-            self._transport.announce_silence(int(rows * ROW_MS))
+    def is_congested(self, node_id: int, operation: str) -> bool:
+        """Whether an exchange should pause sending."""
+        transport = self._transport
+        return transport is not None and transport.unsent_bytes(node_id, _lane(transport, operation)) > CONGESTED_BYTES
+
+    def run_tasks(self) -> None:
+        """Run the tasks of the exchange coordinator in the event loop."""
+        self._exchange_worker.wake()
 
     def connected(self) -> list[int]:
         """The other nodes that are connected."""
@@ -626,6 +629,10 @@ class Runtime:
     def traffic(self) -> Traffic:
         """Bytes sent and received."""
         return Traffic() if self._transport is None else self._transport.traffic
+
+
+def _lane(transport: TcpTransport, operation: str) -> int:
+    return 1 + crc32(operation.encode()) % max(1, transport.pool - 1)
 
 
 def carry_out(request: Request) -> None:

@@ -8,7 +8,7 @@ the simulator) follows two rules:
 2. Checkpoints are written incrementally, so a large database does not block the node.
 """
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Protocol
 
 from exdbsql.cluster.core.entries import Entry
@@ -47,6 +47,10 @@ class LogDisk(Protocol):
 
     def work(self) -> None:
         """Go on with a checkpoint that is under way, by a bounded piece of it. Called at ticks."""
+        ...
+
+    def end(self, checkpoint: Callable[[], Checkpoint | None]) -> None:
+        """At a clean shutdown, write a last checkpoint if one is needed."""
         ...
 
     def erase(self) -> None:
@@ -109,6 +113,7 @@ class DiskWriter:
         save = self._replica.last_save()
         if save is not None:
             self._disk.save(save)
+        self._disk.end(self._replica.checkpoint)
 
     def _begin_checkpoint(self) -> None:
         if self._disk.wants_checkpoint:

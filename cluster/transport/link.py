@@ -4,8 +4,8 @@ A link is an ``asyncio.Protocol``. Its owner receives the frames in order and on
 in one turn of the event loop share a system call. Invalid data closes only this link. The link records when it last
 received data, and the owner decides on timeouts.
 
-A pong echoes its ping's number, which distinguishes it from older pongs. A node announces a long pause in a ping, so
-that its peer does not consider it dead.
+A pong echoes its ping's number, which distinguishes it from older pongs. A node of feature level 0 announces a long
+pause in a ping, so that its peer does not consider it dead.
 """
 
 import asyncio
@@ -334,12 +334,6 @@ class Link(asyncio.Protocol):
         self._pings += 1
         self.send([PING, self._pings])
         return self._pings
-
-    def announce_silence(self, silence_ms: int) -> None:
-        """Tell the peer immediately that this node may pause for the given time."""
-        self._pings += 1
-        self.send([PING, self._pings, silence_ms])
-        self.flush()
 
     def flush(self) -> None:
         """Hand everything that was sent to the operating system."""

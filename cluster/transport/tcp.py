@@ -278,12 +278,13 @@ class TcpTransport:
             return False
         return self.send_packed(node_id, self.pack(frame), lane, may_drop)
 
-    def announce_silence(self, silence_ms: int) -> None:
-        """Tell all peers not to consider this node dead for the given time, or until its next frame."""
-        for peer in self._peers.values():
-            link = self._control_link(peer)
-            if link is not None:
-                link.announce_silence(silence_ms)
+    def unsent_bytes(self, node_id: int, lane: int) -> int:
+        """The bytes that wait to be sent on a bulk connection."""
+        peer, channel = self._peers.get(node_id), bulk_channel(lane, self.pool)
+        if peer is None:
+            return 0
+        link = peer.outgoing.get(channel)
+        return sum(map(len, peer.waiting.get(channel, ()))) if link is None else link.unsent_bytes
 
     def pack(self, frame: list[Any]) -> bytes:
         """A frame's bytes, for several calls of `send_packed`."""

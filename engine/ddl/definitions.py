@@ -8,6 +8,7 @@ A table is rebuilt (:mod:`exdbsql.engine.txn.rebuilds`) only if its rows change 
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final, Protocol
 
@@ -26,7 +27,7 @@ from exdbsql.engine.txn.sequences import SequenceValues, restarted_by
 from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.base.recursion import too_complex
-from exdbsql.schema.errors import DdlNotSupportedError
+from exdbsql.schema.errors import DdlNotSupportedError, Error
 from exdbsql.schema.model.ddl_statements import AlterType, DdlStatement, NamespaceStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import IndexDef, Table, TableKind
@@ -39,6 +40,17 @@ class ReservationHolder(Protocol):
 
     def move(self, old: TableStore, anew: TableStore, change: RowChange | None) -> None:
         """Move the pending writes from an altered table to its replacement, converting the rows."""
+
+
+class Installer(Protocol):
+    """Installs the rows of large exchanges (:mod:`exdbsql.engine.replication.installation`)."""
+
+    @property
+    def is_installing(self) -> bool:
+        """Whether tables hold rows that are not visible yet."""
+
+    def complete_installation(self) -> None:
+        """Install the remaining rows and make all visible."""
 
 
 class SchemaOwner(Protocol):
@@ -102,6 +114,7 @@ def adopt(database: SchemaOwner, made: Dictionary, *, rows: Callable[[], None] |
     """
     if made is database.dictionary:
         return
+    _complete_installation(database)
     schema_change = SchemaChange(made, {})
     for table in made.tables.values():
         store = database.tables_by_id.get(table.id)
@@ -164,13 +177,41 @@ def prepare_schema_change(
         DdlNotSupportedError: `in_log`, and the outcome depends on rows that other nodes do not have.
     """
     schema_change = SchemaChange(database.dictionary, dict(database.tables_by_id))
+    statements = list(statements)
     try:
+        _complete_installation(database, statements)
         for statement in statements:
             _step(database, schema_change, statement, written, in_log)
     except RecursionError:
         raise too_complex() from None
     _check_new_references(database, schema_change)
     return schema_change
+
+
+def _complete_installation(database: SchemaOwner, statements: Iterable[DdlStatement] | None = None) -> None:
+    """Complete the installation of an exchange, unless the statements leave all DISTRIBUTED tables unchanged."""
+    installer: Installer | None = getattr(database, "exchange", None)
+    if installer is None or not installer.is_installing:
+        return
+    with suppress(Error):  # the caller reports it
+        if statements is not None and not _may_change_distributed(database.dictionary, statements):
+            return
+    installer.complete_installation()
+
+
+def _may_change_distributed(before: Dictionary, statements: Iterable[DdlStatement]) -> bool:
+    for statement in statements:
+        for step, made in single_steps(before, statement):
+            tables = _distributed(before)
+            if tables != _distributed(made) or any(computes_values(step, before, table) for table, _ in tables):
+                return True
+            before = made
+    return False
+
+
+def _distributed(dictionary: Dictionary) -> list[tuple[Table, object]]:
+    tables = dictionary.tables.values()
+    return [(table, dictionary.indexes_of(table.name)) for table in tables if table.kind is TableKind.DISTRIBUTED]
 
 
 def _check_new_references(database: SchemaOwner, schema_change: SchemaChange) -> None:

@@ -15,6 +15,7 @@ from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn.commits import Changes, PreparedCommit, reserve
 from exdbsql.engine.txn.write_set import WriteSet, key_from_wire, rows_by_key
 from exdbsql.schema.base.coercion_rules import under_rules_of
+from exdbsql.schema.base.steps import run_steps
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.sqlstate import DATA_CORRUPTED
@@ -32,6 +33,8 @@ class Replay:
             "sequence": self._sequence,
             "tombstones": self._tombstones,
             "shipped": self._shipped,
+            "staged": self._staged,
+            "installed": self._installed,
             "settled": self._settled,
         }
 
@@ -109,7 +112,13 @@ class Replay:
         self._database.exchange.prepare_again(operation, source, tables)
 
     def _settled(self, _: int, operation: str) -> None:
-        self._database.exchange.finish(operation, False)
+        run_steps(self._database.exchange.finish(operation, False))
+
+    def _staged(self, _: int, operation: str, number: int, piece: Sequence[Any]) -> None:
+        self._database.exchange.stage_again(operation, number, piece)
+
+    def _installed(self, _: int, operation: str, first_dots: Sequence[Any]) -> None:
+        self._database.exchange.install_again(operation, dict(first_dots))
 
     def _changes(self, changes: Sequence[Any]) -> Changes:
         return [(self._store(table_id), rows_by_key(keys, rows)) for table_id, keys, rows in changes]

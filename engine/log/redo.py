@@ -11,6 +11,8 @@ atomic transaction::
     ["sequence", id, next value]
     ["tombstones", position, table id, vector]                  removal of the covered tombstones
     ["shipped", position, operation, source, tables]            a prepared exchange
+    ["staged", position, operation, number, piece]              rows of the next "shipped" record of a large exchange
+    ["installed", position, operation, first dots]              the commit and end of a large exchange
     ["settled", position, operation]                            the end of a prepared exchange
 
 `position` is the replicated log position that precedes the change. A change is ``[table id, keys, rows]``, with None
@@ -23,7 +25,7 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias
 
 from exdbsql.engine.log.wal import WriteAheadLog
-from exdbsql.engine.mvcc.version_vectors import Dots, StoreDots, merged
+from exdbsql.engine.mvcc.version_vectors import Dot, Dots, StoreDots, merged
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.schema.base.coercion_rules import marked
 from exdbsql.schema.model.table import TableKind
@@ -114,6 +116,14 @@ class Redo:
     def shipped(self, operation: str, source: int, tables: list[Any]) -> None:
         """Log a prepared exchange, so that recovery restores it."""
         self._append(shipped_record(self._database.head[1], operation, source, tables))
+
+    def staged(self, operation: str, number: int, piece: list[Any]) -> None:
+        """Log a piece of a large exchange. Number 0 replaces all earlier pieces."""
+        self._write(["staged", self._database.head[1], operation, number, piece])
+
+    def installed(self, operation: str, first_dots: Mapping[int, Dot]) -> None:
+        """Log the commit of a prepared exchange, with the first dot of its resolved conflicts by table id."""
+        self._write(["installed", self._database.head[1], operation, list(first_dots.items())])
 
     def settled(self, operation: str) -> None:
         """Log the end of an exchange whose effects are already logged."""

@@ -5,6 +5,7 @@ of waiting, because an outcome that needs a quorum may never arrive.
 """
 
 from collections.abc import Iterable
+from itertools import repeat
 from typing import Any
 
 from exdbsql.engine.mvcc.versions import Key
@@ -13,12 +14,13 @@ from exdbsql.engine.mvcc.versions import Key
 class Reservations:
     """The reservations in one table, with their holders."""
 
-    __slots__ = ("keys", "relied", "values")
+    __slots__ = ("_batches", "keys", "relied", "values")
 
     def __init__(self) -> None:
         self.keys: dict[Key, object] = {}
         self.values: dict[tuple[str, Any], object] = {}
-        self.relied: dict[Key, dict[object, None]] = {}
+        self.relied: dict[Key, tuple[object, ...]] = {}
+        self._batches: dict[object, list[Any]] = {}  # by holder, the (keys, values, relied keys) of each call
 
     def __bool__(self) -> bool:
         return bool(self.keys)
@@ -38,20 +40,57 @@ class Reservations:
         found = self.relied.get(key)
         return found is not None and any(other is not holder for other in found)
 
+    def has_other_holder(self, holder: object) -> bool:
+        """Whether another holder may have reservations."""
+        return len(self._batches) > int(holder in self._batches)
+
     def rely(self, holder: object, key: Key) -> None:
         """Take a shared reservation that prevents changes to the row of `key`."""
-        self.relied.setdefault(key, {})[holder] = None
+        self.rely_on_all(holder, (key,))
+
+    def rely_on_all(self, holder: object, keys: Iterable[Key]) -> None:
+        """Like `rely`, for several rows."""
+        relied = self.relied
+        new = tuple(key for key in keys if holder not in relied.get(key, ()))
+        if new:
+            self._batches.setdefault(holder, []).append(((), (), new))
+            alone: tuple[object, ...] = (holder,)
+            for key in new:
+                relied[key] = relied[key] + alone if key in relied else alone
 
     def take(self, holder: object, keys: Iterable[Key], values: Iterable[tuple[str, Any]]) -> None:
         """Reserve keys and (index name, value) pairs."""
-        self.keys.update(dict.fromkeys(keys, holder))
-        self.values.update(dict.fromkeys(values, holder))
+        keys, values = tuple(keys), tuple(values)
+        self._batches.setdefault(holder, []).append((keys, values, ()))
+        self.keys.update(zip(keys, repeat(holder)))
+        self.values.update(zip(values, repeat(holder)))
 
     def release(self, holder: object) -> None:
         """Release all reservations of `holder`."""
-        self.keys = {key: other for key, other in self.keys.items() if other is not holder}
-        for key, holders in list(self.relied.items()):
-            holders.pop(holder, None)
-            if not holders:
-                del self.relied[key]
-        self.values = {value: other for value, other in self.values.items() if other is not holder}
+        while self.release_some(holder):
+            pass
+
+    def release_some(self, holder: object) -> int:
+        """Release at least what one call has reserved. Return the cost in rows, or 0 if nothing was left."""
+        batches = self._batches.get(holder)
+        if not batches:
+            self._batches.pop(holder, None)
+            return 0
+        keys, values, relied = batches[-1]
+        if len(self._batches) == 1:
+            self.keys, self.values, self.relied = {}, {}, {}
+        else:
+            _remove(self.keys, keys, holder)
+            _remove(self.values, values, holder)
+            for key in relied:
+                self.relied[key] = tuple(other for other in self.relied.get(key, ()) if other is not holder)
+                if not self.relied[key]:
+                    del self.relied[key]
+        batches.pop()
+        return max(1, len(keys) + len(values) + len(relied))
+
+
+def _remove(reserved: dict[Any, object], items: Iterable[Any], holder: object) -> None:
+    for item in items:
+        if reserved.get(item) is holder:
+            del reserved[item]

@@ -1,85 +1,44 @@
 """The storage side of SCATTER and GATHER on DISTRIBUTED tables.
 
-Rows from a source S are merged at a target T by these rules (R10, version-vector merge):
+`prepare` merges and validates incoming rows, and reserves keys and unique values. Several sources are merged in
+sequence. In a durable database, `keep` logs the prepared state so that it survives a restart. `finish` applies the
+outcome (R11, atomic exchange). All three run in steps, and release the commit lock after each.
 
-1. If both rows or tombstones have the same dot, nothing changes.
-2. If S's vector covers T's dot, or T has neither row nor tombstone, T takes the incoming row.
-3. If T's vector covers the incoming dot, T keeps its row.
-4. Otherwise the changes conflict. The operation aborts unless the caller chose a side or both sides deleted the row. At
-   commit, the chosen row gets a new dot from T that dominates both, so later exchanges propagate it. Two nodes that
-   resolve a conflict differently then conflict with each other. Reusing an old dot would let them diverge silently.
-5. T's vector becomes the maximum of both vectors, so it has no gaps.
-
-Several sources are merged in sequence and become visible together.
-
-`prepare` validates the rows and reserves keys and unique values. `finish` applies the outcome (R11, atomic exchange).
-In a durable database, `keep` logs the prepared state so that it survives a restart.
-
-If the target may have missed tombstones that the source has removed, the shipment starts with ``(None, floor, -1, 0)``.
-Such a shipment is complete: a missing row that S's vector covers was deleted.
+A large exchange logs its rows in "staged" records, which count only if a "shipped" record follows. One "installed"
+record commits it. That record is written before the first row is installed, so a failed write changes nothing.
 
 `Exchange` implements the cluster's ``ExchangeStore`` structurally, without importing it.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias
+from functools import partial
+from itertools import chain, groupby
+from operator import attrgetter
+from typing import TYPE_CHECKING, Any, Final, TypeVar, cast
 
 from exdbsql.engine.log.redo import shipped_record, take_in
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.mvcc.version_vectors import Dot, Dots, covers, covers_all, merged, node_of
-from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.mvcc.version_vectors import Dot, Dots, node_of
+from exdbsql.engine.replication.exchange_checks import check_constraints, reserve_replaced
 from exdbsql.engine.replication.exchange_conflicts import Conflicts
-from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE, Incoming, PreparedExchange, incoming_from_wire
-from exdbsql.engine.txn import constraints
-from exdbsql.engine.txn.commits import check_references, release, reserve
-from exdbsql.schema.errors import ConflictError, IntegrityError, OperationalError, ProgrammingError, ProtocolError
+from exdbsql.engine.replication.garbage import Garbage
+from exdbsql.engine.replication.installation import Installation
+from exdbsql.engine.replication.pieces import cost_of, pieces
+from exdbsql.engine.replication.prepared_exchange import Incoming, PreparedExchange, incoming_from_wire
+from exdbsql.engine.replication.row_merge import RowMerge, altered_table
+from exdbsql.engine.replication.shipments import shipment_of
+from exdbsql.engine.txn.commits import release, reserve
+from exdbsql.schema.base.shipment import Phase, Progress, TableShipment
+from exdbsql.schema.base.steps import BLOCKED, Steps, run_steps
+from exdbsql.schema.errors import IntegrityError, OperationalError, ProgrammingError
 from exdbsql.schema.sqlstate import FOREIGN_KEY_VIOLATION, UNIQUE_VIOLATION, WRONG_OBJECT_TYPE
 
 if TYPE_CHECKING:
     from exdbsql.engine.txn.state import EngineState
 
-Change: TypeAlias = tuple[Any, Any, int, int]
-"""(key, row or None for a tombstone, origin, counter)."""
-
-COMPLETE_ORIGIN: Final = -1
-
-
-class Shipment(Protocol):
-    """The changes of one table that a source sends."""
-
-    @property
-    def table(self) -> str:
-        """Name of the table."""
-
-    @property
-    def vector(self) -> Mapping[int, int]:
-        """The sender's version vector."""
-
-    @property
-    def changes(self) -> Sequence[Change]:
-        """Rows and tombstones."""
-
-    @property
-    def form(self) -> str:
-        """The sender's row format, from `form_of`."""
-
-
-@dataclass(frozen=True, slots=True)
-class TableShipment:
-    """What one table sends: the changes, and the sender's version vector at that moment."""
-
-    table: str
-    vector: Mapping[int, int]
-    changes: Sequence[Change]
-    form: str
-
-
-def form_of(store: TableStore) -> str:
-    """Equal on two nodes where rows of the table mean the same: it is the same table, after the same ALTERs."""
-    return f"{store.definition.id} {store.shape}"
-
+T = TypeVar("T")
+Shipped = Sequence[tuple[int, Iterable[TableShipment]]]
 
 _WHAT_HELPS: Final = {
     FOREIGN_KEY_VIOLATION: "Name all tables that refer to each other in one operation. If you did, one node deleted a row that another node references:"
@@ -88,16 +47,23 @@ _WHAT_HELPS: Final = {
 }
 """By SQLSTATE, in an exchange."""
 
-KEEP_SOURCE: Final = "source"
-KEEP_TARGET: Final = "target"
-
 
 class Exchange:
-    """The DISTRIBUTED tables of one node. Any thread may call; each call is one step under the commit lock."""
+    """The DISTRIBUTED tables of one node. One thread at a time runs steps; any thread may call the other methods.
+
+    Attributes:
+        staged: during recovery, the logged pieces of each operation that has no "shipped" record yet.
+        has_logged_pieces: whether this log has had records of a large exchange since it was opened.
+    """
 
     def __init__(self, database: "EngineState") -> None:
+        self.staged: dict[str, list[Sequence[Any]]] = {}
+        self.has_logged_pieces = False
         self._database = database
         self._pending: dict[str, PreparedExchange] = {}
+        self._installation: Installation | None = None
+        self._garbage: list[Garbage] = []
+        self._checkpoints = 0
 
     def distributed_tables(self) -> dict[str, int]:
         """The ids of all DISTRIBUTED tables by name, in order of creation."""
@@ -119,109 +85,182 @@ class Exchange:
         with self._database.commit_lock:
             return {name: dict(self._dots(name)[1].vector) for name in tables}
 
-    def changes_unknown_to(self, table: str, vector: Mapping[int, int]) -> TableShipment:
-        """All rows and tombstones of `table` that `vector` does not cover; the cost is in proportion to these.
+    def read_changes(self, wanted: Mapping[str, Mapping[int, int]]) -> Generator[TableShipment | None, None, None]:
+        """Yield the changes that each table's vector does not cover, from one snapshot. None means: ask again later.
 
         Raises:
             ProgrammingError: as `vectors`.
         """
+        while self.is_installing:
+            yield None
         with self._database.commit_lock:
-            store, dots = self._dots(table)
-            if covers_all(vector, dots.floor):
-                changes: list[Change] = []
-                wanted = dots.unknown_to(vector)
-            else:
-                changes = [(None, [list(pair) for pair in sorted(dots.floor.items())], COMPLETE_ORIGIN, 0)]
-                wanted = dots.unknown_to({})
-            changes += [(key, store.rows.get(key), origin, counter) for key, (origin, counter) in wanted]
-            return TableShipment(table, dict(dots.vector), changes, form_of(store))
+            tables = [(*self._dots(table), vector) for table, vector in wanted.items()]
+            reader = self._database.begin(read_only=True)
+            shipments = [shipment_of(*table, reader) for table in tables]
+        try:
+            yield from chain(*shipments)
+        finally:
+            reader.end()
 
-    def prepare(
-        self, operation: str, source: int, shipments: Sequence[Shipment], keep: str | None = None
-    ) -> dict[str, int]:
-        """`prepare_all` for one source."""
-        return self.prepare_all(operation, [(source, shipments)], keep)[0]
+    def _locked(self, steps: Steps[T], check: Callable[[], None] = lambda: None) -> Steps[T]:
+        """Run `check` and each step under the commit lock, while no installation is in progress."""
+        while True:
+            while self.is_installing:
+                yield BLOCKED
+            with self._database.commit_lock:
+                check()
+                try:
+                    cost = next(steps)
+                except StopIteration as end:
+                    return cast(T, end.value)
+            yield cost
 
-    def prepare_all(
-        self, operation: str, shipped: Sequence[tuple[int, Sequence[Shipment]]], keep: str | None = None
-    ) -> list[dict[str, int]]:
-        """Validate incoming rows by R10, the unique constraints and the foreign keys, and reserve their keys until the
-        outcome.
+    def prepare(self, operation: str, shipped: Shipped, keep: str | None = None) -> Steps[list[dict[str, int]]]:
+        """Validate incoming rows by R10 and the constraints, and reserve their keys until `finish`.
+
+        A caller that abandons the steps must call `finish` too.
 
         Args:
             operation: its name.
-            shipped: by source, what it shipped; one after the other is taken in.
-            keep: which side's row stays where both changed it: `KEEP_SOURCE`, `KEEP_TARGET`, or None: refuse.
+            shipped: each source with its pieces, grouped by table.
+            keep: "source" or "target", the side that wins a conflict. With None, a conflict is an error.
 
         Returns:
             By source, how many rows and tombstones each table will take.
 
         Raises:
-            ConflictError: a row was changed on both sides (not retryable), or is being changed; names table, key and
-                node. A table has another form at its source.
+            ConflictError: a row was changed on both sides (not retryable) or is being changed, or a table is altered.
             IntegrityError: a row would break a constraint here.
             ProgrammingError: as `vectors`.
         """
         with self._database.commit_lock:
             self._drop(operation)
-            pending = PreparedExchange(source=shipped[0][0] if shipped else -1)
-            conflicts = Conflicts(node_of(self._database.origin))
-            taken: list[dict[str, int]] = []
-            for source, shipments in shipped:
-                counts: dict[str, int] = {}
-                for shipment in shipments:
-                    store, _ = self._dots(shipment.table)
-                    incoming = pending.incoming.setdefault(store, Incoming(store))
-                    count = self._sift(incoming, shipment, source, keep, conflicts)
-                    counts[store.name] = counts.get(store.name, 0) + count
-                taken.append(counts)
-            if conflicts.count:
-                raise conflicts.to_error()
-            self._check(pending)
-            pending.reserved_in = reserve(pending.changes(), pending, self._database.links)
-            self._pending[operation] = pending
-            return taken
-
-    def _check(self, pending: PreparedExchange) -> None:
-        """Hold what comes against the constraints; errors as of `prepare_all`, with what helps."""
+            pending = self._pending[operation] = PreparedExchange(source=shipped[0][0] if shipped else -1)
         try:
-            for store, writes in pending.changes():
-                constraints.check_reservations(store, writes, pending)
-                violation = constraints.newest_violation(store, writes)
-                if violation is not None:
-                    raise violation
-            check_references(self._database.links, pending.changes(), None, pending, runs_again=False)
-        except IntegrityError as error:
-            error.hint = error.hint or _WHAT_HELPS.get(error.sqlstate)
+            return (yield from self._locked(self._validate(pending, shipped, keep), partial(_check_tables, pending)))
+        except Exception as error:
+            if isinstance(error, IntegrityError):
+                error.hint = error.hint or _WHAT_HELPS.get(error.sqlstate)
+            yield from self._abort(operation, pending)
             raise
 
-    def finish(self, operation: str, commit: bool) -> None:
-        """The outcome for a prepared operation: apply its rows and merge the vectors, or drop it. Unknown: ignored.
+    def _validate(self, pending: PreparedExchange, shipped: Shipped, keep: str | None) -> Steps[list[dict[str, int]]]:
+        conflicts = Conflicts(node_of(self._database.origin))
+        taken: list[dict[str, int]] = []
+        for source, shipments in shipped:
+            counts: dict[str, int] = {}
+            for table, shipment in groupby(shipments, attrgetter("table")):
+                store, dots = self._dots(table)
+                pending.watch([store])
+                incoming = pending.incoming.setdefault(store, Incoming(store))
+                counts[table] = yield from RowMerge(pending, incoming, dots, source, keep, conflicts).run(shipment)
+            taken.append(counts)
+        if conflicts.count:
+            raise conflicts.to_error()
+        if conflicts.reserved is not None:
+            raise conflicts.reserved
+        yield from check_constraints(pending, self._database.links)
+        return taken
 
-        All its rows become visible at once.
+    def progress(self, operation: str) -> Progress | None:
+        """The progress of an operation between `prepare` and the end of `finish`."""
+        pending = self._pending.get(operation)
+        return None if pending is None else pending.progress
+
+    def finish(self, operation: str, commit: bool) -> Steps[None]:
+        """Apply the rows of a prepared operation, visible all at once, or drop them. An unknown operation is ignored.
+
+        The caller must run all steps.
 
         Raises:
-            OperationalError: 53100, 58030: the disk write fails. What is kept stays prepared then: the next incarnation
-                takes them, and until then nobody may change them.
+            OperationalError: 53100, 58030: the disk write fails. A kept operation then stays prepared for the next
+                incarnation.
         """
+        pending = self._pending.get(operation)
+        if pending is None:
+            return
+        if not commit:
+            yield from self._abort(operation, pending)
+            return
+        was_kept = pending.is_kept
+        try:
+            installation = yield from self._locked(self._commit(operation, pending))
+        except Exception:
+            if not was_kept:
+                yield from self._abort(operation, pending)
+            raise
+        if installation is not None:
+            yield from self._install(installation)
+            yield from self._release(pending)
+            with self._database.commit_lock:
+                self._drop(operation)
+            self._garbage += installation.garbage.values()
+        self._database.prune()
+
+    def free_garbage(self) -> None:
+        """Free a part of the row versions that large exchanges have replaced."""
+        self._garbage = [one for one in self._garbage if one.free_some()]
+
+    def _commit(self, operation: str, pending: PreparedExchange) -> Steps[Installation | None]:
+        """Publish a small exchange, or log the commit of a large one and begin its installation."""
         database = self._database
-        with database.commit_lock:
-            pending = self._pending.get(operation)
-            if pending is None:
-                return
-            if commit and pending.is_kept:
-                self._publish(pending)
+        if not pending.is_large:
+            self._publish(pending)
+            self._write_end(operation, pending)
+            self._drop(operation)
+            return None
+        if not pending.is_kept:
+            yield from self._log(operation, pending)
+        first_dots = {one.store.definition.id: one.next_dot(database.origin) for one in pending.live()}
+        if database.redo is not None:
+            self.has_logged_pieces = True
+            database.redo.installed(operation, first_dots)
+        pending.is_kept = False
+        self._installation = Installation(database, pending, first_dots)
+        return self._installation
+
+    def _install(self, installation: Installation) -> Steps[None]:
+        while True:
+            with self._database.commit_lock:
+                cost = next(installation.steps, None)
+                if cost is None:
+                    if self._installation is installation:
+                        self._installation = None
+                    return
+            yield cost
+
+    @property
+    def is_installing(self) -> bool:
+        """Whether tables hold rows and dots of an exchange that is not visible yet."""
+        return self._installation is not None
+
+    def complete_installation(self) -> None:
+        """Run the rest of an installation now. The caller holds the commit lock."""
+        if self._installation is not None:
+            run_steps(self._installation.steps)
+            self._installation = None
+
+    def _abort(self, operation: str, pending: PreparedExchange) -> Steps[None]:
+        with self._database.commit_lock:
+            with suppress(OperationalError):  # the next incarnation asks for the outcome once more, and drops it
                 self._write_end(operation, pending)
-                self._drop(operation)
-            elif commit:  # nothing of it outlives a failure, so neither do the keys that it has reserved
-                self._drop(operation)
-                self._publish(pending)
-            else:
-                self._drop(operation)
-                with suppress(OperationalError):  # the next incarnation asks for the outcome once more, and drops it
-                    self._write_end(operation, pending)
-        if commit:
-            database.prune()
+            pending.is_kept = False
+        yield from self._release(pending)
+        for one in pending.incoming.values():  # freeing all rows in one call would hold the GIL for long
+            for piece in pieces(range(len(one.writes))):
+                for _ in piece:
+                    one.dots.pop(one.writes.popitem()[0], None)
+                yield len(piece)
+        with self._database.commit_lock:
+            self._drop(operation)
+
+    def _release(self, pending: PreparedExchange) -> Steps[None]:
+        while pending.reserved_in:
+            with self._database.commit_lock:
+                cost = pending.reserved_in[-1].reserved.release_some(pending)
+                if not cost:
+                    pending.reserved_in.pop()
+            yield cost
 
     def _write_end(self, operation: str, pending: PreparedExchange) -> None:
         redo = self._database.redo
@@ -230,7 +269,7 @@ class Exchange:
 
     def _publish(self, pending: PreparedExchange) -> None:
         database = self._database
-        live = [one for one in pending.incoming.values() if not one.store.dropped]
+        live = pending.live()
         made = [(one.store, one.dots_for(database.origin)) for one in live]
         merges = [(one.store, one.vector, one.floor, list(one.vanished)) for one in live]
         database.publish(pending.changes(), database.head[1], made, merges)
@@ -239,20 +278,44 @@ class Exchange:
 
     # Prepared operations of a durable database
 
-    def keep(self, operation: str) -> bool:
+    def keep(self, operation: str) -> Steps[bool]:
         """Log a prepared exchange, or return False if logging is off. The caller syncs.
 
         Raises:
             OperationalError: 53100, 58030: the disk write fails.
         """
-        database = self._database
-        with database.commit_lock:
-            pending = self._pending.get(operation)
-            if database.redo is None or pending is None:
-                return False
-            database.redo.shipped(operation, pending.source, pending.to_wire())
-            pending.is_kept = True
-            return True
+        pending = self._pending.get(operation)
+        return pending is not None and (yield from self._locked(self._log(operation, pending)))
+
+    def _log(self, operation: str, pending: PreparedExchange) -> Steps[bool]:
+        while (redo := self._database.redo) is not None:
+            begun = self._log_state(pending)
+            pending.progress = Progress(Phase.LOGGING, 0, pending.rows)
+            staged = [one.staged_pieces() for one in pending.live() if pending.is_large]
+            for number, piece in enumerate(chain(*staged)):
+                self.has_logged_pieces = True
+                redo.staged(operation, number, piece)
+                pending.advance(len(piece[2]))
+                yield cost_of(piece[2])
+                if self._log_state(pending) != begun:
+                    break
+            else:
+                redo.shipped(operation, pending.source, pending.to_wire(with_rows=not pending.is_large))
+                pending.is_kept = True
+                return True
+        return False
+
+    def _log_state(self, pending: PreparedExchange) -> object:
+        """Logging starts over if this changes: a checkpoint drops the earlier pieces, and DDL outdates them."""
+        return self._database.redo, self._checkpoints, [one.store for one in pending.live()]
+
+    @property
+    def delays_checkpoint(self) -> bool:
+        """Whether a checkpoint would have to encode or install a large exchange in one step."""
+        return bool(self._pending) and any(
+            pending.is_large and (pending.is_kept or pending.progress.phase >= Phase.LOGGING)
+            for pending in list(self._pending.values())
+        )
 
     def kept(self) -> dict[str, int]:
         """Return the source node of each logged prepared exchange."""
@@ -262,10 +325,11 @@ class Exchange:
     def drop_kept(self) -> None:
         """Drop logged exchanges that will get no outcome or no longer match the database."""
         for operation in self.kept():
-            self.finish(operation, False)
+            run_steps(self.finish(operation, False))
 
     def kept_records(self) -> list[bytes]:
         """Return the records of logged exchanges for a checkpoint. The caller holds the commit lock."""
+        self._checkpoints += 1
         position = self._database.head[1]
         kept = [(name, pending) for name, pending in self._pending.items() if pending.is_kept]
         return [shipped_record(position, name, pending.source, pending.to_wire()) for name, pending in kept]
@@ -276,31 +340,59 @@ class Exchange:
         with database.commit_lock:
             self._drop(operation)
             pending = PreparedExchange(source=source, is_kept=True)
+            staged = self.staged.pop(operation, ())
             for table_id, *parts in tables:
                 store = database.tables_by_id[table_id]
-                pending.incoming[store] = incoming_from_wire(store, *parts)
+                incoming = pending.incoming[store] = incoming_from_wire(store, *parts)
+                for piece in staged:
+                    if piece[0] == table_id:
+                        incoming.add_staged(*piece[1:])
+                pending.cost += cost_of(list(incoming.writes.values()))
             pending.reserved_in = reserve(pending.changes(), pending, database.links)
+            run_steps(reserve_replaced(pending, database.links))
             self._pending[operation] = pending
+
+    def stage_again(self, operation: str, number: int, piece: Sequence[Any]) -> None:
+        """Replay a "staged" record."""
+        self.has_logged_pieces = True
+        self.staged.setdefault(operation, [])[number:] = [piece]
+
+    def install_again(self, operation: str, first_dots: Mapping[int, Dot]) -> None:
+        """Replay an "installed" record."""
+        self.has_logged_pieces = True
+        with self._database.commit_lock:
+            run_steps(Installation(self._database, self._pending[operation], first_dots).steps)
+            self._drop(operation)
+        self._database.prune()
 
     def tombstones(self, table: str) -> int:
         """How many deleted rows of a table are remembered. Cheap."""
         store, dots = self._dots(table)
         return len(dots.by_key) - len(store.rows)
 
-    def forget_tombstones(self, table: str, members: Iterable[Mapping[int, int]]) -> int:
+    def forget_tombstones(self, table: str, members: Iterable[Mapping[int, int]]) -> Steps[int]:
         """Drop the tombstones that the vectors of *all* members, this node's among them, cover; how many.
 
         Raises:
             ProgrammingError: as `vectors`.
         """
-        with self._database.commit_lock:
-            store, dots = self._dots(table)
-            known = dict(dots.vector)
-            for vector in members:
-                known = {origin: min(counter, vector.get(origin, 0)) for origin, counter in known.items()}
-            if self._database.redo is not None:
-                self._database.redo.tombstones(store, known)
-            return dots.forget_tombstones(store.rows, known)
+        return self._locked(self._forget_tombstones(table, members))
+
+    def _forget_tombstones(self, table: str, members: Iterable[Mapping[int, int]]) -> Steps[int]:
+        store, dots = self._dots(table)
+        known = dict(dots.vector)
+        for vector in members:
+            known = {origin: min(counter, vector.get(origin, 0)) for origin, counter in known.items()}
+        if self._database.redo is not None:
+            self._database.redo.tombstones(store, known)
+        count = 0
+        blocks = dots.blocks_unknown_to({})
+        while blocks and not store.dropped and store.distributed is dots:
+            origin, block = blocks.pop()
+            if min(block) <= known[origin]:
+                count += dots.forget_tombstones(store.rows, known, block.values())
+            yield len(block)
+        return count
 
     def _dots(self, name: str) -> tuple[TableStore, Dots]:
         store = self._database.table(name)
@@ -312,91 +404,14 @@ class Exchange:
             )
         return store, store.distributed
 
-    def _drop(self, operation: str) -> PreparedExchange | None:
+    def _drop(self, operation: str) -> None:
         pending = self._pending.pop(operation, None)
         if pending is not None:
             release(pending.reserved_in, pending)
-        return pending
-
-    def _sift(self, incoming: Incoming, shipment: Shipment, source: int, keep: str | None, conflicts: Conflicts) -> int:
-        """Take of a shipment what is to be taken, by the rules of the module; how many rows and tombstones."""
-        store, dots = self._dots(shipment.table)
-        if shipment.form != form_of(store):
-            raise _other_form(store.name, source)
-        known = merged(dots.vector, incoming.vector)
-        changes = shipment.changes
-        complete = bool(changes) and changes[0][2] == COMPLETE_ORIGIN
-        if complete:
-            floor = {int(where): int(upto) for where, upto in changes[0][1] or ()}
-            incoming.floor = merged(incoming.floor, floor)
-            changes = changes[1:]
-        if not {len(store.definition.columns)}.issuperset(len(row) for _, row, _, _ in changes if row is not None):
-            raise ProtocolError(f"received a row with the wrong number of columns for table {store.name}")
-        count = 0
-        here, coming, writes, vanished = dots.by_key, incoming.dots, incoming.writes, incoming.vanished
-        for key, row, origin, counter in changes:  # for a million of them nobody commits: no calls for each
-            dot = (origin, counter)
-            mine = coming.get(key) or here.get(key)
-            if mine is None:
-                if counter <= known.get(origin, 0):
-                    continue
-            elif mine == dot:
-                continue
-            elif mine[1] > shipment.vector.get(mine[0], 0):
-                if not covers(known, dot):
-                    settled = self._meet(incoming, key, row, keep)
-                    if settled is None:
-                        conflicts.add(store.name, constraints.key_text(store, key), source, mine, dot)
-                    count += settled or 0
-                continue
-            writes[key] = row
-            coming[key] = dot
-            if vanished:
-                vanished.discard(key)
-            count += 1
-        if complete:
-            for key in {*dots.by_key, *incoming.dots}.difference(key for key, *_ in changes):
-                if covers(shipment.vector, incoming.dots.get(key) or dots.by_key[key]):
-                    self._vanish(incoming, dots, key)
-        incoming.vector = merged(incoming.vector, shipment.vector)
-        return count
-
-    @staticmethod
-    def _take(incoming: Incoming, key: Key, row: Row | None, dot: Dot) -> None:
-        incoming.writes[key] = row
-        incoming.dots[key] = dot
-        incoming.vanished.discard(key)
-
-    @staticmethod
-    def _vanish(incoming: Incoming, dots: Dots, key: Key) -> None:
-        """The source has seen this row and does not have it: it was deleted, and the tombstone is gone."""
-        incoming.dots.pop(key, None)
-        if key in dots.by_key:
-            incoming.writes[key] = None
-            incoming.vanished.add(key)
-        else:
-            incoming.writes.pop(key, None)
-
-    def _meet(self, incoming: Incoming, key: Key, row: Row | None, keep: str | None) -> int | None:
-        """Both sides changed this row since they last met; how many rows are taken, or None if somebody has to
-        choose.
-        """
-        store = incoming.store
-        here = incoming.writes[key] if key in incoming.writes else store.rows.get(key)
-        both_deleted = here is None and row is None
-        if both_deleted or keep == KEEP_TARGET or (keep == KEEP_SOURCE and here == row):
-            self._take(incoming, key, here, SETTLED_HERE)
-            return 0
-        if keep == KEEP_SOURCE:
-            self._take(incoming, key, row, SETTLED_HERE)
-            return 1
-        return None
 
 
-def _other_form(table: str, source: int) -> ConflictError:
-    return ConflictError(
-        f"table {table} is being altered: node {source} and this node do not have the same definition yet",
-        hint="Run it again.",
-        table=table,
-        winner=source,
-    )
+def _check_tables(pending: PreparedExchange) -> None:
+    """Raise ConflictError if DDL has invalidated the earlier steps of a validation."""
+    for store, indexes in pending.watched.items():
+        if store.dropped or store.checked_indexes != indexes:
+            raise altered_table(store.name, pending.source)

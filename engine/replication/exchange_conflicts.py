@@ -6,8 +6,11 @@ ON CONFLICT KEEP applies to all conflicts of an operation, so the error reports 
 from dataclasses import dataclass, field
 from typing import Final
 
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dot, node_of
+from exdbsql.engine.mvcc.versions import Key
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE
+from exdbsql.engine.txn.constraints import key_text
 from exdbsql.schema.errors import ConflictError
 
 NAMED: Final = 10
@@ -21,17 +24,19 @@ class Conflicts:
     Attributes:
         node_id: the node that receives.
         count: how many there are.
+        reserved: the retryable error for a row that another commit has reserved. It counts if no row conflicts.
     """
 
     node_id: int
     count: int = 0
+    reserved: ConflictError | None = None
     _named: list[tuple[str, str, int, Dot, Dot]] = field(default_factory=list)
 
-    def add(self, table: str, key: str, source: int, mine: Dot, theirs: Dot) -> None:
+    def add(self, store: TableStore, key: Key, source: int, mine: Dot, theirs: Dot) -> None:
         """Record a conflict between the local dot `mine` and the dot `theirs` from `source`."""
         self.count += 1
         if self.count <= NAMED:
-            self._named.append((table, key, source, mine, theirs))
+            self._named.append((store.name, key_text(store, key), source, mine, theirs))
 
     def to_error(self) -> ConflictError:
         """Return the error that aborts the exchange."""

@@ -1,12 +1,22 @@
 """Adapts the engine's DISTRIBUTED tables to the cluster's exchange interface.
 
-The engine and the cluster do not import each other, so this module converts between their change classes.
+The engine writes log records. This module decides when a durable node syncs them.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Generator, Mapping
+from contextlib import closing, suppress
+from typing import Final, TypeVar, cast
 
-from exdbsql.cluster.state_machine import TableShipment, Vector
-from exdbsql.engine.replication.distributed import Exchange
+from exdbsql.cluster.state_machine import Vector
+from exdbsql.engine.replication.distributed import Exchange, Shipped
+from exdbsql.schema.base.shipment import TableShipment
+from exdbsql.schema.base.steps import Steps
+from exdbsql.schema.errors import OperationalError
+
+T = TypeVar("T")
+
+SYNC_ROWS: Final = 30_000
+"""The log is synced after this many staged rows, so that no commit's sync has to write much more."""
 
 
 class ClusterExchangeStore:
@@ -22,42 +32,63 @@ class ClusterExchangeStore:
         self.distributed_tables = exchange.distributed_tables
         self.forget_tombstones = exchange.forget_tombstones
         self.count_unknown_to = exchange.count_unknown_to
+        self.progress = exchange.progress
+        self.free_garbage = exchange.free_garbage
         self.kept = exchange.kept
         self._exchange = exchange
         self._sync = sync
 
-    def keep(self, operation: str) -> bool:
+    def keep(self, operation: str) -> Steps[bool]:
         """Persist a prepared operation on a durable node."""
         if self._sync is None:
             return True
-        is_written = self._exchange.keep(operation)
+        is_written = yield from _syncing(self._exchange.keep(operation), self._sync)
         if is_written:
             self._sync()
         return is_written
 
-    def finish(self, operation: str, commit: bool) -> None:
+    def finish(self, operation: str, commit: bool) -> Steps[None]:
         """Commit or abort the incoming rows. The requester is answered only once they are durable."""
-        self._exchange.finish(operation, commit)
+        steps = self._exchange.finish(operation, commit)
         if commit and self._sync is not None:
+            yield from _syncing(steps, self._sync)
             self._sync()
+        else:
+            yield from steps
 
-    def changes_unknown_to(self, table: str, vector: Vector) -> TableShipment:
-        """Return the rows and tombstones of `table` that `vector` does not cover.
+    def read_changes(self, wanted: Mapping[str, Vector]) -> Generator[TableShipment | None, None, None]:
+        """Yield the rows and tombstones that each table's vector does not cover.
 
         A durable node syncs them first, because a commit replayed from the log would get different dots (R10,
         version-vector merge).
         """
-        shipment = self._exchange.changes_unknown_to(table, vector)
-        if self._sync is not None:
-            self._sync()
-        return TableShipment(shipment.table, shipment.vector, shipment.changes, shipment.form)
+        sync = self._sync
+        with closing(self._exchange.read_changes(wanted)) as pieces:
+            for piece in pieces:
+                if piece is not None and sync is not None:
+                    sync()
+                    sync = None
+                yield piece
 
-    def prepare(
-        self, operation: str, shipped: Sequence[tuple[int, Sequence[TableShipment]]], keep: str | None
-    ) -> list[dict[str, int]]:
+    def prepare(self, operation: str, shipped: Shipped, keep: str | None) -> Steps[list[dict[str, int]]]:
         """Validate incoming rows and reserve their keys until the outcome is known."""
-        return self._exchange.prepare_all(operation, shipped, keep)
+        return self._exchange.prepare(operation, shipped, keep)
 
     def has_tombstones(self, table: str) -> bool:
         """Whether deleted rows of a table are remembered."""
         return self._exchange.tombstones(table) > 0
+
+
+def _syncing(steps: Steps[T], sync: Callable[[], None]) -> Steps[T]:
+    unsynced = 0
+    while True:
+        try:
+            cost = next(steps)
+        except StopIteration as end:
+            return cast(T, end.value)
+        unsynced += cost
+        if unsynced >= SYNC_ROWS:
+            unsynced = 0
+            with suppress(OperationalError):  # the steps must go on; the log repeats the error at its next use
+                sync()
+        yield cost

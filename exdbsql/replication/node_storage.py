@@ -317,6 +317,7 @@ class NodeStorage:
                 hint="Start the node as a member, then call detach().",
             )
         self.play_before(1 << 63)
+        self.engine.exchange.staged.clear()
         mismatch = schema_mismatch(self._schema, self.engine.dictionary, self._given_schema, self._log.folder)
         if mismatch is not None:
             if detached or not (self.has_log or self.is_alone):
@@ -505,7 +506,17 @@ class NodeStorage:
         """Whether a checkpoint is due."""
         if self._is_replaced:
             return not self._replication.keeps_rows
-        return not self.is_alone and self._checkpoints.is_due
+        return not self.is_alone and self._checkpoints.is_due and not self.engine.exchange.delays_checkpoint
+
+    def end(self, checkpoint: Callable[[], Checkpoint | None]) -> None:
+        """Replace the records of large exchanges by a checkpoint, which a node of feature level 0 can read."""
+        if self.engine.exchange.has_logged_pieces and not (self.is_alone or self._is_replaced):
+            made = checkpoint()
+            try:
+                if made is not None:
+                    self._checkpoints.write_whole(partial(self._beside_commits, made))
+            except OperationalError as error:
+                log.warning("cannot write a checkpoint at shutdown; the next start replays the log: %s", error)
 
     def begin_checkpoint(self, checkpoint: Checkpoint) -> None:
         """Begin a checkpoint. If the state was replaced, write it immediately."""

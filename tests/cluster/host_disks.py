@@ -80,6 +80,9 @@ class FileDisk:
             if number < self._number:
                 path.unlink()
 
+    def end(self, checkpoint: object) -> None:
+        """No last checkpoint is written."""
+
     def erase(self) -> None:
         self._log.close()
         for path in self.folder.iterdir():

@@ -4,7 +4,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 import msgpack
 
-from exdbsql.cluster.state_machine import Change, Origin, TableShipment
+from exdbsql.cluster.state_machine import Origin
+from exdbsql.schema.base.shipment import Change, TableShipment
 from exdbsql.schema.errors import ConflictError, IntegrityError, ProgrammingError
 from exdbsql.schema.model.difference import Sides
 
@@ -55,6 +56,14 @@ SETTLED: Dot = (-2, 1)
 """Stands for the dot that a settled conflict gets with the verdict."""
 
 
+def in_one_step(method):
+    def steps(*arguments):
+        yield 0
+        return method(*arguments)
+
+    return steps
+
+
 class ModelStore:
     """DISTRIBUTED tables as maps: key -> (row or None, dot); a vector per table; rule R10 written out.
 
@@ -96,6 +105,20 @@ class ModelStore:
         ]
         return TableShipment(table, dict(self.vector[table]), changes)
 
+    def count_unknown_to(self, table: str, vector: Mapping[int, int]) -> int:
+        return len(self.changes_unknown_to(table, vector).changes) if table in self.rows else 0
+
+    def read_changes(self, wanted: Mapping[str, Mapping[int, int]]) -> Iterator[TableShipment]:
+        self.vectors(list(wanted))
+        for whole in [self.changes_unknown_to(*one) for one in wanted.items()]:
+            for start in range(0, max(1, len(whole.changes)), 1000):
+                rest = whole.changes[start:]
+                yield TableShipment(whole.table, whole.vector, rest[:1000], more=len(rest) > 1000)
+
+    def progress(self, operation: str) -> None:
+        return None
+
+    @in_one_step
     def prepare(
         self, operation: str, shipped: Sequence[tuple[int, Sequence[TableShipment]]], keep: str | None
     ) -> list[dict[str, int]]:
@@ -107,11 +130,11 @@ class ModelStore:
             taken = {}
             for shipment in shipments:
                 rows, vector = batch.get(shipment.table, ({}, {}))
-                taken[shipment.table] = sum(
+                taken[shipment.table] = taken.get(shipment.table, 0) + sum(
                     self._meet(shipment, rows, _maximum(self.vector[shipment.table], vector), change, keep)
                     for change in shipment.changes
                 )
-                batch[shipment.table] = (rows, _maximum(vector, shipment.vector))
+                batch[shipment.table] = (rows, vector if shipment.more else _maximum(vector, shipment.vector))
             counts.append(taken)
         for table, (rows, _) in batch.items():
             if reserved & {(table, key) for key in rows}:
@@ -146,12 +169,14 @@ class ModelStore:
         rows[key] = ((None if row is None else tuple(row)) if keep == "source" else mine[0], SETTLED)
         return int(keep == "source")
 
+    @in_one_step
     def keep(self, operation: str) -> bool:
         return not self.is_busy
 
     def kept(self) -> Mapping[str, int]:
         return self.kept_from
 
+    @in_one_step
     def finish(self, operation: str, commit: bool) -> None:
         for table, (rows, vector) in self.prepared.pop(operation, {}).items():
             if commit:
@@ -163,9 +188,13 @@ class ModelStore:
                         dot = (self.node_id, counter)
                     self.rows[table][key] = (row, dot)
 
+    def free_garbage(self) -> None:
+        pass
+
     def has_tombstones(self, table: str) -> bool:
         return any(row is None for row, _ in self.rows[table].values())
 
+    @in_one_step
     def forget_tombstones(self, table: str, members: Sequence[Mapping[int, int]]) -> int:
         gone = [
             key

@@ -1,6 +1,7 @@
 """Foreign keys where only one node knows: commits whose verdict is still to come, and rows that an exchange brings."""
 
 import pytest
+from exchange_steps import changes_unknown_to, finish, prepare
 
 from exdbsql.engine.database import Database
 from exdbsql.engine.txn.transaction import Transaction
@@ -63,13 +64,13 @@ def test_nobody_refers_to_what_a_pending_commit_takes_away() -> None:
 def test_an_exchange_obeys_foreign_keys() -> None:
     source, target = make(0), make(1)
     changed(source, ("dp", (1,)), ("dc", (1, 1))).commit()
-    child = source.exchange.changes_unknown_to("dc", {})
+    child = changes_unknown_to(source, "dc", {})
     with pytest.raises(IntegrityError) as caught:
-        target.exchange.prepare("one", 0, [child])
+        prepare(target, "one", 0, [child])
     assert caught.value.sqlstate == "23503"
-    parent = source.exchange.changes_unknown_to("dp", {})
-    target.exchange.prepare("two", 0, [child, parent])
-    target.exchange.finish("two", commit=True)
+    parent = changes_unknown_to(source, "dp", {})
+    prepare(target, "two", 0, [child, parent])
+    finish(target, "two", commit=True)
     assert [len(target.tables[name].rows) for name in ("dp", "dc")] == [1, 1]
     with pytest.raises(IntegrityError):
         changed(target, ("dp", 1)).commit()

@@ -10,6 +10,7 @@ from exdbsql.cluster.exchange import frames as exchange_frames
 from exdbsql.cluster.exchange.coordinator import TIMEOUT_CHECKS, ExchangeCoordinator
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.transport.wire import Frame
+from exdbsql.schema.base.shipment import Phase
 from exdbsql.schema.errors import (
     ClusterError,
     CommitOutcomeUnknownError,
@@ -36,8 +37,11 @@ class Line:
         self.net.frames.append((self.node_id, node_id, msgpack.unpackb(msgpack.packb(frame), use_list=True)))
         return True
 
-    def expect_silence(self, rows: int) -> None:
-        self.net.silences.append((self.node_id, rows))
+    def is_congested(self, node_id: int, operation: str) -> bool:
+        return node_id in self.net.congested
+
+    def run_tasks(self) -> None:
+        pass
 
     def connected(self) -> list[int]:
         return [n for n in self.net.coordinators if n != self.node_id and self.net.linked(self.node_id, n)]
@@ -64,7 +68,7 @@ class Net:
         self.verdicts: dict[str, bool] = {}
         self.cut: set[int] = set()
         self.failures: dict[int, Error] = {}
-        self.silences: list[tuple[int, int]] = []
+        self.congested: set[int] = set()
         self.quorum = True
         self.waits_for: dict[int, str] = {}
         self.coordinators: dict[int, ExchangeCoordinator] = {}
@@ -76,10 +80,11 @@ class Net:
         return one not in self.cut and other not in self.cut
 
     def deliver(self) -> None:
-        while self.frames:
-            sender, to, frame = self.frames.popleft()
-            if self.linked(sender, to):
-                self.coordinators[to].received(sender, frame)
+        while sum(one.tasks.work() for one in self.coordinators.values()) or self.frames:
+            if self.frames:
+                sender, to, frame = self.frames.popleft()
+                if self.linked(sender, to):
+                    self.coordinators[to].received(sender, frame)
 
     def deliver_one(self) -> None:
         sender, to, frame = self.frames.popleft()
@@ -157,22 +162,25 @@ def test_a_deleted_row_travels_and_many_rows_travel_in_pieces() -> None:
     assert "k7" not in net.stores[A].values("x") and len(net.stores[A].values("x")) == 2499
 
 
-def test_who_is_about_to_deal_with_many_rows_says_so_before() -> None:
+@pytest.mark.parametrize(("kind", "origin", "other"), [("scatter", A, B), ("gather", B, A)])
+@pytest.mark.parametrize("cancels", [False, True])
+def test_a_sender_pauses_while_its_connection_is_congested(kind: str, origin: int, other: int, cancels: bool) -> None:
     net = Net()
     for key in range(2500):
         net.stores[A].put("x", f"k{key}", 1)
-    net.do("scatter", A, ["x"], [B])
-    assert net.silences == [(A, 2500), (B, 2500), (B, 2500)], "shipped, prepared, taken"
-    net.silences.clear()
-    net.do("gather", C, ["x"], [B])
-    assert net.silences == [(B, 2500), (C, 2500)]
-    net.silences.clear()
-    for key in range(2500):
-        net.stores[A].put("y", f"k{key}", 1)
-    net.do("scatter", A, ["y"], [B, C])
-    assert net.silences.count((A, 2500)) == 2, (
-        "to compress them takes longer than to pack them, and is done for each target"
-    )
+    net.congested.add(B)
+    results = net.begin(kind, origin, ["x"], [other])
+    net.run()
+    assert net.coordinators[origin].progress(results.append) == (Phase.TRANSFERRING, 1000, 2500)
+    if cancels:
+        net.coordinators[origin].cancel(results.append)
+    else:
+        net.congested.clear()
+    net.deliver()
+    net.run()
+    assert isinstance(results[0], OperationalError if cancels else ExchangeReport)
+    assert len(net.stores[B].values("x")) == (0 if cancels else 2500)
+    assert not any(one.tasks or one._incoming or one._serving for one in net.coordinators.values())
 
 
 def test_a_conflict_on_one_target_voids_the_operation_on_all() -> None:

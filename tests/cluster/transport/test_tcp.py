@@ -10,7 +10,7 @@ import pytest
 from exdbsql.cluster.information import NodeInfo
 from exdbsql.cluster.parameters import TcpParameters
 from exdbsql.cluster.transport.discover import ask_who_is_there, discover
-from exdbsql.cluster.transport.frames import CONTROL, MEMBERS
+from exdbsql.cluster.transport.frames import CONTROL, MEMBERS, PING
 from exdbsql.cluster.transport.handshake import PROTOCOL_VERSION, Hello, Refusal, judge
 from exdbsql.cluster.transport.link import Link
 from exdbsql.cluster.transport.tcp import TcpTransport
@@ -317,7 +317,7 @@ def test_a_peer_that_has_announced_its_silence_is_not_given_up_before_its_next_w
         a.transport.connect_to(1, b.addr)
         await until(lambda: a.transport.is_up(1) and b.transport.is_up(0))
         links = a.transport._peers[1].links()
-        b.transport.announce_silence(60_000)
+        b.transport.send(0, [PING, 0, 60_000])
         await until(lambda: any(link.silent_until for link in links))
         for link in links:
             link.data_received = lambda data: None  # type: ignore[method-assign]  # nothing more is heard

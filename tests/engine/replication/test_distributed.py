@@ -5,11 +5,13 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 import pytest
+from exchange_steps import changes_unknown_to, finish, prepare
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from exdbsql.engine.database import Database
 from exdbsql.engine.mvcc.version_vectors import Dots, node_of
+from exdbsql.schema.base.steps import run_steps
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError, IntegrityError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -49,9 +51,9 @@ def remove(db: Database, table: str, key: Any) -> None:
 def ship(tables: Sequence[str], source: Database, target: Database) -> list[Any]:
     """Everything that `source` has and `target` lacks; returns the rows that travelled."""
     vectors = target.exchange.vectors(tables)
-    shipments = [source.exchange.changes_unknown_to(table, vectors[table]) for table in tables]
-    target.exchange.prepare("op", source.node_id, shipments)
-    target.exchange.finish("op", True)
+    shipments = [changes_unknown_to(source, table, vectors[table]) for table in tables]
+    prepare(target, "op", source.node_id, shipments)
+    finish(target, "op", True)
     return [change[1] for shipment in shipments for change in shipment.changes]
 
 
@@ -152,15 +154,15 @@ def test_a_unique_value_taken_at_the_target_refuses_the_operation() -> None:
 def test_between_prepare_and_verdict_keys_and_values_are_set_aside() -> None:
     a, b = nodes(2)
     put(a, "u", (1, 10))
-    b.exchange.prepare("op", 0, [a.exchange.changes_unknown_to("u", {})])
+    prepare(b, "op", 0, [changes_unknown_to(a, "u", {})])
     assert rows(b, "u") == []
     for row in ((1, 99), (5, 10)):
         with pytest.raises(ConflictError):
             put(b, "u", row)
     with pytest.raises(ConflictError):
-        b.exchange.prepare("another", 0, [a.exchange.changes_unknown_to("u", {})])
-    b.exchange.finish("op", False)
-    b.exchange.finish("never heard of", True)
+        prepare(b, "another", 0, [changes_unknown_to(a, "u", {})])
+    finish(b, "op", False)
+    finish(b, "never heard of", True)
     put(b, "u", (5, 10))
     assert rows(b, "u") == [(5, 10)]
 
@@ -185,7 +187,7 @@ def test_tables_of_other_kinds_are_refused_by_name() -> None:
     with pytest.raises(ProgrammingError, match="r is REPLICATED"):
         a.exchange.vectors(["r"])
     with pytest.raises(ProgrammingError, match="nope"):
-        a.exchange.changes_unknown_to("nope", {})
+        changes_unknown_to(a, "nope", {})
 
 
 def test_tables_without_a_key_exchange_by_row_ids() -> None:
@@ -222,8 +224,8 @@ def test_tombstones_go_when_all_know_them_and_a_late_peer_is_compared_in_full() 
     remove(a, "x", 2)
     ship(["x"], a, b)
     everybody = [db.exchange.vectors(["x"])["x"] for db in (a, b, late)]
-    assert a.exchange.forget_tombstones("x", everybody) == 0, "one of them does not know it"
-    assert a.exchange.forget_tombstones("x", everybody[:2]) == 1
+    assert run_steps(a.exchange.forget_tombstones("x", everybody)) == 0, "one of them does not know it"
+    assert run_steps(a.exchange.forget_tombstones("x", everybody[:2])) == 1
     ship(["x"], a, late)
     assert rows(late, "x") == [(1, "stays")]
     assert ship(["x"], a, late) == []
@@ -335,12 +337,12 @@ def test_rows_of_another_form_are_refused_until_both_sides_have_the_same(text: s
     """Also where the forms have the same number of columns, so that the rows would fit."""
     a, b = nodes(2)
     put(a, "x", (1, "one"))
-    shipment = a.exchange.changes_unknown_to("x", {})
+    shipment = changes_unknown_to(a, "x", {})
     alter(b, text)
     (name,) = [table.name for table in b.dictionary.tables.values() if table.id == a.dictionary.tables["x"].id]
     if name == "x":
         with pytest.raises(ConflictError, match="being altered: node 0") as caught:
-            b.exchange.prepare("op", 0, [shipment])
+            prepare(b, "op", 0, [shipment])
         assert caught.value.retryable
     alter(a, text)
     ship([name], a, b)
@@ -364,13 +366,13 @@ def test_what_was_prepared_is_taken_in_the_new_form(text: str, row: tuple[Any, .
     put(a, "x", (1, "one"))
     remove(a, "x", 2)
     put(a, "y", (1, "one"))
-    shipments = [a.exchange.changes_unknown_to(table, b.exchange.vectors([table])[table]) for table in ("x", "y")]
-    b.exchange.prepare("op", 0, shipments)
+    shipments = [changes_unknown_to(a, table, b.exchange.vectors([table])[table]) for table in ("x", "y")]
+    prepare(b, "op", 0, shipments)
     alter(b, text)
     (name,) = [table.name for table in b.dictionary.tables.values() if table.id == a.dictionary.tables["x"].id]
     with pytest.raises(ConflictError, match="outcome is not known"):  # it is still set aside
         remove(b, name, 1)
-    b.exchange.finish("op", True)
+    finish(b, "op", True)
     assert rows(b, name) == [row] and rows(b, "y") == [(1, "one")]
     remove(b, name, 1)
     alter(a, text)

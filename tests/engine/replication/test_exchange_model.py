@@ -11,6 +11,7 @@ from itertools import count
 from typing import Any
 
 import pytest
+from exchange_steps import changes_unknown_to, finish
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -18,7 +19,8 @@ from exdbsql.engine.database import Database
 from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.log.redo import read
 from exdbsql.engine.mvcc.version_vectors import merged
-from exdbsql.engine.replication.distributed import KEEP_SOURCE, KEEP_TARGET
+from exdbsql.engine.replication.row_merge import KEEP_SOURCE, KEEP_TARGET
+from exdbsql.schema.base.steps import run_steps
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -76,7 +78,7 @@ class World:
         covered = target.db.exchange.vectors(["x"])["x"]
         shipped: list[tuple[int, list[Any]]] = []
         for source in sources:
-            shipment = source.db.exchange.changes_unknown_to("x", covered)
+            shipment = changes_unknown_to(source.db, "x", covered)
             shipped.append((source.db.node_id, [shipment]))
             covered = merged(covered, shipment.vector)
         made = dict(target.rows)
@@ -89,14 +91,14 @@ class World:
             refused = True
         if refused:
             with pytest.raises(ConflictError) as caught:
-                target.db.exchange.prepare_all("op", shipped, keep)
+                run_steps(target.db.exchange.prepare("op", shipped, keep))
             assert not caught.value.retryable and caught.value.hint
-            target.db.exchange.finish("op", False)
+            finish(target.db, "op", False)
             return False
-        target.db.exchange.prepare_all("op", shipped, keep)
+        run_steps(target.db.exchange.prepare("op", shipped, keep))
         if next(self.events) % 2:
             begin_next_life(target.db)
-        target.db.exchange.finish("op", True)
+        finish(target.db, "op", True)
         target.rows = made
         return True
 
@@ -121,7 +123,7 @@ class World:
         vectors = [node.db.exchange.vectors(["x"])["x"] for node in self.nodes]
         for node in self.nodes:
             before = node.db.exchange.tombstones("x")
-            assert node.db.exchange.forget_tombstones("x", vectors) <= before
+            assert run_steps(node.db.exchange.forget_tombstones("x", vectors)) <= before
 
     def check(self) -> None:
         for node in self.nodes:

@@ -114,7 +114,7 @@ def test_local_and_distributed_rows_stay(source: Database, make_database: Make) 
     target.import_replicated(source.export_replicated())
     assert target.begin().rows(target.tables["here"]) == [(42,)]
     assert "gone" not in target.tables
-    assert target.exchange.distributed_tables() == ["spread"]
+    assert list(target.exchange.distributed_tables()) == ["spread"]
 
 
 def test_a_transaction_from_before_cannot_commit(source: Database, make_database: Make) -> None:

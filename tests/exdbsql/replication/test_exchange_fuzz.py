@@ -12,7 +12,7 @@ from exdbsql.cluster.exchange.coordinator import MANY, ExchangeCoordinator
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.engine.database import Database
 from exdbsql.engine.query.runtime.digests import table_digest
-from exdbsql.engine.replication.distributed import form_of
+from exdbsql.engine.replication.shipments import form_of
 from exdbsql.replication.exchange_store import ClusterExchangeStore
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error, ProtocolError
@@ -30,7 +30,10 @@ class DeadEnd:
         msgpack.packb(frame)
         return True
 
-    def expect_silence(self, rows: int) -> None:
+    def is_congested(self, node_id: int, operation: str) -> bool:
+        return False
+
+    def run_tasks(self) -> None:
         pass
 
     def connected(self) -> list[int]:
@@ -97,7 +100,7 @@ def nonsense(rng: Random, names: list[str], forms: list[str]) -> Frame:
             for _ in range(rng.randrange(4))
         ]
         try:
-            return pack_rows(changes)
+            return pack_rows(zip(*changes, strict=True) if by_column else changes)
         except Exception:  # noqa: BLE001  not even that can be packed
             return b"\xc1"
 
@@ -108,16 +111,20 @@ def nonsense(rng: Random, names: list[str], forms: list[str]) -> Frame:
     def form() -> Any:
         return rng.choice((*forms, "", value()))
 
-    step = rng.randrange(0, 11)
+    by_column = rng.random() < 0.5
+    step = rng.randrange(0, 12)
     fields = {
         frames.SHIPMENT: [rng.choice(("x", "y", value())), vector(), rng.choice((rows(), value())), value(), form()],
         frames.SHIPPED: [rng.choice((None, "source", "target", value()))],
         frames.ASK_VECTORS: [rng.choice((["x"], ["z"], value()))],
+        frames.PROGRESS: [value(), 1, value()],
         frames.WANT: [rng.choice(([["x", vector()]], value()))],
         frames.VECTORS: [rng.choice(([["x", vector()], ["y", b""]], value()))],
         frames.PREPARED: [rng.choice(([["x", 1]], value()))],
         frames.FAILED: [rng.choice((["ConflictError", "m", None, None, None, None, None, None, True], value()))],
     }.get(step, [value()])
+    if by_column:
+        fields.append(rng.choice((1, True)))
     if rng.random() < 0.1:
         fields = [value() for _ in range(rng.randrange(4))]
     frame = [11, step, rng.choice([*names, value()]), *fields]

@@ -11,7 +11,7 @@ from unittest.mock import patch
 
 import pytest
 
-from exdbsql.cluster.exchange import coordinator, operations
+from exdbsql.cluster.exchange import operations
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.transport.wire import Frame
@@ -56,7 +56,11 @@ class Node:
         self._post.append((self.node_id, node_id, frame))
         return True
 
-    def expect_silence(self, rows: int) -> None: ...
+    def is_congested(self, node_id: int, operation: str) -> bool:
+        return False
+
+    def run_tasks(self) -> None:
+        pass
 
     def connected(self) -> list[int]:
         return [1 - self.node_id]
@@ -75,7 +79,7 @@ class Node:
 @contextmanager
 def not_missed() -> Iterator[None]:
     """Without the rule."""
-    with patch.object(coordinator, "check_complete"), patch.object(operations, "check_complete"):
+    with patch.object(operations, "_check_complete"):
         yield
 
 

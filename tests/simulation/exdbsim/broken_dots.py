@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from contextlib import AbstractContextManager
+from dataclasses import replace
 from typing import Any
 from unittest.mock import patch
 
@@ -11,9 +12,9 @@ from exdbsql.cluster.exchange.replies import Replies
 from exdbsql.engine.database import Database
 from exdbsql.engine.ddl import definitions
 from exdbsql.engine.mvcc.version_vectors import Dots, KeyDots, merged
-from exdbsql.engine.replication import distributed as engine_distributed
 from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.engine.replication.prepared_exchange import Incoming
+from exdbsql.engine.replication.row_merge import RowMerge
 
 # ---- a dot is used twice ----
 
@@ -53,9 +54,9 @@ def vector_of_what_was_dropped() -> AbstractContextManager[object]:
     """The vectors are merged although the verdict was to drop the rows."""
     finish = Exchange.finish
 
-    def hasty(self: Exchange, operation: str, commit: bool) -> None:
+    def hasty(self: Exchange, operation: str, commit: bool) -> Any:
         pending = self._pending.get(operation)
-        finish(self, operation, commit)
+        yield from finish(self, operation, commit)
         for one in () if pending is None or commit else pending.incoming.values():
             if one.store.distributed is not None:
                 one.store.distributed.vector = merged(one.store.distributed.vector, one.vector)
@@ -65,18 +66,17 @@ def vector_of_what_was_dropped() -> AbstractContextManager[object]:
 
 def conflicts_passed_over() -> AbstractContextManager[object]:
     """A row that both sides changed stays as it is here, in silence, and counts as taken."""
-    return patch.object(Exchange, "_meet", lambda *arguments: 0)
+    return patch.object(RowMerge, "_settle", lambda *arguments: True)
 
 
 def vector_without_its_last_row() -> AbstractContextManager[object]:
     """A shipment says that its source has one change more than it brings."""
-    list_changes = Exchange.changes_unknown_to
+    read = Exchange.read_changes
 
-    def ahead(self: Exchange, table: str, vector: Mapping[int, int]) -> Any:
-        shipment = list_changes(self, table, vector)
-        return engine_distributed.TableShipment(table, shipment.vector, shipment.changes[:-1], shipment.form)
+    def ahead(self: Exchange, wanted: Any) -> Any:
+        return (one if one.more else replace(one, changes=one.changes[:-1]) for one in read(self, wanted))
 
-    return patch.object(Exchange, "changes_unknown_to", ahead)
+    return patch.object(Exchange, "read_changes", ahead)
 
 
 def rest_taken_for_all() -> AbstractContextManager[object]:
@@ -89,12 +89,12 @@ def rest_taken_for_all() -> AbstractContextManager[object]:
 
 def last_change_is_overlooked() -> AbstractContextManager[object]:
     """Who looks for what a vector does not cover begins one change too late."""
-    unknown_to = Dots.unknown_to
+    unknown_to = Dots.blocks_unknown_to
 
-    def late(self: Dots, vector: Mapping[int, int]) -> KeyDots:
+    def late(self: Dots, vector: Mapping[int, int]) -> Any:
         return unknown_to(self, {origin: counter + 1 for origin, counter in vector.items()})
 
-    return patch.object(Dots, "unknown_to", late)
+    return patch.object(Dots, "blocks_unknown_to", late)
 
 
 def compacted_too_far() -> AbstractContextManager[object]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from contextlib import AbstractContextManager
-from typing import Any
 from unittest.mock import patch
 
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
@@ -66,8 +65,4 @@ def own_part_is_not_in_snapshots() -> AbstractContextManager[object]:
 
 def shipped_before_it_is_synced() -> AbstractContextManager[object]:
     """Others have rows by dots that a crash takes back."""
-
-    def changes_unknown_to(self: ClusterExchangeStore, table: str, vector: Any) -> Any:
-        return self._exchange.changes_unknown_to(table, vector)
-
-    return patch.object(ClusterExchangeStore, "changes_unknown_to", changes_unknown_to)
+    return patch.object(ClusterExchangeStore, "read_changes", lambda self, wanted: self._exchange.read_changes(wanted))

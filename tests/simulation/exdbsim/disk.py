@@ -21,6 +21,9 @@ class Disk:
         self._eagerness = eagerness
         self.erase()
 
+    def end(self, checkpoint: object) -> None:
+        """No last checkpoint is written."""
+
     def erase(self) -> None:
         """Nothing is left."""
         self.last_index = 0

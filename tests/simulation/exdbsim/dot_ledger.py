@@ -22,6 +22,7 @@ from exdbsql.engine.database import Database
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dot, StoreDots, covers, node_of
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE
 from exdbsql.engine.txn.commits import Changes
 
 BASE = 2
@@ -139,6 +140,17 @@ class DotLedger:
         replaced = ", ".join(sorted(map(self.dot, parents))) or "nothing"
         self._say(f"{node} · {store.name} changes {self.dot(dot)}: {key!r} is {row}; it replaces {replaced}")
 
+    def installs(self, pending: Any, first_dots: Mapping[int, Dot]) -> None:
+        """Record the resolved conflicts of an exchange that is about to be installed in pieces."""
+        for one in pending.live() if self.incoming is not None else ():
+            table = one.store.definition.id
+            origin, first = first_dots[table]
+            for counter, key in enumerate([key for key in one.writes if one.dots.get(key) == SETTLED_HERE], first):
+                if (table, (origin, counter)) in self._changes:
+                    raise Violation(f"{self.dot((origin, counter))} settles a conflict: it names another change")
+                parents = filter(None, {*self.incoming[table, key], one.store.distributed.by_key.get(key)})
+                self._made(table, (origin, counter), key, _base(one.writes[key]), parents)
+
     def _made(self, table: int, dot: Dot, key: Key, row: Row | None, parents: Iterable[Dot]) -> None:
         replaced: set[Dot] = set()
         for parent in parents:
@@ -151,7 +163,7 @@ class DotLedger:
 
     def check(self, node: int, engine: Database) -> None:
         """All checks of one node, over all that was ever changed."""
-        for store in engine.tables.values():
+        for store in () if engine.exchange.is_installing else engine.tables.values():
             if store.distributed is not None:
                 there = [key for table, key in self._of_row if table == store.definition.id]
                 self._check(node, store, there)

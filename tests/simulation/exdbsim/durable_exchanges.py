@@ -27,7 +27,6 @@ from exdbsim.exchange_world import CoordinatorFactory, ExchangeWorld
 from exdbsim.folder_disk import FolderDisk
 from exdbsim.node import SimNode
 from exdbsql.cluster.core.phases import ENDED
-from exdbsql.cluster.state_machine import TableShipment
 from exdbsql.engine.database import Database
 from exdbsql.engine.durability import checkpoints
 from exdbsql.engine.log.wal import log as engine_log
@@ -35,6 +34,8 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Dot
 from exdbsql.engine.mvcc.versions import Key
 from exdbsql.engine.replication.prepared_exchange import SETTLED_HERE
+from exdbsql.schema.base.shipment import TableShipment
+from exdbsql.schema.base.steps import Steps
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -129,10 +130,10 @@ class DurableStore(CheckedStore):
 
     def prepare(
         self, operation: str, shipped: Sequence[tuple[int, Sequence[TableShipment]]], keep: str | None
-    ) -> list[dict[str, int]]:
+    ) -> Steps[list[dict[str, int]]]:
         """Check 3."""
         try:
-            result = super().prepare(operation, shipped, keep)
+            result = yield from super().prepare(operation, shipped, keep)
         except ConflictError as error:
             if error.table == "own" and not error.retryable and error.key:
                 raise Violation(f"one change has two dots: {error.message}") from error
@@ -143,15 +144,15 @@ class DurableStore(CheckedStore):
                 raise Violation(f"one change has two dots, of {settled} on node {self._node}")
         return result
 
-    def keep(self, operation: str) -> bool:
-        is_kept = super().keep(operation)
+    def keep(self, operation: str) -> Steps[bool]:
+        is_kept = yield from super().keep(operation)
         if is_kept:
             self._disk.promised.add(operation)
         return is_kept
 
-    def _checked_finish(self, operation: str, commit: bool) -> None:
+    def _checked_finish(self, operation: str, commit: bool) -> Steps[None]:
         self._disk.promised.discard(operation)
-        super()._checked_finish(operation, commit)
+        yield from super()._checked_finish(operation, commit)
 
 
 class DurableFaults(ExchangeFaults):
@@ -181,7 +182,7 @@ class DurableExchanges(ExchangeWorld):
         super().__init__(seed, coordinator, trace, gentle)
         self.mischief = DurableFaults(self)
         self.ledger = self._replays = ReplayLedger(self.say)
-        self._schema = Dictionary().with_all(parse_ddl(DurableMachine.schema))
+        self._schema = Dictionary().with_all(parse_ddl(DurableMachine.schema + self.more_schema))
         self._incoming: dict[int, dict[str, Any]] = {}
         self._folder = Path()
 

@@ -7,11 +7,12 @@ from typing import Any
 
 from exdbsim.checks import Violation
 from exdbsim.dot_ledger import DotLedger, Place
-from exdbsql.cluster.state_machine import TableShipment
 from exdbsql.engine.database import Database
 from exdbsql.engine.mvcc.version_vectors import Dot
 from exdbsql.engine.txn.write_set import key_from_wire
 from exdbsql.replication.exchange_store import ClusterExchangeStore
+from exdbsql.schema.base.shipment import TableShipment
+from exdbsql.schema.base.steps import Steps
 
 Finished = Callable[[str, bool], None]
 """Is told what became of a prepared operation."""
@@ -42,8 +43,9 @@ class CheckedStore(ClusterExchangeStore):
 
     def prepare(
         self, operation: str, shipped: Sequence[tuple[int, Sequence[TableShipment]]], keep: str | None
-    ) -> list[dict[str, int]]:
-        result = super().prepare(operation, shipped, keep)
+    ) -> Steps[list[dict[str, int]]]:
+        shipped = [(source, list(shipments)) for source, shipments in shipped]
+        result = yield from super().prepare(operation, shipped, keep)
         pending = self._exchange._pending[operation]
         self._open[operation] = [
             (one.store.distributed, one.store.definition.id, key)
@@ -60,14 +62,21 @@ class CheckedStore(ClusterExchangeStore):
                     incoming[place] = incoming.get(place, frozenset()) | {(origin, counter)}
         return result
 
-    def _checked_finish(self, operation: str, commit: bool) -> None:
+    def _checked_finish(self, operation: str, commit: bool) -> Steps[None]:
         pending = self._exchange._pending.get(operation)
         expected = self._open.get(operation, []) if pending is not None and commit else []
-        self._ledger.incoming = self._incoming.get(operation, {})
-        try:
-            ClusterExchangeStore.finish(self, operation, commit)
-        finally:
-            self._ledger.incoming = None
+        steps = ClusterExchangeStore.finish(self, operation, commit)
+        while True:
+            self._ledger.incoming = self._incoming.get(operation, {})
+            try:
+                cost = next(steps, None)
+            finally:
+                self._ledger.incoming = None
+            if cost is None:
+                break
+            # A row may be deleted as soon as its key is released.
+            expected = [one for one in expected if one[2] not in self._engine.tables_by_id[one[1]].rows]
+            yield cost
         self._ledger.check(self._node, self._engine)
         for dots, table, key in expected:
             store = self._engine.tables_by_id[table]
@@ -77,7 +86,7 @@ class CheckedStore(ClusterExchangeStore):
             del self._open[operation]
             self._finished(operation, commit)
 
-    def _checked_forget(self, table: str, members: Any) -> int:
-        forgotten = self._forget(table, members)
+    def _checked_forget(self, table: str, members: Any) -> Steps[int]:
+        forgotten = yield from self._forget(table, members)
         self._ledger.check(self._node, self._engine)
         return forgotten

@@ -5,11 +5,10 @@ from typing import Any
 
 from exdbsim.dot_ledger import DotLedger
 from exdbsql.cluster.exchange import frames
-from exdbsql.schema.types.codec import unpack_rows
 
 _STEPS = (
     *("ASK_VECTORS", "VECTORS", "WANT", "SHIPMENT", "SHIPPED"),
-    *("PREPARED", "FAILED", "CANCEL", "FINISHED", "LOST"),
+    *("PREPARED", "FAILED", "CANCEL", "FINISHED", "LOST", "PROGRESS"),
 )
 _NAMES: dict[int, str] = {getattr(frames, name): name for name in _STEPS}
 
@@ -30,10 +29,10 @@ def _by_table(vectors: Mapping[str, Mapping[int, int]], ledger: DotLedger) -> st
 
 
 def _shipment(fields: list[Any], ledger: DotLedger) -> str:
-    table, vector, packed, more, form = fields
+    table, vector, packed, more, form, *by_column = fields
     changes = [
         f"all since {dict(row or ())}" if origin < 0 else f"{ledger.dot((origin, counter))} {key!r} {row}"
-        for key, row, origin, counter in unpack_rows(packed)
+        for key, row, origin, counter in frames._changes(packed, bool(by_column))
     ]
     rest = "; more follows" if more else ""
     known = ledger.vector(frames.vector_from_wire(vector))

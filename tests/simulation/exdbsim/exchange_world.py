@@ -31,7 +31,6 @@ from exdbsim.node import SimNode
 from exdbsim.world import TIMING, World
 from exdbsql.cluster.core.phases import ENDED, LEFT, NORMAL
 from exdbsql.cluster.core.ready import Event, PhaseChanged, QuorumChanged, VerdictReached
-from exdbsql.cluster.exchange import frames
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
 from exdbsql.cluster.host.proposals import Proposals
 from exdbsql.cluster.information import ExchangeReport
@@ -63,8 +62,11 @@ class SimLine:
     def send_bulk(self, node_id: int, frame: Frame) -> bool:
         return self._world.connections.send(self._node, node_id, frame)
 
-    def expect_silence(self, rows: int) -> None:
-        pass
+    def is_congested(self, node_id: int, operation: str) -> bool:
+        return self._world.is_congested()
+
+    def run_tasks(self) -> None:
+        self._world.run_tasks(self._node)
 
     def connected(self) -> list[int]:
         return sorted(o for one, o in self._world.linked if one == self._node.id and o in self._world.coordinators)
@@ -91,6 +93,8 @@ class ExchangeWorld(World):
 
     timing: ClassVar = {**TIMING, "compact_entries": 5}
     has_disks = False
+    large_above = 1000
+    more_schema = ""
 
     def __init__(
         self, seed: int, coordinator: CoordinatorFactory | None = None, trace: bool = False, gentle: bool | None = None
@@ -189,6 +193,12 @@ class ExchangeWorld(World):
 
     # ---- connections ----
 
+    def is_congested(self) -> bool:
+        return False
+
+    def run_tasks(self, node: SimNode) -> None:
+        raise Violation(f"node {node.id} needs several turns for a small exchange")
+
     def frame_arrives(self, peer: SimNode, node: SimNode, frame: Frame) -> None:
         """A frame of an exchange gets to a node; one of the two may die before or after."""
         dies = self.rng.choice((node, peer)) if self.faults and self.rng.random() < DEADLY else None
@@ -284,7 +294,9 @@ class ExchangeWorld(World):
     def run(self) -> None:
         """Everything is small, so that much happens: shipments of several frames, logs of dots that are compacted, sweeps."""
         with (
-            patch.object(frames, "ROWS_PER_FRAME", 2),
+            patch("exdbsql.engine.replication.pieces.PIECE_ROWS", 2),
+            patch("exdbsql.engine.replication.prepared_exchange.exceeds_one_step", self.large_above.__lt__),
+            patch.object(ExchangeMachine, "schema", ExchangeMachine.schema + self.more_schema),
             patch.multiple(version_vectors, BLOCK_BITS=2, COMPACT_AT={2}),
             patch("exdbsql.cluster.exchange.coordinator.SWEEP_EVERY", 6),
         ):

@@ -132,7 +132,9 @@ class FolderDisk:
         prepared = engine.exchange.kept().keys()
         if forgotten := (self.promised | (written.prepared & self._prepared_last)) - prepared:
             raise Violation(f"{whose} without {sorted(forgotten)}, which it had said to be prepared")
-        if again := prepared - written.prepared - self._prepared_last:
+        # A crash between the last two records of a large gather leaves it prepared, until the node aborts it.
+        gathers = {name for name in prepared if name.startswith(f"{self._node_id}-")}
+        if again := prepared - gathers - written.prepared - self._prepared_last:
             raise Violation(f"{whose} with {sorted(again)} prepared, which had ended")
         self.note()
 
@@ -168,6 +170,9 @@ class FolderDisk:
     def work(self) -> None:
         self.storage.work()
         self.note()
+
+    def end(self, checkpoint: object) -> None:
+        """No last checkpoint is written."""
 
     def erase(self) -> None:
         """The node has left its cluster; or, while it is down, its folder is emptied."""

@@ -7,7 +7,7 @@ from functools import partial
 from typing import Protocol
 from unittest.mock import patch
 
-from exdbsim import broken_dots, broken_exchange, broken_storage
+from exdbsim import broken_dots, broken_exchange, broken_stages, broken_storage
 from exdbsim.blackouts import Blackouts
 from exdbsim.checks import Excused
 from exdbsim.definition_machine import DefinitionMachine, RoleMachine
@@ -20,6 +20,7 @@ from exdbsim.long_snapshots import Cramped, Paced
 from exdbsim.machine import Machine, Model
 from exdbsim.reads import Reads
 from exdbsim.regrets import Regrets
+from exdbsim.staged_exchanges import StagedDurableExchanges, StagedExchanges
 from exdbsim.world import Breaker, World
 
 TAIL = 60
@@ -49,6 +50,8 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "definition": lambda seed, trace: World(seed, trace=trace, machine=DefinitionMachine),
     "exchange": lambda seed, trace: ExchangeWorld(seed, trace=trace),
     "durable": lambda seed, trace: DurableExchanges(seed, trace=trace),
+    "staged": lambda seed, trace: StagedExchanges(seed, trace=trace),
+    "staged-durable": lambda seed, trace: StagedDurableExchanges(seed, trace=trace),
     "disks": lambda seed, trace: World(seed, trace=trace, disks=True),
     "engine-disks": lambda seed, trace: World(seed, trace=trace, machine=EngineMachine, disks=True),
     "reads": lambda seed, trace: Reads(seed, trace=trace),
@@ -63,6 +66,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
 
 
 BROKEN: dict[str, Callable[[], AbstractContextManager[object]]] = {
+    **broken_stages.BUGS,
     **{
         breaker.__name__.replace("_", "-"): breaker
         for breaker in (

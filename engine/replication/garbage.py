@@ -1,0 +1,52 @@
+"""Frees the old row versions of large exchanges gradually.
+
+Pruning drops a table's version chains in one assignment. Freeing a million rows there would hold the commit lock and
+the GIL for a long time. This module keeps a second reference to them, and drops it piece by piece after the pruning.
+"""
+
+from collections import deque
+from collections.abc import Iterator, Sized
+from contextlib import contextmanager
+from typing import Any, Final
+
+from exdbsql.engine.mvcc.atomic import last_of
+from exdbsql.engine.mvcc.gc_tuning import untrack
+from exdbsql.engine.mvcc.table import TableStore
+
+FREE_AT_ONCE: Final = 100_000
+"""The number of references that one call drops."""
+
+
+class Garbage:
+    """What the installation of an exchange leaves behind in one table."""
+
+    def __init__(self, store: TableStore) -> None:
+        self._store = store
+        self._chains: object = None
+        self._parts: deque[Sized] = deque()
+
+    def _old_versions(self) -> list[dict[Any, Any]]:
+        return [self._store.chains, *(index.former_values() for index in self._store.indexes.values())]
+
+    @contextmanager
+    def collecting(self) -> Iterator[None]:
+        """Retain the old versions that the block adds to the table."""
+        before = list(map(len, self._old_versions()))
+        yield
+        for count, versions in zip(before, self._old_versions(), strict=True):
+            part = last_of(versions.values(), len(versions) - count)
+            untrack(part)
+            self._parts.append(part)
+
+    def seal(self, *containers: Sized) -> None:
+        """End the collection. The large containers are freed first, one per call, and their contents afterwards."""
+        self._chains = self._store.chains
+        self._parts.extendleft([*containers, *self._old_versions()])
+
+    def free_some(self) -> bool:
+        """Drop some references if the table has been pruned. Return whether any are left."""
+        if self._store.chains is not self._chains or not self._chains or self._store.dropped:
+            self._chains, freed = None, 0
+            while self._parts and freed < FREE_AT_ONCE:
+                freed += len(self._parts.popleft())
+        return bool(self._parts)

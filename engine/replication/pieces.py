@@ -1,0 +1,38 @@
+"""The size of the pieces in which an exchange reads, checks, logs and installs rows."""
+
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
+from typing import Final, TypeVar
+
+from exdbsql.engine.mvcc.versions import Row
+from exdbsql.schema.base.steps import BYTES_PER_ROW
+from exdbsql.schema.types.codec import pack
+
+T = TypeVar("T")
+
+PIECE_ROWS: Final = 1000
+_SAMPLE_EVERY: Final = 61
+
+
+def pieces(items: Iterable[T]) -> Iterator[list[T]]:
+    """Split items into lists of PIECE_ROWS."""
+    rest = iter(items)
+    while piece := list(islice(rest, PIECE_ROWS)):
+        yield piece
+
+
+def cost_of(rows: Sequence[Row | None]) -> int:
+    """Estimate the cost of encoding rows, in narrow rows, from a sample."""
+    sample = rows[::_SAMPLE_EVERY]
+    return len(rows) * (1 + len(pack(sample)) // (len(sample) * BYTES_PER_ROW)) if rows else 0
+
+
+def slices(rows: Sequence[Row | None]) -> list[slice]:
+    """Split a non-empty piece further if its rows are wide."""
+    step = max(1, PIECE_ROWS * len(rows) // cost_of(rows))
+    return [slice(start, start + step) for start in range(0, len(rows), step)]
+
+
+def exceeds_one_step(cost: int) -> bool:
+    """Whether an exchange of this cost is logged and installed in pieces."""
+    return cost > 2 * PIECE_ROWS

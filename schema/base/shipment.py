@@ -1,0 +1,71 @@
+"""The values that the engine and the cluster pass to each other in SCATTER and GATHER."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from enum import IntEnum
+from typing import Any, NamedTuple, TypeAlias
+
+Change: TypeAlias = tuple[Any, Any, int, int]
+"""(key, row or None for a tombstone, origin, counter). The last two are the dot."""
+
+
+@dataclass(frozen=True, slots=True)
+class ChangeColumns(Sequence[Change]):
+    """Changes stored by column, which saves a tuple for each row."""
+
+    keys: Sequence[Any]
+    rows: Sequence[Any]
+    origins: Sequence[int]
+    counters: Sequence[int]
+
+    def __len__(self) -> int:
+        return len(self.keys)
+
+    def __iter__(self) -> Iterator[Change]:
+        return zip(self.keys, self.rows, self.origins, self.counters, strict=True)
+
+    def __getitem__(self, at: Any) -> Any:
+        parts = self.keys[at], self.rows[at], self.origins[at], self.counters[at]
+        return ChangeColumns(*parts) if isinstance(at, slice) else parts
+
+
+def columns_of(changes: Sequence[Change]) -> ChangeColumns:
+    """The same changes by column."""
+    if isinstance(changes, ChangeColumns):
+        return changes
+    return ChangeColumns(*([change[at] for change in changes] for at in range(4)))
+
+
+@dataclass(frozen=True, slots=True)
+class TableShipment:
+    """A piece of the changes that a node sends of one table.
+
+    Attributes:
+        vector: the sender's version vector. It is valid only for all pieces together.
+        form: equal on two nodes whose rows of the table mean the same.
+        more: whether another piece of this table follows.
+    """
+
+    table: str
+    vector: Mapping[int, int]
+    changes: Sequence[Change]
+    form: str = ""
+    more: bool = False
+
+
+class Phase(IntEnum):
+    """The phases of an exchange, in order."""
+
+    TRANSFERRING = 0
+    MERGING = 1
+    CHECKING = 2
+    LOGGING = 3
+    APPLYING = 4
+
+
+class Progress(NamedTuple):
+    """The rows done in a phase, and their total, which is 0 if unknown."""
+
+    phase: Phase
+    done: int = 0
+    total: int = 0

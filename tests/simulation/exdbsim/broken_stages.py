@@ -1,0 +1,51 @@
+"""Deliberate bugs in stepwise exchanges, which the worlds of ``staged_exchanges.py`` must find."""
+
+from unittest.mock import patch
+
+from exdbsql.cluster.exchange.tasks import Tasks
+from exdbsql.engine.ddl import definitions
+from exdbsql.engine.log.redo import Redo
+from exdbsql.engine.replication import distributed, installation
+from exdbsql.engine.replication.distributed import Exchange
+from exdbsql.engine.replication.installation import Installation
+from exdbsql.engine.replication.row_merge import RowMerge
+from exdbsql.engine.txn.reads import Reads
+
+
+def _nothing(*arguments):
+    pass
+
+
+def _without_snapshot():
+    apply = Installation._apply
+
+    def unprotected(self, *arguments):
+        self._reader.end()
+        apply(self, *arguments)
+
+    return patch.object(Installation, "_apply", unprotected)
+
+
+def _log_state_without(position):
+    state = Exchange._log_state
+    return patch.object(
+        Exchange, "_log_state", lambda *given: [x for n, x in enumerate(state(*given)) if n != position]
+    )
+
+
+BUGS = {
+    "no-version-gap": lambda: patch.object(installation, "VERSION_GAP", 1),
+    "preimages-are-pruned": _without_snapshot,
+    "dots-are-not-allocated": lambda: patch.object(Installation, "_allocate_dots", _nothing),
+    "keys-are-not-reserved": lambda: patch.object(RowMerge, "_reserve", _nothing),
+    "ships-the-newest-rows": lambda: patch.object(
+        Reads, "get_each", lambda _, store, keys: [*map(store.rows.get, keys)]
+    ),
+    "ddl-ignores-the-installation": lambda: patch.object(definitions, "_complete_installation", _nothing),
+    "checks-ignore-ddl": lambda: patch.object(distributed, "_check_tables", _nothing),
+    "tasks-are-not-cancelled": lambda: patch.object(Tasks, "cancel", _nothing),
+    "pieces-are-not-logged": lambda: patch.object(Redo, "staged", _nothing),
+    "commit-is-not-logged": lambda: patch.object(Redo, "installed", _nothing),
+    "logging-ignores-checkpoints": lambda: _log_state_without(1),
+    "logging-ignores-ddl": lambda: _log_state_without(2),
+}
