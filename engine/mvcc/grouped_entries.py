@@ -40,6 +40,7 @@ class GroupedEntries(Mapping[Any, Any]):
         groups: by prefix. A NULL in a suffix is stored as its marker.
         prefixes: the sorted prefixes. It is empty unless `is_ordered`.
         suffixes: the sorted suffixes of each large group.
+        is_ordered: if false, a large group may be sorted by its first read, and only one thread may use the entries.
     """
 
     __slots__ = (
@@ -116,6 +117,8 @@ class GroupedEntries(Mapping[Any, Any]):
             group = {group[0]: group[1]}
         elif ordered := self.suffixes.get(prefix):
             return group, ordered.batch(near, far, reverse, size, copy)
+        elif not self.is_ordered and len(group) > self._small:
+            self._sort_group(prefix)
         found = sorted(group)
         if near or far:
             start, stop = (far, near) if reverse else (near, far)
@@ -207,8 +210,7 @@ class GroupedEntries(Mapping[Any, Any]):
             else:
                 count = min(missing, missing * len(self.groups) // (self._size or 1) + 2)
                 part = self.prefixes.batch(near, far, reverse, count, copy)
-            for prefix in part:
-                group = self.groups.get(prefix)
+            for prefix, group in zip(part, map(self.groups.get, part), strict=True):
                 end = inner_far if inner_far and far and prefix == far[0] else None
                 if type(group) is tuple and not (inner_near or end):
                     prefixes.append(prefix)
@@ -233,6 +235,9 @@ class GroupedEntries(Mapping[Any, Any]):
     def keep_ordered(self) -> None:
         """Sort the prefixes, and maintain their order from now on."""
         self.prefixes.add_sorted(self._sorted_prefixes(self.groups))
+        for prefix, group in self.groups.items():
+            if type(group) is dict and len(group) > self._small and prefix not in self.suffixes:
+                self._sort_group(prefix)
         self.is_ordered = True
 
     def add(self, value: Any, key: Key) -> None:
@@ -254,7 +259,7 @@ class GroupedEntries(Mapping[Any, Any]):
                 return
             if prefix in self.suffixes:
                 self.suffixes[prefix].add(suffix)
-            elif len(group) > self._small:
+            elif self.is_ordered and len(group) > self._small:
                 self._sort_group(prefix)
         self._size += 1
 
@@ -273,7 +278,9 @@ class GroupedEntries(Mapping[Any, Any]):
         if type(group) is dict and len(group) > 1:
             del group[suffix]
             if prefix in self.suffixes:
-                self.suffixes[prefix].remove(self._order.entry(value)[self.tail] if None in value else suffix)
+                self.suffixes[prefix].remove(
+                    self._order.entry(value)[self.tail] if suffix is None or self._is_wide else suffix
+                )
         else:
             del self.groups[prefix]
             self.suffixes.pop(prefix, None)

@@ -40,6 +40,9 @@ OUTSIDE: Final = Outside()
 ALL_GROUPS: Final = object()
 """Replaces the prefix of a group in a read that is not confined to one."""
 
+Moves = tuple[list[Key], list[Row], list[Row]]
+"""Keys, their old rows and their new rows."""
+
 Gone = dict[Any, dict[Key, int]]
 
 
@@ -252,16 +255,21 @@ class Index:
         if new is not OUTSIDE:
             self.entries.add(new, key)
 
-    def replace_many(self, former: Sequence[Row], rows: Mapping[Key, Row], version: int) -> None:
-        """Replace existing rows. `former` has their old contents in the same order."""
-        if not self.is_computed and not any(
-            any(map(is_not, map(read, former), map(read, rows.values()))) for read in map(itemgetter, self.positions)
+    def find_moves(self, keys: list[Key], former: list[Row], rows: list[Row], moves: Moves) -> None:
+        """Append to `moves` those updated rows whose value changes."""
+        if self.is_computed or any(
+            any(map(is_not, map(read, former), map(read, rows))) for read in map(itemgetter, self.positions)
         ):
-            return
-        changed = list(map(ne, map(self.value_of, former), map(self.value_of, rows.values())))
-        keys = list(compress(rows, changed))
-        self.remove_many(keys, list(compress(former, changed)), version)
-        self.entries.add_many(self.pairs(keys, compress(rows.values(), changed)))
+            changed = list(map(ne, map(self.value_of, former), map(self.value_of, rows)))
+            for found, batch in zip(moves, (keys, former, rows), strict=True):
+                found.extend(compress(batch, changed))
+
+    def move_many(self, moves: Moves, version: int) -> None:
+        """Apply the result of `find_moves`."""
+        keys, former, rows = moves
+        if keys:
+            self.remove_many(keys, former, version)
+            self.entries.add_many(self.pairs(keys, rows))
 
     def add_many(self, rows: Mapping[Key, Row]) -> None:
         """Add rows with new keys."""
@@ -327,9 +335,6 @@ class PrimaryIndex(Index):
             return super().key_batch(near, far, reverse, size)
         keys = self.sorted_part.batch(near, far, reverse, size)
         return keys, (keys[-1], not reverse) if len(keys) == size else None
-
-    def replace_many(self, former: Sequence[Row], rows: Mapping[Key, Row], version: int) -> None:
-        """Do nothing, because the keys stay."""
 
     def add_many(self, rows: Mapping[Key, Row]) -> None:
         """Add rows with new keys."""

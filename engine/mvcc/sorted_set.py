@@ -30,6 +30,9 @@ Bound: TypeAlias = tuple[Any, bool] | None
 _MERGE_SHARE: Final = 8
 """A block is sorted again if it grows by more than one entry in this many. Fewer are inserted by bisection."""
 
+_LINEAR_SEARCH: Final = 16
+"""A linear search beats bisection for an entry within about this distance."""
+
 
 def within(entry: Any, start: Bound, stop: Bound) -> bool:
     """Whether an entry lies between two bounds."""
@@ -60,6 +63,10 @@ class SortedBlocks:
         blocks, fences = self.top
         if not blocks:
             return []
+        if near is None and far is None:  # the first or last entries, usually from one block
+            found = slice_of(blocks[-1], -size, None)[::-1] if reverse else slice_of(blocks[0], 0, size)
+            if len(found) == size:
+                return found
         last = len(blocks) - 1
         if near is None:
             at = last if reverse else 0
@@ -174,9 +181,10 @@ class SortedBlocks:
             if len(part) == len(block):
                 replaced[at] = []
                 continue
+            search: Any = list.index if len(part) * _LINEAR_SEARCH > len(block) else bisect_left
             position = 0
             for entry in part:
-                position = bisect_left(block, entry, position)
+                position = search(block, entry, position)
                 del block[position]
         if replaced:
             self._replace_blocks(replaced)

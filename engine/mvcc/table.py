@@ -3,8 +3,8 @@
 A commit holds the commit lock and takes these steps in order:
 
 1. Set `changed_at` of the table to the new version.
-2. Store each key's preimage in `chains`, and lost index values in `gone`.
-3. Change `rows` and the indexes.
+2. Store a key's preimage in `chains`, then change its row.
+3. Store a lost index value in `gone`, then change the index. This may come before the change of the row.
 4. After the last table, publish the version to new snapshots.
 
 Readers hold no lock and use the reverse order. They read `rows` or an index in one atomic call
@@ -18,14 +18,15 @@ them.
 import hashlib
 import weakref
 from collections.abc import Callable, Iterable, Mapping
-from itertools import compress, pairwise
+from itertools import compress, islice, pairwise
+from operator import not_
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.apply_code import Apply, compile_and_apply
 from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.computed_index import make_index, make_unique_index
 from exdbsql.engine.mvcc.gc_tuning import MANY, untrack_each
-from exdbsql.engine.mvcc.index import Index, PrimaryIndex
+from exdbsql.engine.mvcc.index import Index, Moves, PrimaryIndex
 from exdbsql.engine.mvcc.memory import row_size_function
 from exdbsql.engine.mvcc.reservations import Reservations
 from exdbsql.engine.mvcc.scan_cache import ScanCache, forget
@@ -52,8 +53,8 @@ from exdbsql.schema.types.sql_types import SqlType
 
 _LINK_DEPTH: Final = 1
 
-_COPY_SHARE: Final = 4
-"""A table of up to so many times the rows that a commit changes is copied sooner than these rows are found."""
+CACHED_ROWS: Final = 512
+"""So many rows stay in the processor's cache between the passes of a bulk change."""
 
 
 class TableStore:
@@ -230,46 +231,66 @@ class TableStore:
         self.has_gone = True
         growth = 0
         if not all(writes.values()):  # a row is true, whatever its values
-            deleted = {key: rows[key] for key, row in writes.items() if row is None and key in rows}
-            writes = {key: row for key, row in writes.items() if row is not None}
+            deleted = {key: old for key, row in writes.items() if row is None and (old := rows.get(key))}
+            writes = dict(compress(writes.items(), writes.values())) if len(deleted) < len(writes) else {}
             self._lengthen_chains(version, deleted, deleted)
-            for index in self._all_indexes():
-                index.remove_many(deleted, deleted.values(), version)
             for key in deleted:
                 del rows[key]
+            for index in self._all_indexes():
+                index.remove_many(deleted, deleted.values(), version)
             growth -= self._size(deleted.values())
+        if len(writes) < MANY:
+            untrack_each(writes.values())
         inserted = writes
         if rows and not rows.keys().isdisjoint(writes):
-            former: list[Any] = list(map(rows.get, writes))
-            updated, inserted = writes, {}
-            if not all(former):
-                updated = dict(compress(writes.items(), former))
-                inserted = {key: row for key, row in writes.items() if key not in updated}
-                former = list(filter(None, former))
-            # With chains, many copies of the table might have to be kept.
-            is_most = not self.chains and len(rows) <= len(updated) * _COPY_SHARE
-            self._lengthen_chains(version, updated, rows.copy() if is_most else dict(zip(updated, former, strict=True)))
-            if changes_indexes(former, updated.values()):
-                for index in self.secondary_indexes():
-                    index.replace_many(former, updated, version)
-            growth -= self._size(former)
+            growth -= self._size(filter(None, map(rows.get, writes)))
+            inserted = self._replace_many(version, writes, changes_indexes)
         if inserted:
             self._lengthen_chains(version, inserted, None)
             for index in self._all_indexes():
                 index.add_many(inserted)
-        if len(writes) < MANY:
-            untrack_each(writes.values())
-        rows.update(writes)
+            rows.update(inserted)
         return growth + self._size(writes.values())
+
+    def _replace_many(
+        self, version: int, writes: Mapping[Key, Any], changes_indexes: Callable[..., bool]
+    ) -> dict[Key, Any]:
+        """Replace the rows that exist, and return the other writes."""
+        rows, indexes = self.rows, self.secondary_indexes()
+        moves: list[Moves] = [([], [], []) for _ in indexes]
+        inserted: dict[Key, Any] = {}
+        all_keys, all_rows = iter(writes), iter(writes.values())
+        while keys := list(islice(all_keys, CACHED_ROWS)):
+            new = list(islice(all_rows, CACHED_ROWS))
+            former: list[Any] = list(map(rows.get, keys))
+            if not all(former):
+                inserted.update(compress(zip(keys, new, strict=True), map(not_, former)))
+                keys, new, former = (
+                    list(compress(keys, former)),
+                    list(compress(new, former)),
+                    list(filter(None, former)),
+                )
+            preimage = dict(zip(keys, former, strict=True))
+            self._lengthen_chains(version, preimage, preimage)
+            if changes_indexes(former, new):
+                for index, found in zip(indexes, moves, strict=True):
+                    index.find_moves(keys, former, new, found)
+            rows.update(zip(keys, new, strict=True))
+        for index, found in zip(indexes, moves, strict=True):
+            index.move_many(found, version)
+        return inserted
 
     def _size(self, rows: Iterable[Row]) -> int:
         return 0 if self.size_of is None else sum(map(self.size_of, rows))
 
     def _lengthen_chains(self, version: int, keys: Mapping[Key, object], preimage: Preimage) -> None:
         """Store a preimage of many keys: those that share a chain, or have none, go on to share one."""
+        link: Chain = (version, preimage, None, _LINK_DEPTH)
         if not self.chains:
-            link: Chain = (version, preimage, None, _LINK_DEPTH)
             self.chains = dict.fromkeys(keys, link)
+            return
+        if self.chains.keys().isdisjoint(keys):
+            self.chains.update(dict.fromkeys(keys, link))
             return
         chains = list(map(self.chains.get, keys))
         made, deep = {}, set()

@@ -12,8 +12,9 @@ from exdbsql.engine.query.binder.dml import ChangeBinder
 from exdbsql.engine.query.binder.locking_clauses import allow_locks
 from exdbsql.engine.query.binder.query import QueryBinder, settle
 from exdbsql.engine.query.binder.with_clause import CHANGES, CommonTables
-from exdbsql.engine.query.ir.plan import Plan, Scan, output_columns, walk
-from exdbsql.engine.query.ir.statements import BoundStatement, Change, Insert
+from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.plan import OutputColumn, Plan, Project, Scan, output_columns, walk
+from exdbsql.engine.query.ir.statements import BoundStatement, Change, Insert, Merge, Update
 from exdbsql.engine.query.rules import optimise
 from exdbsql.engine.query.semantics.collation_keys import collate_statement
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -78,6 +79,19 @@ def _with_changes(
 
 
 def _optimised(change: Change, statistics: DatabaseStatistics) -> Change:
+    def planned(exprs: tuple[Expr, ...]) -> tuple[Expr, ...]:
+        """Optimize the subqueries of expressions that are evaluated for each row of the source."""
+        if not any(isinstance(part, Plan) for part in walk(exprs)):
+            return exprs
+        columns = tuple(OutputColumn("value", expr.type, expr.nullable) for expr in exprs)
+        project = optimise(Project(change.source, exprs, columns, len(exprs)), statistics)
+        assert isinstance(project, Project)
+        return project.exprs
+
+    if isinstance(change, Update):
+        change = replace(change, new_row=planned(change.new_row))
+    elif isinstance(change, Merge):
+        change = replace(change, whens=tuple(replace(when, row=planned(when.row)) for when in change.whens))
     return replace(change, source=optimise(change.source, statistics))
 
 

@@ -14,9 +14,11 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.atomic import last_of
 from exdbsql.engine.mvcc.entries import keys_of_buckets
-from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.gc_tuning import untrack
+from exdbsql.engine.mvcc.index import ALL_GROUPS, Index
 from exdbsql.engine.mvcc.keys import TOP, same
 from exdbsql.engine.mvcc.sorted_set import Bound, SortedBlocks
+from exdbsql.engine.mvcc.table import CACHED_ROWS
 from exdbsql.engine.mvcc.versions import Key
 
 if TYPE_CHECKING:
@@ -134,21 +136,35 @@ def collect(
         size = min(size * _GROWTH, _LARGEST_BATCH)
 
 
-def read_whole(txn: "Reads", index: Index, start: Bound, stop: Bound, with_keys: bool) -> list[Any] | None:
-    """Return all that `scan` reads, in any order, or None if the table has changed since the snapshot."""
-    if index.store.changed_at > txn.snapshot:
+def read_whole(txn: "Reads", index: Index, start: Bound, stop: Bound) -> Iterable[Any] | None:
+    """Return the rows that `scan` reads, in any order, or None if the table has changed since the snapshot."""
+    store, snapshot = index.store, txn.snapshot
+    if store.changed_at > snapshot:
         return None
     keys, rest = index.key_batch(start, stop, False, _ORDERED)
     if rest is not None:
         buckets = index.buckets_between(start, stop)
         keys = keys_of_buckets(buckets) if index.has_duplicates() else buckets
-    overlay = txn.by_table.get(index.store)
-    writes = _NOTHING if overlay is None else overlay.writes
-    found = _fetch(index, keys, writes, txn.snapshot, with_keys)
-    if found is not None and overlay is not None:
-        for key in keys_of_buckets(list(overlay.batch(index, start, stop, False, len(writes)).values())):
-            found.append((key, writes[key]) if with_keys else writes[key])
-    return found
+        untrack(keys)
+    if store.changed_at > snapshot:
+        return None
+    overlay = txn.by_table.get(store)
+    if overlay is None:
+        return rows_of_keys(index, keys, snapshot)
+    own = overlay.first_rows(index, ALL_GROUPS, start, stop, False, len(overlay.writes))
+    return chain(rows_of_keys(index, list(filterfalse(overlay.writes.__contains__, keys)), snapshot), own)
+
+
+def rows_of_keys(index: Index, keys: list[Key], snapshot: int) -> Iterable[Any]:
+    """Fetch committed rows that `snapshot` sees, in batches that stay in the processor's cache."""
+    store = index.store
+
+    def batch(at: int) -> list[Any]:
+        part = keys[at : at + CACHED_ROWS]
+        found = _fetch(index, part, _NOTHING, snapshot, False)
+        return found or [store.row_at(key, store.rows.get(key), snapshot) for key in part]
+
+    return batch(0) if len(keys) <= CACHED_ROWS else chain.from_iterable(map(batch, range(0, len(keys), CACHED_ROWS)))
 
 
 def scan(txn: "Reads", index: Index, near: Bound, far: Bound, reverse: bool, with_keys: bool) -> Iterator[Any]:

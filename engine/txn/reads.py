@@ -10,6 +10,7 @@ from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.fixed_point import integers
+from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.index import ALL_GROUPS, Index
 from exdbsql.engine.mvcc.keys import AFTER, canonical
 from exdbsql.engine.mvcc.scan_cache import ROWS, columns_with, shared_columns
@@ -23,6 +24,7 @@ from exdbsql.engine.txn.index_scan import (
     committed,
     first_committed,
     read_whole,
+    rows_of_keys,
     scan,
     scan_mixed,
 )
@@ -36,6 +38,8 @@ if TYPE_CHECKING:
 
 
 _LARGE_BUCKET: Final = 256
+_INDEX_ROW_COST: Final = 6
+"""A row from a multicolumn index costs about as much as this many rows of a table scan."""
 
 
 class Reads:
@@ -177,13 +181,14 @@ class Reads:
     def _seek_lazily(self, index: Index, value: Any, bucket: dict[Key, None]) -> Iterator[Iterable[Row]]:
         """Yield a few rows before the rest, because LIMIT and EXISTS may need no more."""
         overlay, snapshot = self.by_table.get(index.store), self.snapshot
-        writes = {} if overlay is None else overlay.writes
         first = first_committed(self, index, value, bucket, FIRST_BATCH)
         yield first.values()
         if overlay is None and first:
-            rows = committed(index, value, writes, snapshot, False)
+            keys = index.keys(value)
             if index.store.changed_at <= snapshot:
-                yield islice(rows, len(first), None)
+                del keys[: len(first)]
+                untrack(keys)
+                yield rows_of_keys(index, keys, snapshot)
                 return
         yield [row for key, row in self._sought(index, value) if key not in first]
 
@@ -269,6 +274,9 @@ class Reads:
                 short = self._group(index, prefix, backwards, limit)
                 if short is not None:
                     return short
+                if any_order and self._is_frequent(index, prefix):
+                    position, value = index.positions[0], canonical(prefix[0])
+                    return (row for row in self.scan(index.store) if row[position] == value)
             if nulls and prefix and low_inclusive and high_inclusive and not order.may_be_nan:
                 start: Bound = (prefix, False)
                 stop: Bound = (prefix + AFTER, False)
@@ -283,7 +291,7 @@ class Reads:
             return islice(chain.from_iterable(parts if backwards is order.nulls_low else reversed(parts)), limit)
         else:
             start, stop = order.bounds(low, high, low_inclusive, high_inclusive)
-        if any_order and (whole := read_whole(self, index, start, stop, with_keys)) is not None:
+        if any_order and not with_keys and (whole := read_whole(self, index, start, stop)) is not None:
             return whole
         if backwards:
             start, stop = stop, start
@@ -307,6 +315,14 @@ class Reads:
             return None
         found = read_short(index, prefix, None, None, reverse, limit or SHORT_RANGE, self.snapshot, self.by_table)
         return found if limit or found is None or len(found) < SHORT_RANGE else None
+
+    @staticmethod
+    def _is_frequent(index: Any, prefix: Any) -> bool:
+        """Whether a group is one column value of so many rows that a table scan finds them faster than the index."""
+        if index.is_computed or len(prefix) > 1:
+            return False
+        count: int = index.entries.count_in_group(prefix[0], None, None)
+        return count > _LARGE_BUCKET and count * _INDEX_ROW_COST > len(index.store.rows)
 
     def range_items(
         self,

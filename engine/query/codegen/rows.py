@@ -164,7 +164,7 @@ class RowsCompiler:
         return self.module.bind("keys", tuple((k.index, k.descending, k.nulls_first) for k in plan.keys))
 
     def _count(self, count: Expr, clause: str, frame: Frame) -> str:
-        return f"limit_count({self.streams.expressions(frame).value(count)}, {self.module.constant(clause)})"
+        return self.streams.scans.checked_count(self.streams.expressions(frame).value(count), clause)
 
     def bounds(self, plan: Limit, frame: Frame) -> tuple[str, str]:
         """Source of the start and the end of the slice that a limit keeps."""

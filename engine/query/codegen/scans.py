@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
 from exdbsql.engine.query.codegen.index_ranges import index_range
 from exdbsql.engine.query.codegen.module import Frame, Module
-from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import (
     HashAccess,
     ListAccess,
@@ -22,7 +22,7 @@ from exdbsql.engine.query.ir.plan import (
 )
 from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.rules.index_order import leading_scan
-from exdbsql.engine.query.runtime.scans import count_in_index, filtered, scan_lazily
+from exdbsql.engine.query.runtime.scans import count_in_index, filtered, filtered_by_key, scan_lazily
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.streams import StreamCompiler
@@ -73,6 +73,10 @@ class ScanCompiler:
         self._demand = leading_scan(stream), Demand(limit, is_exact)
         return is_exact
 
+    def checked_count(self, value: str, clause: str) -> str:
+        """Source of the validated value of a LIMIT or OFFSET."""
+        return f"limit_count({value}, {self.module.constant(clause)})"
+
     def _take_demand(self, plan: Scan) -> Demand:
         (scan, demand), self._demand = self._demand, (None, Demand())
         return demand if scan is plan else Demand()
@@ -82,8 +86,8 @@ class ScanCompiler:
         self.module.scanned[plan.rel] = plan.table
         access, demand = plan.access, self._take_demand(plan)
         filters: Sequence[Expr] = plan.filters
-        if demand.is_changed and access is None and _has_simple_filters(plan):
-            found, filters = self._filtered(plan, frame), ()
+        if demand.is_changed and (found := self._filtered(plan, frame)):
+            filters = ()
         elif plan.keyed:
             return self._keyed(plan, frame)
         elif isinstance(access, HashAccess):
@@ -114,13 +118,38 @@ class ScanCompiler:
         return count
 
     def _filtered(self, plan: Scan, frame: Frame) -> str:
-        """The variable of the rows of a whole table that pass the filters."""
+        """The variable of an iterator over the rows that pass the filters, or "" if the loop must test them."""
+        if not _has_simple_filters(plan):
+            return ""
+        by_key = self._filtered_by_key(plan, frame)
+        if plan.access is not None and not by_key:
+            return ""
         inner = Frame(self.module, frame.lines)
         row = self.streams.variable(plan.rel, plan.alias, inner)
         loop = f"{row} + (key,) for key, {row}" if plan.keyed else f"{row} for {row}"
         select = f"lambda rows: [{loop} in rows {' '.join(self.streams.conditions(plan.filters, inner))}]"
-        call = f"{self.module.bind('filtered', filtered)}(txn, {self.module.store(plan.table)}, {select}, {plan.keyed})"
-        return frame.assign(f"rows_{plan.alias}", call)
+        if plan.access is None:
+            rows = f"{self.module.bind('filtered', filtered)}(txn, {self.module.store(plan.table)}, {select}, {plan.keyed})"
+        else:
+            rows = f"({select})({self._found(plan, frame, Demand(), items=False)})"
+        return frame.assign(f"rows_{plan.alias}", f"{by_key} or {rows}" if by_key else rows)
+
+    def _filtered_by_key(self, plan: Scan, frame: Frame) -> str:
+        """The call that tests filters on the primary index, or "" if they need more than its one integer column."""
+        table, access = self.module.database.table(plan.table).definition, plan.access
+        read = tuple({part.index for part in walk(plan.filters) if isinstance(part, Column)})
+        if len(read) != 1 or read != table.key_positions or not table.columns[read[0]].type.is_integer:
+            return ""
+        bounds, unusual = "None, None", []
+        if access is not None:
+            found = index_range(plan, self.module, self.streams.expressions(frame).value, "txn.by_table")
+            if found is None or not found.index.is_primary:
+                return ""
+            bounds, unusual = f"{found.start}, {found.stop}", found.unusual
+        inner = Frame(self.module, frame.lines, {plan.rel: "key"}, {(plan.rel, read[0]): "key"})
+        select = f"lambda keys: [key for key in keys {' '.join(self.streams.conditions(plan.filters, inner))}]"
+        call = f"{self.module.bind('filtered_by_key', filtered_by_key)}(txn, {self.module.store(plan.table)}, {select}, {bounds})"
+        return f"not ({' or '.join(unusual)}) and {call}" if unusual else call
 
     def _rows_and_filters(self, plan: Scan) -> tuple[str, Sequence[Expr]]:
         """The rows of a whole table, and the filters still to be tried on each.

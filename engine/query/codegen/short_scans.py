@@ -40,6 +40,15 @@ class ShortScanCompiler(ScanCompiler):
             loop = [f"for {self.streams.variable(plan.rel, plan.alias, frame)} in {rows}"]
         return loop + self.streams.conditions(plan.filters, frame)
 
+    def checked_count(self, value: str, clause: str) -> str:
+        """Like `ScanCompiler.checked_count`, without a call for usual values."""
+        call = super().checked_count(value, clause)
+        return (
+            f"({value} if type({value}) is int and 0 <= {value} <= {SHORT_RANGE} else {call})"
+            if value.isalnum()
+            else call
+        )
+
     def _read(self, plan: Scan, frame: Frame) -> str:
         demand, access, bind = self._take_demand(plan), plan.access, self.module.bind
         compiler = self.streams.expressions(frame)
@@ -52,7 +61,7 @@ class ShortScanCompiler(ScanCompiler):
             found.unusual.append(f"not {count} or {count} > {SHORT_RANGE}")
         self._give_up_if(found.unusual, frame)
         if demand.count and not demand.is_exact:
-            count = frame.assign("count", f"2 * {count} + 8" if plan.filters else f"{count} + 4")
+            count = frame.assign("count", f"2 * {count} + 4" if plan.filters else f"{count} + 3")
         if isinstance(access, RangeAccess):
             if len(access.prefix) < found.index.order.uniform_from:
                 raise NotShort

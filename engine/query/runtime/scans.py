@@ -2,20 +2,20 @@
 
 from collections.abc import Callable, Iterable, Iterator
 from itertools import chain, islice
+from operator import itemgetter
 from typing import Any, Final
 
+from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.scan_cache import ROWS
 from exdbsql.engine.mvcc.sorted_set import Bound
-from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.table import CACHED_ROWS, TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.short_scan import count_short
-from exdbsql.schema.errors import DataError, ProgrammingError
 
-ROW_ERRORS: Final = (DataError, ProgrammingError, ArithmeticError, ValueError)
-"""The errors of an expression. A read that is not validated yet repeats the work instead of reporting them."""
+Select = Callable[[Iterable[Any]], list[Any]]
 
 _FIRST_BATCH: Final = 8
 _LAZY_SHARE: Final = 32
@@ -55,21 +55,51 @@ def _batches(txn: Reads, store: TableStore) -> Iterator[Iterable[Row]]:
         yield [row for key, row in txn.items(store) if key not in seen]
 
 
-def filtered(txn: Reads, store: TableStore, select: Callable[[Iterable[Any]], list[Row]], with_keys: bool) -> list[Row]:
-    """Apply `select` to all visible rows, or (key, row) pairs. It must have no effects, because it may run twice.
+def filtered(txn: Reads, store: TableStore, select: Select, with_keys: bool) -> Iterable[Row]:
+    """Apply a filter to all visible rows, or (key, row) pairs. It must have no effects, because it may run twice.
 
-    The first attempt reads the table itself instead of a copy, and is validated afterwards.
+    The table is read in batches, so that the rows are still in the processor's cache when the caller uses them.
     """
-    if not (isinstance(txn, SerializableTransaction) or store in txn.by_table or store.changed_at > txn.snapshot):
-        try:
-            found = select(store.rows.items() if with_keys else store.rows.values())
-        except (RuntimeError, *ROW_ERRORS):
-            if store.changed_at <= txn.snapshot:
-                raise
-        else:
-            if store.changed_at <= txn.snapshot:
-                return found
-    return select(txn.items(store) if with_keys else txn.scan(store))
+
+    def whole() -> list[Row]:
+        return select(txn.items(store) if with_keys else txn.scan(store))
+
+    def batches() -> Iterator[list[Row]]:
+        keys, values, given = iter(store.rows), iter(store.rows.values()), []
+        while True:
+            try:
+                rows = list(islice(values, CACHED_ROWS))
+                their_keys = list(islice(keys, CACHED_ROWS)) if with_keys else ()
+            except RuntimeError:  # a concurrent commit resized the table
+                break
+            if store.changed_at > txn.snapshot:
+                break
+            given.append(select(zip(their_keys, rows, strict=True) if with_keys else rows))
+            yield given[-1]
+            if len(rows) < CACHED_ROWS:
+                return
+        seen = set(map(key_of, chain.from_iterable(given)))
+        yield [row for row in whole() if key_of(row) not in seen]
+
+    key_of: Any = itemgetter(-1) if with_keys else store.key_of
+    if isinstance(txn, SerializableTransaction) or store in txn.by_table or key_of is None:
+        return whole()
+    return chain.from_iterable(batches())
+
+
+def filtered_by_key(txn: Reads, store: TableStore, select: Select, start: Bound, stop: Bound) -> Iterable[Row] | None:
+    """Apply a filter to a range of primary keys, and fetch only the rows that pass.
+
+    Return None if the index does not have the keys that the transaction sees.
+    """
+    if isinstance(txn, SerializableTransaction) or store in txn.by_table or store.primary is None:
+        return None
+    keys = store.primary.buckets_between(start, stop) if start or stop else list(store.rows)
+    if store.changed_at > txn.snapshot:
+        return None
+    untrack(keys)  # the caller's allocations would make the collector visit every key
+    batches = (select(keys[at : at + CACHED_ROWS]) for at in range(0, len(keys), CACHED_ROWS))
+    return chain.from_iterable(txn.get_many(store, batch) for batch in batches)
 
 
 def count_in_index(txn: Reads, index: Index, prefix: Any, start: Bound, stop: Bound) -> int | None:

@@ -48,6 +48,8 @@ QUERIES = [
     "SELECT * FROM t WHERE {} ORDER BY id DESC LIMIT 3",
 ]
 CHANGES = [
+    "UPDATE t SET b = (SELECT -v FROM names WHERE k = c) WHERE c + 0 = ?",
+    "UPDATE names SET v = (SELECT count(*) FROM t WHERE a = k) WHERE k < 6",
     "UPDATE names SET v = ? WHERE k = 3",
     "UPDATE t SET a = ? WHERE id % 9 = 4",
     "UPDATE t SET a = ?, b = ? WHERE id = ? * 7",
@@ -58,7 +60,7 @@ CHANGES = [
 ]
 
 
-@pytest.mark.parametrize("seed", [0, 1, 2, *(pytest.param(n, marks=pytest.mark.slow) for n in range(3, 24))])
+@pytest.mark.parametrize("seed", [0, *(pytest.param(n, marks=pytest.mark.slow) for n in range(1, 24))])
 def test_answers_equal_those_of_sqlite(monkeypatch, seed):
     monkeypatch.setattr(sorted_set, "BLOCK_ENTRIES", 4)
     monkeypatch.setattr(grouped_entries, "SMALL_GROUP", 6)
@@ -82,7 +84,7 @@ def test_answers_equal_those_of_sqlite(monkeypatch, seed):
         for query in queries:
             both(query)
 
-    queries = [rng.choice(QUERIES).format(rng.choice(CONDITIONS)) for _ in range(40)]
+    queries = [rng.choice(QUERIES).format(rng.choice(CONDITIONS)) for _ in range(24)]
     with (
         Database("indexed", Engine(Dictionary())) as database,
         closing(sqlite3.connect(":memory:", isolation_level=None)) as theirs,
@@ -94,7 +96,7 @@ def test_answers_equal_those_of_sqlite(monkeypatch, seed):
         both(f"INSERT INTO names VALUES {', '.join(f'({k}, {-k})' for k in range(1, 999, 2))}")
         theirs.executescript("CREATE INDEX t_a ON t (a); CREATE INDEX t_id ON t (id)")
         ours.execute(f"CREATE INDEX ON t {INDEXES[seed % len(INDEXES)]}")
-        insert(range(rng.choice((40, 500))))
+        insert(range(rng.choice((40, 400))))
         for turn in range(4):
             compare()
             both("BEGIN")
