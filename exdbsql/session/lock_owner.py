@@ -107,8 +107,15 @@ class LockOwner:
             locks.unlock(LockRequest(self.owner, space, {key}, mode, False, True))
 
     def _request(self, locks: Locks, request: LockRequest) -> bool:
+        running = self._running
         try:
-            answer = locks.acquire(request)
+            thread = running.thread
+            if thread > 0 and locks is not self.manager.local:
+                running.shield()  # the call may use the node's replica and connections
+                answer = locks.acquire(request)
+                running.thread = thread
+            else:
+                answer = locks.acquire(request)
             outcome = answer if isinstance(answer, int) else self._wait(locks, request, answer)
         except BaseException:
             locks.unlock(request)

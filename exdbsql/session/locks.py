@@ -4,8 +4,8 @@ With ``row_locks = wait``, a statement runs first and then locks the rows and un
 has changed one of them since the snapshot, the statement is undone. Under READ COMMITTED or autocommit it runs again on
 a new snapshot, keeping its locks. An uncontended statement thus runs once, with one request for each table.
 
-An optimistic commit takes locks only in *guarded* tables, where another transaction has recently used them. Locks never
-replace commit-time validation, so a lost lock can cause a conflict but no anomaly.
+An optimistic commit takes locks only on *guarded* tables and rows, which another transaction has recently locked. Locks
+never replace commit-time validation, so a lost lock can cause a conflict but no anomaly.
 """
 
 import random
@@ -18,7 +18,7 @@ from time import monotonic
 from typing import Any, Final
 
 from exdbsql.cluster.locks.modes import CLAIM, COMMIT, EXCLUSIVE, IMPLICIT, PRIORITY, SHARED
-from exdbsql.cluster.locks.table import ALL, IMPLICIT_WAIT_S, Space
+from exdbsql.cluster.locks.table import ALL, IMPLICIT_WAIT_S, Space, is_guarded
 from exdbsql.cluster.threads import fibers
 from exdbsql.commands.setting_definitions import milliseconds
 from exdbsql.commands.settings import Settings
@@ -234,7 +234,7 @@ class SessionLocks(LockOwner):
 
     def _lock_for_commit(self, transaction: Transaction, store: TableStore, guarded: Collection[Space]) -> None:
         space, writes = rows_of(store), transaction.by_table[store].writes
-        if space in guarded:
+        if is_guarded(guarded, space, writes):
             if _first_conflict(transaction, store, writes) is not None:  # the commit fails without waiting
                 return
             own = self._held.get((space, PRIORITY), set())
@@ -281,7 +281,8 @@ class SessionLocks(LockOwner):
         store = self._engine.tables.get(conflict.table or "")
         if store is not None and conflict is not self._refusal:
             self._losses = self._losses or Losses()
-            self._losses.add(transaction, store, is_guarded=rows_of(store) in self.manager.guarded())
+            keys = transaction.by_table[store].writes if store in transaction.by_table else ()
+            self._losses.add(transaction, store, is_guarded=is_guarded(self.manager.guarded(), rows_of(store), keys))
             self.active = self._has_lost = True
 
     def retries(self, conflict: ConflictError, attempt: int) -> bool:
