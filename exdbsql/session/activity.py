@@ -108,7 +108,7 @@ class Activity:
             "backend_type": "client backend",
         }
 
-    def _wall_time(self, counter: float) -> datetime | None:
+    def _wall_time(self, counter: float | None) -> datetime | None:
         return datetime.fromtimestamp(counter + self._clock_offset, UTC) if counter else None
 
     def cancel(self, pid: int) -> bool:
