@@ -19,6 +19,8 @@ from exdbsql.schema.types.value_size import rows_fit
 
 LISTED_ROWS: Final = 100_000
 """The keys of any table up to this size are listed, which takes a millisecond and keeps the order of its rows."""
+SORTED_CHANGES: Final = 50_000
+"""An index scan must sort the changed keys. If more than these change at once, the remaining keys are listed instead."""
 
 _Batch = tuple[list[Key] | None, list[Row]]
 
@@ -38,34 +40,44 @@ def row_chunks(
 
 def _by_index(snapshot: int, index: Index, size: int) -> Iterator[_Batch]:
     """Like :func:`exdbsql.engine.txn.index_scan.collect`, but it resolves versions by batch and not by row."""
-    removed = RemovedEntries()
+    store, removed, sorted_keys = index.store, RemovedEntries(), 0
     after: Bound = None
     while True:
         keys = index.sorted_part.batch(after, None, False, size, copy=True)
-        if index.store.changed_at > snapshot:
+        if store.changed_at > snapshot:
+            if len(store.chains) > sorted_keys + SORTED_CHANGES:
+                yield from _by_key_list(snapshot, store, size, after)
+                return
+            sorted_keys = len(store.chains)
             until = (keys[-1], True) if len(keys) == size else None
             if missed := set(removed.current(index, snapshot).batch(after, until, False, size)).difference(keys):
                 keys = sorted([*keys, *missed])[:size]
         if not keys:
             return
-        yield _visible(snapshot, index.store, keys)
+        yield _visible(snapshot, store, keys)
         after = keys[-1], True
 
 
-def _by_key_list(snapshot: int, store: TableStore, size: int) -> Iterator[_Batch]:
+def _by_key_list(snapshot: int, store: TableStore, size: int, after: Bound = None) -> Iterator[_Batch]:
+    for keys in _listed_keys(snapshot, store, size):
+        yield _visible(snapshot, store, keys if after is None else [key for key in keys if after[0] < key])
+
+
+def _listed_keys(snapshot: int, store: TableStore, size: int) -> Iterator[list[Key]]:
     keys = list(store.rows)
     untrack(keys)
     # A key that was deleted between the snapshot and the list has a chain.
     unlisted = set(store.chains) if store.changed_at > snapshot else set()
+    untrack(unlisted)
     keys.reverse()
     while keys:
         some = keys[: -size - 1 : -1]
         del keys[-size:]
         if unlisted:
             unlisted.difference_update(some)
-        yield _visible(snapshot, store, some)
+        yield some
     while unlisted:
-        yield _visible(snapshot, store, [unlisted.pop() for _ in range(min(size, len(unlisted)))])
+        yield [unlisted.pop() for _ in range(min(size, len(unlisted)))]
 
 
 def _visible(snapshot: int, store: TableStore, keys: list[Key]) -> _Batch:

@@ -1,6 +1,8 @@
 """A table is read at its snapshot, whatever commits between two chunks."""
 
 import random
+import sys
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -16,9 +18,10 @@ CHANGES = [
 
 
 @pytest.mark.parametrize("key", ["", ", PRIMARY KEY (a)", ", PRIMARY KEY (b, a)"])
-@pytest.mark.parametrize("listed", [-1, 10_000])
-def test_commits_between_chunks(key, listed, monkeypatch):
+@pytest.mark.parametrize(("listed", "changes"), [(-1, 10_000), (-1, 20), (10_000, 0)])
+def test_commits_between_chunks(key, listed, changes, monkeypatch):
     monkeypatch.setattr(table_reader, "LISTED_ROWS", listed)
+    monkeypatch.setattr(table_reader, "SORTED_CHANGES", changes)
     chance = random.Random(key)
 
     def change():
@@ -44,3 +47,31 @@ def test_commits_between_chunks(key, listed, monkeypatch):
                 change()
             transaction.end()
             assert (dict(found), len(found)) == (expected, len(expected))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("key", ["", ", PRIMARY KEY (a)", ", PRIMARY KEY (b, a)"])
+def test_commits_in_another_thread(key, monkeypatch, request):
+    monkeypatch.setattr(table_reader, "LISTED_ROWS", -1)
+    interval = sys.getswitchinterval()
+    request.addfinalizer(lambda: sys.setswitchinterval(interval))
+    sys.setswitchinterval(1e-5)
+
+    def write():
+        chance = random.Random(key)
+        for _ in range(600):
+            low = chance.randrange(2000)
+            con.execute(chance.choice(CHANGES), [low, low + chance.choice([0, 3, 200])])
+
+    with exdbsql.connect() as con, ThreadPoolExecutor() as pool:
+        con.autocommit = True
+        con.execute(f"CREATE TABLE t (a integer, b text, v integer{key})")
+        con.execute(CHANGES[-1], [0, 2000])
+        engine, writer = con.session.engine, pool.submit(write)
+        while not writer.done():
+            with engine.commit_lock:
+                transaction, expected = engine.begin(read_only=True), sorted(engine.table("t").rows.values())
+            chunks = table_reader.row_chunks(transaction, engine.table("t"), 50, 1 << 20)
+            assert sorted(row for chunk, _ in chunks for row in unpack_tuples(chunk)[3]) == expected
+            transaction.end()
+        writer.result()
