@@ -109,7 +109,7 @@ def test_an_interrupted_commit_is_finished(
         t.check()
         r.check()
         if seen != unchanged:
-            changes = db.exchange.changes_unknown_to("t", {0: 4}).changes
+            changes = list(next(db.exchange.read_changes({"t": {0: 4}})).changes)
             assert sorted(change[0] for change in changes) == keys
         for open_one in (old, start, new):
             open_one.end()
