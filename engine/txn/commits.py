@@ -148,8 +148,8 @@ def check_references(
         if store.reserved.keys and store.reserved.key_taken(key, holder):
             raise constraints.pending_conflict(store, constraints.key_text(store, key))
     for store, writes in changes:
-        for key in store.reserved.relied:
-            if key in writes and store.reserved.is_relied_on(key, holder):
+        for key in writes if store.reserved.relied else ():
+            if store.reserved.is_relied_on(key, holder):
                 raise constraints.pending_conflict(store, constraints.key_text(store, key))
     violation = reference_violation(links, changes, snapshot, runs_again=runs_again)
     if violation is not None:

@@ -292,9 +292,9 @@ def check_pending(pending: Iterable[ReadSet], own: Changed, reads: ReadSet | Non
             if key is not None:
                 raise constraints.pending_conflict(store, constraints.key_text(store, key))
     for store, read in (reads or {}).items():
-        for key in list(store.reserved.keys):
-            depends = read.whole or key in read.keys or read.values or read.ranges
-            if depends and store.reserved.key_taken(key, holder):
+        reserved = store.reserved.keys
+        for key in reserved if read.whole or read.values or read.ranges else reserved.keys() & read.keys:
+            if store.reserved.key_taken(key, holder):
                 raise constraints.pending_conflict(store, constraints.key_text(store, key))
 
 
