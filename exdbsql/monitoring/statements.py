@@ -1,7 +1,8 @@
 """Statistics per statement shape, for ``pg_stat_statements``.
 
-Reading the clock twice is expensive beside a statement of a few microseconds. A fast statement by key therefore earns
-*credit*: a number of calls that are only counted. Each of them is assumed to take as long as the last timed call.
+Timing is expensive beside a statement of a few microseconds. A fast call therefore earns *credit* for its shape: a
+number of calls that are only counted, and assumed to take as long. The general execution path still reads the clock,
+and spends credit only on calls that were fast.
 """
 
 from math import inf, sqrt
@@ -15,7 +16,7 @@ from exdbsql.schema.base.locks import new_reentrant_lock
 MAX_SHAPES: Final = 5000
 TIMED_FIRST: Final = 100
 """This many calls of a shape are timed before it earns credit."""
-CREDIT: Final = 127
+CREDIT: Final = 255
 FAST_S: Final = 50e-6
 
 
@@ -32,20 +33,19 @@ class Usage:
 
     Attributes:
         credit: how many more calls may go untimed. A session subtracts one for each.
-        may_sample: whether all plans of the shape work by key.
+        rows: the rows of all calls, minus one for each untimed call. Most calls thus need not change it.
         is_removed: whether a plan that refers to this object must look up its entry again.
         timed, seconds, squares, shortest, longest: the number and durations of the timed calls.
     """
 
     __slots__ = (
-        *("_granted", "_granted_s", "_sample_s", "credit", "is_removed", "longest", "may_sample", "query", "rows"),
+        *("_granted", "_granted_s", "_sample_s", "credit", "is_removed", "longest", "query", "rows"),
         *("seconds", "shortest", "squares", "timed"),
     )
 
     def __init__(self, query: str, *, is_removed: bool = False) -> None:
         self.query = query
         self.is_removed = is_removed
-        self.may_sample = True
         self.credit = self.rows = self.timed = self._granted = 0
         self.seconds = self.squares = self.longest = self._granted_s = self._sample_s = 0.0
         self.shortest = inf
@@ -76,7 +76,7 @@ class Usage:
         variance = self.squares / self.timed - (self.seconds / self.timed) ** 2
         return {
             "calls": self.calls,
-            "rows": self.rows,
+            "rows": self.rows + self._granted - self.credit,
             "total_exec_time": 1000 * total,
             "min_exec_time": 1000 * self.shortest,
             "max_exec_time": 1000 * self.longest,
@@ -120,7 +120,7 @@ class StatementStatistics:
         with self._lock:
             for key in keys:
                 if (usage := self._entries.pop(key, None)) is not None:
-                    usage.is_removed, usage.may_sample = True, False
+                    usage.is_removed = True
                     usage.set_credit(0)
 
     def reset(self) -> None:

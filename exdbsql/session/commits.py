@@ -66,7 +66,7 @@ class SessionCommits(ConcurrencyGuard):
             self._check_may_commit()
         running.thread = BUSY
         try:
-            timer.started = perf_counter() if timer.untimed_above or self._commits_wait else 0.0
+            timer.started = perf_counter() if timer.untimed_above or self._commits_wait else None
             transaction = block.transaction
             if (
                 transaction is None
@@ -97,7 +97,7 @@ class SessionCommits(ConcurrencyGuard):
             raise
         finally:
             running.thread = running.at_rest
-            if timer.started:
+            if timer.started is not None:
                 timer.end("COMMIT")
 
     def _check_may_commit(self) -> None:

@@ -46,6 +46,7 @@ from exdbsql.engine.ddl.ddl_commits import definitions_conflict
 from exdbsql.engine.query.codegen.function import with_exact_numerics
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.transaction import REPEATABLE_READ
+from exdbsql.monitoring.statements import FAST_S
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import (
     ConflictError,
@@ -231,7 +232,7 @@ class Session(SessionDefinitions):
         outcome: Any = None
         running.thread = BUSY
         try:
-            timer.started = 0.0 if usage.credit > timer.untimed_above else perf_counter()
+            timer.started = started = None if usage.credit > timer.untimed_above else perf_counter()
             transaction = block.transaction
             if transaction is not None:
                 if (write := planned.buffer) is not None:
@@ -264,11 +265,12 @@ class Session(SessionDefinitions):
             count = len(outcome)
         else:
             count, outcome = outcome, None
-        if timer.started:
-            timer.finish(planned, sql, timer.started, count)
+        if started is not None:
+            timer.finish(planned, sql, started, count)
         else:
             usage.credit -= 1
-            usage.rows += count
+            if count != 1:
+                usage.rows += count - 1
         return planned.shape, outcome, count, None
 
     def _run_first(self, planned: PlannedStatement, parameters: Parameters) -> Any:
@@ -291,9 +293,7 @@ class Session(SessionDefinitions):
     def _run_general(self, sql: str, planned: PlannedStatement | None, parameters: Parameters) -> Answer:
         """Plan a statement if necessary, and run its general form, which can be cancelled."""
         running, timer = self._running, self.timer
-        if planned is None or (planned.writes and self.block.autocommitting):  # a commit may wait
-            timer.started = perf_counter()
-        started = timer.started
+        timer.started = started = perf_counter()
         while True:
             if planned is None:
                 found = self._prepare(sql, parameters)
@@ -324,12 +324,12 @@ class Session(SessionDefinitions):
                 if self.block.given_values.former:  # left by a fast path that gave up
                     self.block.given_values.former = {}
             if answer is not None:
-                if started:
+                usage = planned.usage
+                if usage.credit <= timer.untimed_above or perf_counter() - started > FAST_S:
                     timer.finish(planned, sql, started, answer[2])
                 else:
-                    usage = planned.usage
                     usage.credit -= 1
-                    usage.rows += answer[2]
+                    usage.rows += answer[2] - 1
                 return answer
             planned = None
 
@@ -623,7 +623,7 @@ class Session(SessionDefinitions):
     def _run_control(self, statement: Control, sql: str) -> Answer:
         timer = self.timer
         if not timer.untimed_above:
-            timer.started = 0.0
+            timer.started = None
             return self._run_utility(sql, statement, None)
         timer.started = started = perf_counter()
         return timer.finish_utility(sql, started, self._run_utility(sql, statement, None))

@@ -31,7 +31,7 @@ class StatementTimer:
     """The timing of one session. Times are values of `perf_counter`.
 
     Attributes:
-        started: the start of the current or last statement, or 0 if it is untimed.
+        started: the start of the current or last statement, or None if it is untimed.
         ended: the end of the last timed statement.
         untimed_above: a call is untimed if its shape has more credit than this. Any value but 0 times all calls.
     """
@@ -42,7 +42,8 @@ class StatementTimer:
     )
 
     def __init__(self, session: "Session", statistics: Statistics) -> None:
-        self.started = self.ended = 0.0
+        self.started: float | None = None
+        self.ended = 0.0
         self.untimed_above = 0
         self._session = session
         self._block = session.block
@@ -80,22 +81,19 @@ class StatementTimer:
         usage.squares += seconds * seconds
         if not usage.shortest <= seconds <= usage.longest:
             usage.shortest, usage.longest = min(usage.shortest, seconds), max(usage.longest, seconds)
-        if usage.may_sample and usage.credit <= 0 and seconds < FAST_S and usage.timed >= TIMED_FIRST:
-            if planned.is_short:
-                usage.set_credit(CREDIT, seconds)
-            else:
-                usage.may_sample = False
-        block = self._block
+        if usage.credit <= 0 and seconds < FAST_S and usage.timed >= TIMED_FIRST:
+            usage.set_credit(CREDIT, seconds)
+        block, received = self._block, self.started or started
         if block.transaction is not None and not block.started:
-            block.started = self.started
-        if now - self.started >= self._slow_s:
-            self._add_slow(sql)
+            block.started = received
+        if now - received >= self._slow_s:
+            self._add_slow(sql, now - received)
 
     def finish_many(self, planned: PlannedStatement, sql: str, calls: int, rows: int) -> None:
         """Record a batch as one call for each row of parameters."""
-        self.end(sql)
+        seconds = self.end(sql)
         if calls:
-            self._usage_of_plan(planned, sql).add(calls, rows, self.ended - self.started)
+            self._usage_of_plan(planned, sql).add(calls, rows, seconds)
 
     def finish_utility(self, sql: str, started: float, answer: Answer) -> Answer:
         """Record a successful statement that has no plan, and return its answer."""
@@ -112,10 +110,8 @@ class StatementTimer:
 
     def finish_copy(self, rows: int) -> None:
         """Record a COPY FROM STDIN, including the time in which the client sent its data."""
-        if self.started:
-            sql = self._session.last_query
-            self.end(sql)
-            self._usage_of_text(sql).add(1, rows, self.ended - self.started)
+        sql = self._session.last_query
+        self._usage_of_text(sql).add(1, rows, self.end(sql))
 
     def fail(self, sql: str, problem: BaseException) -> None:
         """Record the failure of a planned statement."""
@@ -126,22 +122,23 @@ class StatementTimer:
             locks.counters.rollbacks += 1
         self.end(sql)
 
-    def end(self, sql: str) -> None:
-        """Note the end of a statement, and log it if it was slow."""
+    def end(self, sql: str) -> float:
+        """Note the end of a statement, log it if it was slow, and return its duration."""
+        block, started = self._block, self.started
+        if not started:
+            return 0.0
         self.ended = perf_counter()
-        block = self._block
         if (block.is_explicit or block.transaction is not None) and not block.started:
-            block.started = self.started
-        if self.ended - self.started >= self._slow_s:
-            self._add_slow(sql)
+            block.started = started
+        seconds = self.ended - started
+        if seconds >= self._slow_s:
+            self._add_slow(sql, seconds)
+        return seconds
 
     def _usage_of_plan(self, planned: PlannedStatement, sql: str) -> Usage:
         usage = planned.shared_usage[0]
         if usage.is_removed:
             usage = planned.shared_usage[0] = self._look_up(sql)
-            if usage.may_sample and usage.timed and not planned.is_short:  # an earlier plan may have had an index
-                usage.may_sample = False
-                usage.set_credit(0)
         planned.usage = usage
         return usage
 
@@ -163,10 +160,8 @@ class StatementTimer:
         role = self._session.dictionary.access.roles.get(self._session.settings.current_user)
         return -1 if role is None else role.id
 
-    def _add_slow(self, sql: str) -> None:
-        if not self.started:
-            return
-        session, seconds = self._session, self.ended - self.started
+    def _add_slow(self, sql: str, seconds: float) -> None:
+        session = self._session
         user, query = session.settings.current_user, for_log(sql)
         slow = SlowStatement(time(), round(1000 * seconds, 3), session.activity.pid, user, session.database_name, query)
         self._statistics.add_slow(self._role_id(), slow, logged=seconds >= self._log_s)

@@ -41,6 +41,7 @@ def test_the_id_depends_on_the_shape_only():
 @pytest.mark.parametrize("begin", [None, "BEGIN", "BEGIN ISOLATION LEVEL READ COMMITTED"])
 def test_calls_and_rows_are_exact_while_times_are_sampled(admin, database, begin, monkeypatch):
     monkeypatch.setattr("exdbsql.session.statement_timer.FAST_S", 60)
+    monkeypatch.setattr("exdbsql.session.session.FAST_S", 60)
     before = database.statistics.totals().commits
     for i in range(400):
         if begin:
@@ -57,6 +58,16 @@ def test_calls_and_rows_are_exact_while_times_are_sampled(admin, database, begin
     admin.execute("SELECT pg_stat_statements_reset()")
     admin.execute("SELECT v FROM w WHERE k = ?", (1,))
     assert figures(admin, "% WHERE k = ?") == [(1, 1)]
+
+
+def test_a_slow_call_of_a_usually_fast_shape_is_recorded(admin, caplog, monkeypatch):
+    monkeypatch.setattr("exdbsql.session.statement_timer.FAST_S", 60)
+    admin.execute("SET log_min_duration_statement = 5")
+    for seconds in [0.0] * 150 + [0.006]:
+        caplog.clear()
+        admin.execute("SELECT pg_sleep(?)", (seconds,))
+    assert logged(caplog) == ["SELECT pg_sleep(?)"]
+    assert figures(admin, "%sleep%", "calls, rows, max_exec_time >= 6") == [(151, 151, True)]
 
 
 def test_every_kind_of_client_is_counted(admin, client):
