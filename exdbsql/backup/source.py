@@ -1,6 +1,7 @@
 """The database's side of a backup: takes the snapshot and produces the file in pieces, as the client asks for them."""
 
 import secrets
+import time
 from collections.abc import Generator, Iterable, Iterator
 from contextlib import ExitStack, closing, suppress
 from datetime import UTC, datetime
@@ -119,6 +120,7 @@ class _Snapshot:
                 node.read_mark(CATCH_UP_S)
                 self._is_current = True
         self._cluster_id = node.cluster_state().cluster_id
+        self._await_exchanges(node, [])
         self.capture()
 
     def capture_all_nodes(self, replication: Replication) -> None:
@@ -132,6 +134,7 @@ class _Snapshot:
         for peer in peers:
             self._stack.callback(node.send_to_peer, peer, ["end", token])
             _ask(node, peer, "expect", token)
+        self._await_exchanges(node, peers)
         expected = replication.log.backup_marks.expected
         self._stack.callback(expected.pop, token, None)
         expected[token] = self.capture
@@ -144,6 +147,14 @@ class _Snapshot:
         for peer in peers:
             self._rows += _ask(node, peer, "count", token)
             self._sections[peer] = _peer_chunks(node, peer, token)
+
+    def _await_exchanges(self, node: Any, peers: list[int]) -> None:
+        """A snapshot would finish the installation of a large exchange in one step, which blocks commits."""
+        deadline = time.monotonic() + PEER_TIMEOUT_S
+        while self._engine.exchange.is_installing or any(_ask(node, peer, "is installing", b"") for peer in peers):
+            if time.monotonic() > deadline:
+                return
+            time.sleep(0.05)
 
     def manifest(self, schema: str) -> Manifest:
         engine, nodes = self._engine, tuple(sorted(self._sections.keys() - {REPLICATED}))

@@ -44,6 +44,8 @@ class BackupMarks:
             case ["expect", bytes(token)]:
                 self._readers[token] = node_id
                 self.expected[token] = partial(self._capture, token)
+            case ["is installing", _]:
+                return self._engine.exchange.is_installing
             case ["count" | "read" as step, bytes(token)]:
                 if token not in self._images:
                     raise missed_mark()

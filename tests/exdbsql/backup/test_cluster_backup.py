@@ -2,6 +2,7 @@
 
 import shutil
 import threading
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
@@ -215,3 +216,19 @@ def test_a_node_reports_a_restore_of_the_wrong_kind(standalone_backup, tmp_path,
             cluster.open(node)
             cluster.databases.pop(node).close()
             assert message in caplog.text
+
+
+@pytest.mark.slow
+def test_a_large_exchange_is_never_saved_in_part(tmp_path):
+    with nodes(tmp_path, is_disk=True) as cluster, ThreadPoolExecutor() as pool:
+        con = cluster.connect(0)
+        con.execute("INSERT INTO x SELECT i::text, i FROM generate_series(1, 30000) i")
+        scatter, counts = pool.submit(cluster.connect(0).scatter), set()
+        while not scatter.done():
+            counts.add(con.backup(tmp_path / "b", all_nodes=True).rows)
+        scatter.result()
+        assert counts <= {30_000, 60_000}
+        con.backup(tmp_path / "b", all_nodes=True)
+        digests = exdbsql.verify(tmp_path / "b", digests=True).digests
+        assert digests["x", 0] == digests["x", 1]
+        assert len(exdbsql.verify(tmp_path / "1").checked) == 2
