@@ -35,6 +35,9 @@ LARGEST_BLOCK: Final = 1024
 AHEAD: Final = 32
 """So many values are given before the log of a durable database hears of it again; a crash skips the rest, as in PostgreSQL."""
 
+_READY: Final = 128
+NONE_READY: Final[Iterator[int]] = iter(())
+
 
 class SequenceLog(Protocol):
     """Replicates sequence changes. Each call is one log entry."""
@@ -94,18 +97,36 @@ class SequenceValues:
     """The sequence positions of a database. Thread-safe.
 
     Attributes:
-        upcoming: the next value by id. A missing sequence is at its start value.
+        ready: the next values of a standalone database in memory, by the `id()` of the definition that they follow. A
+            caller may take one without the lock, and calls `next` if there is none.
         keep: logs a restart position (id, next value) if `is_promised` confirms it under the commit lock. It is called
             with no lock held. None if the database is not durable.
     """
 
     def __init__(self) -> None:
-        self.upcoming: dict[int, int] = {}
+        self._upcoming: dict[int, int] = {}
+        self.ready: dict[int, Iterator[int]] = {}
+        self._ready_for: dict[int, Sequence] = {}
         self.keep: Callable[[int, int], None] | None = None
         self._kept: dict[int, _Kept] = {}
         self._blocks: dict[int, _Block] = {}
         self._lock = new_lock()
         self._asking = new_lock()
+
+    @property
+    def upcoming(self) -> dict[int, int]:
+        """The next value by id. A missing sequence is at its start value."""
+        with self._lock:
+            self._take_back(*self._ready_for)
+            return dict(self._upcoming)
+
+    def _take_back(self, *sequence_ids: int) -> None:
+        """Return the unused values in `ready`. One atomic call empties an iterator that other threads may hold."""
+        for one in sequence_ids:
+            if one in self._ready_for:
+                if unused := list(self.ready.pop(id(self._ready_for[one]), ())):
+                    self._upcoming[one] = unused[0]
+                del self._ready_for[one]
 
     def next(self, sequence: Sequence, log: SequenceLog | None = None) -> int:
         """The next value; from a block of this node's where there is a `log`.
@@ -116,12 +137,14 @@ class SequenceValues:
         """
         if log is None and self.keep is not None:
             return self._next_kept(sequence, self.keep)
+        if log is None and (value := next(self.ready.get(id(sequence), NONE_READY), None)) is not None:
+            return value
         with self._lock:
             if log is None:
-                first = self.upcoming.get(sequence.id, sequence.start)
-                if not sequence.minimum <= first <= sequence.maximum:
-                    first = self._reach(sequence, 1).start
-                self.upcoming[sequence.id] = first + sequence.increment
+                values = iter(self._take(sequence, _READY))
+                first = next(values)
+                self._ready_for[sequence.id] = sequence
+                self.ready[id(sequence)] = values
                 return first
             value = self._from_block(sequence)
         while value is None:
@@ -167,14 +190,15 @@ class SequenceValues:
     def as_kept(self) -> list[tuple[int, int]]:
         """Return the restart position of each sequence, by id."""
         with self._lock:
+            self._take_back(*self._ready_for)
             promised = {one: kept.upcoming for one, kept in self._kept.items() if kept.upcoming is not None}
-            return sorted({**self.upcoming, **promised}.items())
+            return sorted({**self._upcoming, **promised}.items())
 
     def keep_exactly(self) -> None:
         """Log the exact positions at a clean shutdown, so that no values are skipped."""
         with self._lock:
             exact = [
-                (one, self.upcoming[one]) for one, kept in self._kept.items() if kept.left and one in self.upcoming
+                (one, self._upcoming[one]) for one, kept in self._kept.items() if kept.left and one in self._upcoming
             ]
             self._kept = {one: _Kept(0, upcoming) for one, upcoming in exact}
         keep = self.keep
@@ -205,12 +229,14 @@ class SequenceValues:
 
     def _take(self, sequence: Sequence, number: int) -> range:
         taken = self._reach(sequence, number)
-        self.upcoming[sequence.id] = taken.stop
+        self._upcoming[sequence.id] = taken.stop
         return taken
 
     def _reach(self, sequence: Sequence, number: int) -> range:
         """The next values, at most `number`, without taking them; the sequence goes on from the `stop` of the range."""
-        first = self.upcoming.get(sequence.id, sequence.start)
+        if self._ready_for:
+            self._take_back(sequence.id)
+        first = self._upcoming.get(sequence.id, sequence.start)
         if not sequence.minimum <= first <= sequence.maximum:
             if not sequence.cycle:
                 raise exhausted(sequence)
@@ -222,7 +248,8 @@ class SequenceValues:
     def set(self, sequence_id: int, upcoming: int) -> None:
         """Set the next value of the sequence and invalidate its blocks."""
         with self._lock:
-            self.upcoming[sequence_id] = upcoming
+            self._take_back(sequence_id)
+            self._upcoming[sequence_id] = upcoming
             self._blocks.pop(sequence_id, None)
             self._kept.pop(sequence_id, None)
 
@@ -232,18 +259,20 @@ class SequenceValues:
             return
         ids = {sequence.id for sequence in after.sequences.values()}
         with self._lock:
+            self._take_back(*self._ready_for)
             for name, sequence in after.sequences.items():
                 if before.sequences.get(name) != sequence:
                     self._blocks.pop(sequence.id, None)
                     self._kept.pop(sequence.id, None)
-            for known in (self.upcoming, self._blocks, self._kept):
+            for known in (self._upcoming, self._blocks, self._kept):
                 for gone in [one for one in known if one not in ids]:
                     del known[gone]
 
     def replace(self, upcoming: Mapping[int, int]) -> None:
         """Install the sequence positions from another node."""
         with self._lock:
-            self.upcoming = dict(upcoming)
+            self._take_back(*self._ready_for)
+            self._upcoming = dict(upcoming)
             self._blocks.clear()
             self._kept.clear()
 
