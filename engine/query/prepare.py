@@ -44,7 +44,7 @@ from exdbsql.engine.query.runtime.row_locks import with_row_locks
 from exdbsql.engine.query.semantics.context import Slot, StatementContext
 from exdbsql.engine.query.semantics.parameter_types import ParameterTypes, generic_converter, groups_to_try
 from exdbsql.engine.query.semantics.parameters import Converter, Parameters, bind_values, converter
-from exdbsql.engine.query.short_statements import is_index_read, is_short
+from exdbsql.engine.query.short_statements import is_index_read, is_short, sequence_demand
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.stored_names import without_prefixes
 from exdbsql.schema.errors import DataError, Error, NotSupportedError, ProgrammingError
@@ -98,6 +98,7 @@ class PreparedStatement:
         write, buffer: the fast paths of a single-row change, for autocommit and for a transaction.
         bulk: the fast path of an INSERT, or an UPDATE by key, for many rows of parameters.
         is_short: whether it finishes quickly and never blocks.
+        sequence_demand: for a short change, the number of values that it takes, by sequence ID.
         is_index_read: whether it reads one index range and never blocks.
     """
 
@@ -123,6 +124,7 @@ class PreparedStatement:
     buffer: Lazy[WriteFastPath] = field(repr=False, default_factory=Lazy)
     bulk: Lazy[BulkChange] = field(repr=False, default_factory=Lazy)
     is_index_read: Lazy[bool] = field(repr=False, default_factory=Lazy)
+    sequence_demand: Lazy[dict[int, int]] = field(repr=False, default_factory=Lazy)
     is_short: Lazy[bool] = field(repr=False, default_factory=Lazy)
 
     def run(self, txn: Transaction, params: tuple[Any, ...]) -> list[tuple[Any, ...]] | int:
@@ -332,6 +334,7 @@ class _Plans:
                 self.database,
             ),
             is_index_read=Lazy(partial(is_index_read, bound)),
+            sequence_demand=Lazy(partial(sequence_demand, bound, self.database.dictionary)),
             is_short=Lazy(partial(is_short, bound, self.database.dictionary)),
         )
         return statement, {i for i in range(count) if context.slots[i].pinned}

@@ -17,6 +17,7 @@ from exdbsql.commands.roles import AccessText
 from exdbsql.common.result import ColumnInfo, Parameters, Row, Shape
 from exdbsql.common.statement_arguments import check_text
 from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.mvcc.generated_code import define
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
 from exdbsql.engine.query.codegen.write_fast_path import WriteFastPath
 from exdbsql.engine.query.definitions.date_literals import with_iso_dates
@@ -149,8 +150,7 @@ class PlannedStatement:
     def with_literals(self, bound: Bound) -> "PlannedStatement":
         """The same for another text, which differs in its literals alone."""
         other = PlannedStatement.__new__(PlannedStatement)
-        for name in _SHARED:
-            setattr(other, name, getattr(self, name))
+        _copy_slots(self, other)
         other._bound, other._typed, other.with_floats, other.by_operands = bound, {}, {}, {}
         other.bind = fast_binder(bound, bound.statement.generic_converters)
         other.literals = bound.literals
@@ -245,10 +245,10 @@ class PlannedStatement:
         return True
 
 
-_SHARED: Final = tuple(
-    name for name in PlannedStatement.__slots__ if name not in ("_bound", "_typed", "bind", "literals", "read")
+_copy_slots: Final = define(
+    "copy", ["def copy(old, new):", *(f"    new.{name} = old.{name}" for name in PlannedStatement.__slots__)], {}
 )
-"""What does not depend on the literals."""
+"""Generated, because a loop over `setattr` takes longer than a small statement."""
 
 
 def _first_write(planned: Any, parameters: Parameters, session: object) -> Any:
@@ -329,7 +329,7 @@ class StatementCache:
         if planned is not None and planned.dictionary is self._catalog.dictionary:
             return planned
         check_text(sql)
-        known = self._of_known_shape(sql) if keep else None
+        known = self.of_known_shape(sql) if keep else None
         if known is not None:
             return known
         control = parse_control(sql)
@@ -392,7 +392,7 @@ class StatementCache:
         self._last_found = sql, planned
         return planned
 
-    def _of_known_shape(self, sql: str) -> PlannedStatement | None:
+    def of_known_shape(self, sql: str) -> PlannedStatement | None:
         """The statement of a new text that differs from one seen before only in its literals, soon found.
 
         Such texts come by the thousand, each once; they must not push out those that come again. So a text is kept when

@@ -14,7 +14,6 @@ from _thread import start_new_thread
 from collections.abc import Callable, Sequence
 from contextvars import Context
 from functools import partial
-from itertools import chain
 from threading import get_ident
 from time import monotonic, perf_counter, sleep
 from typing import Any, Final, TypeVar
@@ -42,6 +41,7 @@ from exdbsql.commands.utility import run_utility
 from exdbsql.common.cancellation import BUSY, StatementCancelled
 from exdbsql.common.interface import DISCONNECTED, FAILED, IDLE, KEPT_NOTICES, OPEN
 from exdbsql.common.result import Answer, Parameters, Result, Shape, result_of
+from exdbsql.common.statement_arguments import check_text
 from exdbsql.engine.ddl.ddl_commits import definitions_conflict
 from exdbsql.engine.query.codegen.function import with_exact_numerics
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
@@ -227,7 +227,9 @@ class Session(SessionDefinitions):
         if planned is None or planned.dictionary is not self._catalog.dictionary:
             if sql in self._controls and not parameters:
                 return self._controls[sql](sql)
-            return self._run_general(sql, None, parameters)
+            planned = self._of_known_shape(sql)
+            if planned is None:
+                return self._run_general(sql, None, parameters)
         block, timer, usage = self.block, self.timer, planned.usage
         outcome: Any = None
         running.thread = BUSY
@@ -272,6 +274,22 @@ class Session(SessionDefinitions):
             if count != 1:
                 usage.rows += count - 1
         return planned.shape, outcome, count, None
+
+    def _of_known_shape(self, sql: str) -> PlannedStatement | None:
+        """The authorized plan of a short text that differs from a planned one only in its literals, or None."""
+        if self._is_provisional or self.date_style is not DEFAULT or self._catalog is not self.engine:
+            return None  # see `_choose_catalog`
+        try:
+            if len(sql) > SHORT_TEXT or (self._in_cluster and self._database.is_joining):
+                return None
+            check_text(sql)
+            planned: PlannedStatement | None = self._in_own_context(self._statements.of_known_shape, sql)
+            if planned is not None and (identity := self._authorization.identity) is not None:
+                self._authorization.authorize(planned)
+                self._statements.note_authorized(identity, sql, planned)
+        except Exception:  # noqa: BLE001 - the general path reports it
+            return None
+        return planned
 
     def _run_first(self, planned: PlannedStatement, parameters: Parameters) -> Any:
         """Begin the block's transaction with a fast path. Return None, with no effect, if that is not possible."""
@@ -337,7 +355,7 @@ class Session(SessionDefinitions):
         """Return the plan of a text if it needs no planning. This is for scheduling, and checks no privileges."""
         planned = self._planned.get(sql)
         if planned is None and len(sql) <= SHORT_TEXT and not self._running.thread:
-            planned = self.run_guarded(_find_shape, self._statements, sql)
+            planned = self._in_own_context(_find_shape, self._statements, sql)
         return planned
 
     def is_short(self, sql: str, parameters: Parameters = None) -> bool:
@@ -363,9 +381,11 @@ class Session(SessionDefinitions):
         )
 
     def _write_blocks(self, planned: PlannedStatement) -> bool:
-        """Whether a write waits for early data, or flushes the disk in this thread."""
-        if self.block.early is not None:
-            return True
+        """Whether a write waits for early data or sequence values, or flushes the disk in this thread."""
+        if self._in_cluster:
+            demand = planned.statement.sequence_demand.get()
+            if self.block.early is not None or (demand and not self.engine.sequences.has_values(demand)):
+                return True
         if self._database.storage is None:
             return False
         if self._replication is None or not planned.writes_replicated:
@@ -404,10 +424,15 @@ class Session(SessionDefinitions):
             return False
         if transaction.catalog is not None or transaction.temporary is not None:
             return False
-        written = [overlay.writes for overlay in transaction.by_table.values()]
-        if sum(map(len, written)) > FEW_ROWS:
-            return False
-        return room_behind(chain.from_iterable(rows.values() for rows in written), FEW_BYTES) >= 0
+        rows, room = FEW_ROWS, FEW_BYTES
+        for overlay in transaction.by_table.values():
+            rows -= len(overlay.writes)
+            if rows < 0:
+                return False
+            for row in overlay.writes.values():
+                if row is not None and (room := room_behind(row, room - 8 * len(row))) < 0:
+                    return False
+        return True
 
     def _run_planned(self, planned: PlannedStatement, parameters: Parameters) -> Answer | None:
         """Bind and execute a plan. Return None, with no effect, if DDL came between the plan and the snapshot."""
