@@ -9,6 +9,7 @@ from exdbsql.cluster.information import ExchangeReport
 from exdbsql.cluster.parameters import wrong
 from exdbsql.cluster.threads.request_queue import Request
 from exdbsql.cluster.threads.waits import Wait
+from exdbsql.schema.base.shipment import Progress
 from exdbsql.schema.errors import ClusterError, Error
 
 SURVEY_S: Final = 5.0
@@ -25,6 +26,7 @@ class ExchangeCalls:
     def __init__(self, listener: Listener, wait_everywhere: Callable[[float], None]) -> None:
         self._listener = listener
         self._wait_everywhere = wait_everywhere
+        self._running: dict[Wait, tuple[str, Callable[[], Progress | None]]] = {}
 
     def scatter(
         self,
@@ -60,6 +62,11 @@ class ExchangeCalls:
         """Pull from these nodes (None: all connected) what this one lacks; all or nothing. Otherwise as `scatter`."""
         return self._exchange("gather()", tables, nodes, timeout, keep, wait or Wait())
 
+    def running(self) -> list[tuple[Wait, str, Progress]]:
+        """The exchanges that this node has started and not finished, oldest first, each with its command."""
+        calls = self._running.copy().items()
+        return [(wait, command, progress) for wait, (command, read) in calls if (progress := read()) is not None]
+
     def unshipped(self, *, refresh: bool = False) -> dict[tuple[str, int], int]:
         """Count the changed rows that each other member lacks, by (table, node id).
 
@@ -89,7 +96,13 @@ class ExchangeCalls:
         if keep not in (None, "source", "target"):
             raise wrong("keep", f"{keep!r} is not a valid side", '"source" or "target"')
 
+        begun: list[Request] = []
+
+        def progress() -> Progress | None:
+            return self._listener.runtime.coordinator.progress(begun[0].settle) if begun else None
+
         def begin(request: Request) -> None:
+            begun.append(request)
             coordinator = self._listener.runtime.coordinator
             if wait.begins(request, lambda: coordinator.cancel(request.settle)):
                 (coordinator.scatter if call == "scatter()" else coordinator.gather)(
@@ -97,6 +110,7 @@ class ExchangeCalls:
                 )
 
         try:
+            self._running[wait] = call.removesuffix("()").upper(), progress
             with suppress(ClusterError):  # what keeps a node from it is said by the exchange
                 self._wait_everywhere(DEFINED_S if timeout is None else min(timeout, DEFINED_S))
             result = self._listener.call(call, begin, timeout)
@@ -104,6 +118,8 @@ class ExchangeCalls:
             # Ctrl-C in a program, or its time is over: rows are not to be taken behind its back
             wait.cancel(self._listener.put)
             raise
+        finally:
+            self._running.pop(wait, None)
         if isinstance(result, Error):
             raise result
         return cast(ExchangeReport, result)

@@ -21,6 +21,17 @@ from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import TableKind
 
 
+class SessionWait(Wait):
+    """A blocking call, with the session and the role that made it."""
+
+    __slots__ = ("pid", "role")
+
+    def __init__(self, session: Any) -> None:
+        super().__init__()
+        self.pid: int = session.activity.pid
+        self.role: str = session.settings.session_user
+
+
 class NodeCalls:
     """The :class:`~exdbsql.common.interface.ClusterCalls` of one session."""
 
@@ -212,7 +223,7 @@ class NodeCalls:
 
     @contextmanager
     def _cancellable(self) -> Iterator[Wait]:
-        wait = Wait()
+        wait = SessionWait(self._session)
         self._waiting.add(wait)
         try:
             yield wait

@@ -519,7 +519,7 @@ def _show(reader: TokenReader) -> Control:
         words.append(_dotted(reader, reader.take().value))
     if not words:
         raise reader.syntax_error(
-            expected="CLUSTER, NODES, QUORUM, TABLES, COLUMNS, INDEXES, CREATE TABLE, ALL or a setting"
+            expected="CLUSTER, NODES, QUORUM, UNSHIPPED, TABLES, COLUMNS, INDEXES, CREATE TABLE, ALL or a setting"
         )
     return Show(tuple(words), position, reader.text)
 

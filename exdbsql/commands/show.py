@@ -10,6 +10,7 @@ These are statements so that embedded and remote clients get the same results::
     SHOW NODES                        node, address, rank, state, role
     SHOW QUORUM                       why can or can't I write: by node and rank
     SHOW UNSHIPPED                    table, node, rows: the DISTRIBUTED rows that each other member lacks
+    SHOW EXCHANGES                    pid, command, phase, rows done, rows total
     SHOW TRANSACTION STATUS 'id'      what became of a transaction: committed, void or unknown
     SHOW ALL | name | TRANSACTION ISOLATION LEVEL
 """
@@ -20,7 +21,7 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from exdbsql.cluster.information import ExchangeReport, MemberInfo, QuorumReport
-from exdbsql.commands.cluster_calls import NodeCalls
+from exdbsql.commands.cluster_calls import NodeCalls, SessionWait
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.control import Show
 from exdbsql.common.result import Answer, ColumnInfo, Row, Shape
@@ -78,6 +79,8 @@ def _show(database: CommandDatabase, session: CommandSession, statement: Show) -
             return _quorum(session)
         case ("unshipped",):
             return _with_shown_names(session, _unshipped(session))
+        case ("exchanges",):
+            return _exchanges(session)
         case ("transaction", "status", transaction_id):
             return _setting("transaction_status", session.cluster.transaction_status(transaction_id))
         case ("all",):
@@ -111,7 +114,7 @@ def _value_of(session: CommandSession, name: str) -> str:
     try:
         return session.settings.get(name.lower())
     except ProgrammingError as error:
-        forms = ("tables", "indexes", "cluster", "nodes", "quorum", "unshipped")
+        forms = ("tables", "indexes", "cluster", "nodes", "quorum", "unshipped", "exchanges")
         close = difflib.get_close_matches(name, forms, n=1, cutoff=0.75)
         if close:
             error.hint = f"did you mean SHOW {close[0].upper()}?"
@@ -328,6 +331,16 @@ def _unshipped(session: CommandSession) -> Answer:
         if session.names.in_database(table)
     ]
     return _answer(_shape("SHOW", "table", "node:integer", "rows:bigint"), rows)
+
+
+def _exchanges(session: CommandSession) -> Answer:
+    access, user = session.dictionary.access, session.settings.current_user
+    rows = [
+        (wait.pid, command, phase.name.lower(), done, total or None)
+        for wait, command, (phase, done, total) in session.cluster.replication.node.exchange.running()
+        if isinstance(wait, SessionWait) and access.is_member(user, wait.role, inherited=True)
+    ]
+    return _answer(_shape("SHOW", "pid:integer", "command", "phase", "rows done:bigint", "rows total:bigint"), rows)
 
 
 _EXCHANGE_COLUMNS: Final = ("table", "from node:integer", "to node:integer", "rows travelled:integer")

@@ -58,6 +58,13 @@ def link_to_database(current: Link, name: str, *, read_only: bool) -> Link:
     return Link(current.target, connect, embedded=True)
 
 
+def second_link(current: Link) -> Link:
+    """An unopened link to the same database, which never prompts for a password."""
+    if current.embedded:
+        return link_to_database(current, current.description[0], read_only=False)
+    return Link(current.target, lambda: _connect(current.url(), False), embedded=False)
+
+
 def links_to_node(current: Link, node: int, *, read_only: bool) -> Iterator[Link]:
     """Unopened links that may reach a member of the cluster.
 

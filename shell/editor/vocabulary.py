@@ -15,6 +15,7 @@ _KEYWORDS = """
 """
 _OWN_KEYWORDS = (
     "SCATTER GATHER DISTRIBUTED REPLICATED LOCAL NODE NODES CLUSTER QUORUM PYTHON DETACH ATTACH REMOVE RANK RECOVERY"
+    " UNSHIPPED EXCHANGES"
 )
 _FUNCTIONS = """
     count sum avg min max coalesce nullif lower upper length substring trim abs round floor ceil mod now current_date

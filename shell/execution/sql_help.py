@@ -182,7 +182,7 @@ ALTER CLUSTER FORCE RECOVERY                  continue alone after the permanent
     "SHOW": (
         "show information about the database, the cluster, or a setting",
         """SHOW {TABLES | COLUMNS FROM table | INDEXES [FROM table] | CREATE TABLE table}
-SHOW {CLUSTER | NODES | QUORUM | TRANSACTION STATUS 'id'}
+SHOW {CLUSTER | NODES | QUORUM | UNSHIPPED | EXCHANGES | TRANSACTION STATUS 'id'}
 SHOW {ALL | setting | TRANSACTION ISOLATION LEVEL}""",
     ),
     "SET": (

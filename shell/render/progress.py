@@ -10,9 +10,9 @@ DELAY = 0.5
 
 
 @contextmanager
-def progress_bar(label: str, unit: str = " rows") -> Iterator[Callable[[int, int | None], None]]:
+def progress_bar(label: str, unit: str = " rows", delay: float = DELAY) -> Iterator[Callable[[int, int | None], None]]:
     """Yield a function of the amount done and the total. It draws a bar if standard error is a terminal."""
-    with tqdm(desc=label, unit=unit, unit_scale=True, delay=DELAY, leave=False, disable=None) as bar:
+    with tqdm(desc=label, unit=unit, unit_scale=True, delay=delay, leave=False, disable=None) as bar:
 
         def report(done: int, total: int | None) -> None:
             bar.total = total

@@ -23,7 +23,9 @@ from exdbsql.schema.errors import ProtocolError
 ROLES = ("origin", "peer", "leader")
 """The peer is a target of a scatter or a source of a gather."""
 PHASES = ("transferring", "merging", "checking", "logging", "applying")
-KILLS = {*product(["scatter"], (*PHASES, "deciding"), ROLES), *product(["gather"], PHASES, ROLES)}
+KILLS = [*product(["scatter"], (*PHASES, "deciding"), ROLES), *product(["gather"], PHASES, ROLES)]
+ROUND = 3 * len(KILLS)
+"""Seeds 3n to 3n + 2, with two to four nodes, aim at KILLS[n]. This repeats with every round of seeds."""
 KILL_CHANCE = 0.3
 """For each step in the phase that the seed aims at."""
 INDEX = "CREATE UNIQUE INDEX own_upper ON own (upper(id));"
@@ -38,8 +40,10 @@ class StagedExchanges(ExchangeWorld):
 
     def __init__(self, *arguments, **options):
         super().__init__(*arguments, **options)
-        self.kills = set()
-        self._aim = (*PHASES, "deciding")[self.seed // 3 % 6]
+        self.kills = []
+        self._aim = KILLS[self.seed % ROUND // 3]
+        if self.seed // ROUND % 2 == 0:  # without other faults, more exchanges reach their last phases
+            self.mischief.happen = lambda: None
         self._working = set()
         self._hidden = {}
 
@@ -104,18 +108,18 @@ class StagedExchanges(ExchangeWorld):
                 raise Violation(f"node {node.id} shows a part of an exchange: {early}")
 
     def _may_kill(self):
-        if not self.faults:
+        if not self.faults or len(self.kills) == 3:
             return
         for command, phase, origin, peer in self._under_way():
-            role = self.rng.choice(ROLES)
-            if phase != self._aim or (command, phase, role) in self.kills or self.rng.random() > KILL_CHANCE:
+            role = self._aim[2]
+            if (command, phase) != self._aim[:2] or self.rng.random() > KILL_CHANCE:
                 continue
             victim = {"origin": origin, "peer": peer, "leader": self.nodes[origin].replica.status().leader}[role]
             if victim in self.coordinators:
                 self._die(self.nodes[victim])
                 if not self.nodes[victim].up:
                     self.say(f"{victim} was killed as the {role} of a {command} that is {phase}")
-                    self.kills.add((command, phase, role))
+                    self.kills.append((command, phase, role))
                     return
 
     def _under_way(self):

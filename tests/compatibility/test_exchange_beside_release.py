@@ -1,0 +1,49 @@
+"""Large exchanges between current and released nodes, and their data directories."""
+
+import pytest
+import released
+
+import loopback
+
+SCHEMA = "CREATE DISTRIBUTED TABLE x (node integer, n integer, v numeric, PRIMARY KEY (node, n));"
+ROWS = 5000
+
+
+@pytest.mark.slow
+def test_rows_travel_in_both_directions_and_survive_upgrade_crash_and_downgrade(tmp_path):
+    cluster = released.MixedCluster(tmp_path)
+    cluster.initialize(loopback.free_ports(6).start, SCHEMA, is_disk=True)
+    cluster.upgraded = {0, 1}
+
+    def run(node, sql):
+        with cluster.connect(node) as con:
+            cursor = con.execute(sql)
+            return cursor.fetchall() if cursor.description else None
+
+    def check(node):
+        assert run(node, "SELECT count(*), sum(v) FROM x") == [(2 * (ROWS - 10), 4 * (ROWS - 10))]
+        assert run(node, "GATHER x FROM ALL") == []
+
+    try:
+        cluster.start_all()
+        for source, target in ((0, 2), (2, 0)):
+            run(source, f"INSERT INTO x SELECT {source}, g, 1 FROM generate_series(1, {ROWS}) g")
+            assert [row[3] for row in run(source, "SCATTER x TO ALL")] == [ROWS, ROWS]
+            run(source, f"UPDATE x SET v = 2 WHERE node = {source}")
+            run(source, "DELETE FROM x WHERE n <= 10")
+            assert run(0, "SHOW UNSHIPPED")[1] == ("x", 2, ROWS if source == 0 else 0)
+            for node in (target, 1):
+                assert run(node, f"GATHER x FROM {source}") == [("x", source, node, ROWS)]
+        cluster.kill(1)
+        cluster.start(1)
+        cluster.wait_ready(1)
+        check(1)
+        assert cluster.terminate(1) == 0
+        cluster.upgraded = {0}
+        cluster.start(1)
+        cluster.wait_ready(1)
+        cluster.upgrade(2)
+        for node in range(3):
+            check(node)
+    finally:
+        cluster.stop()

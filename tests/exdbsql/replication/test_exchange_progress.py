@@ -1,0 +1,88 @@
+"""Large exchanges between running nodes: progress reports, commits meanwhile, and cancellation."""
+
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager
+
+import pytest
+
+from exdbsql.common.address import Address
+from exdbsql.engine.replication.distributed import Exchange
+from exdbsql.schema.base.steps import BLOCKED
+from exdbsql.server.service import SqlService
+from exdbsql.shell.connection.targets import link_to
+from exdbsql.shell.execution import exchange_progress
+from waiting import DEADLINE_S, eventually
+
+from ..real_nodes import nodes
+
+SCHEMA = "CREATE DISTRIBUTED TABLE x (id integer PRIMARY KEY); CREATE TABLE r (id integer PRIMARY KEY)"
+
+
+@contextmanager
+def paused(tmp_path, monkeypatch, method):
+    """Two nodes whose exchanges pause after the first step of `method`, until the event is set."""
+    resume, original = threading.Event(), getattr(Exchange, method)
+
+    def pausing(*arguments):
+        steps = original(*arguments)
+        yield next(steps)
+        while not resume.is_set():
+            yield BLOCKED
+        return (yield from steps)
+
+    monkeypatch.setattr(Exchange, method, pausing)
+    with nodes(tmp_path, (1, 1), SCHEMA) as made, ThreadPoolExecutor() as pool:
+        made.connect(0).execute("INSERT INTO x SELECT generate_series(1, 3000)")
+        try:
+            yield made, pool, resume
+        finally:
+            resume.set()
+
+
+@pytest.mark.parametrize(("origin", "sql"), [(0, "SCATTER x TO 1"), (1, "GATHER x FROM 0")])
+@pytest.mark.parametrize(("method", "phase"), [("prepare", "merging"), ("_install", "applying")])
+def test_others_commit_meanwhile_and_cancel_works_until_the_decision(tmp_path, monkeypatch, origin, sql, method, phase):
+    with paused(tmp_path, monkeypatch, method) as (made, pool, resume):
+        con, watcher, target = made.connect(origin), made.connect(origin), made.connect(1)
+        (pid,) = con.execute("SELECT pg_backend_pid()").fetchone()
+        running = pool.submit(con.execute, sql)
+        eventually(lambda: watcher.execute("SHOW EXCHANGES").fetchall() == [(pid, sql.split()[0], phase, 1000, 3000)])
+        watcher.execute("CREATE ROLE guest")
+        watcher.execute("SET ROLE guest")
+        assert watcher.execute("SHOW EXCHANGES").fetchall() == []
+        target.execute("INSERT INTO r VALUES (1)")
+        target.execute("INSERT INTO x VALUES (-1)")
+        assert target.execute("SELECT * FROM x").fetchall() == [(-1,)]
+        con.cancel()
+        if phase == "merging":
+            assert running.exception(DEADLINE_S).sqlstate == "57014"
+            eventually(lambda: not target.session.engine.exchange._pending)
+            running = pool.submit(con.execute, sql)
+        resume.set()
+        assert running.result(DEADLINE_S).rowcount == 3000
+        assert target.execute("SELECT count(*) FROM x").fetchone() == (3001,)
+        assert con.execute("SHOW EXCHANGES").fetchall() == []
+
+
+def test_the_shell_reports_the_progress_of_a_remote_node(tmp_path, monkeypatch):
+    reports = []
+
+    @contextmanager
+    def bar(label, delay):
+        yield lambda done, total: reports.append((label, done, total))
+
+    monkeypatch.setattr(exchange_progress, "progress_bar", bar)
+    with paused(tmp_path, monkeypatch, "_install") as (made, pool, resume):
+        service = SqlService(made.databases[0], Address("127.0.0.1", 0))
+        service.start()
+        try:
+            with closing(link_to(str(service.address))) as link:
+                link.open()
+                running = pool.submit(exchange_progress.run_exchange, link, "SCATTER x TO 1")
+                eventually(lambda: ("applying", 1000, 3000) in reports)
+                resume.set()
+                assert list(running.result(DEADLINE_S).rows) == [("x", 0, 1, 3000)]
+        finally:
+            resume.set()
+            service.stop()
