@@ -7,10 +7,8 @@ node could repeat an id only if its previous incarnation averaged more than 4,09
 
 import time
 from collections.abc import Iterable
-from itertools import chain
+from itertools import chain, count, islice
 from typing import TYPE_CHECKING, Final
-
-from exdbsql.schema.base.locks import new_lock
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.table import TableStore
@@ -19,20 +17,21 @@ _EPOCH_2025_MS: Final = 1_735_689_600_000
 
 
 class RowIds:
-    """A thread-safe row id allocator."""
+    """A thread-safe row id allocator. ``next(unused)`` allocates one id in one atomic call."""
 
-    __slots__ = ("_lock", "_next")
+    __slots__ = ("unused",)
 
     def __init__(self) -> None:
-        self._lock = new_lock()
-        self._next = 1
+        self.unused = count(1)
 
     def take(self, number: int) -> int:
-        """Allocate `number` consecutive ids and return the first."""
-        with self._lock:
-            first = self._next
-            self._next = first + number
-        return first
+        """Allocate `number` consecutive ids, at least one, and return the first."""
+        return next(islice(self.unused, number - 1, None)) - number + 1
+
+    def _skip_to(self, first: int) -> None:
+        """No concurrent allocation can reach `first`: either no session is open, or it is far ahead."""
+        if first > next(self.unused):
+            self.unused = count(first)
 
     def follow(self, stores: "Iterable[TableStore]") -> None:
         """Continue after the highest id in these tables, following recovery of a standalone database."""
@@ -43,11 +42,9 @@ class RowIds:
         )
         # A row from before its table's primary key was dropped has a tuple as its id.
         highest = max((key for key in chain.from_iterable(keys) if type(key) is int), default=0)
-        with self._lock:
-            self._next = max(self._next, highest + 1)
+        self._skip_to(highest + 1)
 
     def enter_cluster(self, node_id: int) -> None:
         """Switch to ids that are unique across nodes and incarnations."""
         since = max(int(time.time() * 1000) - _EPOCH_2025_MS, 0)
-        with self._lock:
-            self._next = max(self._next, ((node_id + 1) << 52) + (since << 12))
+        self._skip_to(((node_id + 1) << 52) + (since << 12))

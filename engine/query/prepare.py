@@ -53,6 +53,7 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import DEFAULT_PATH, Names, SearchPath
 from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.types.sql_types import JSON, TEXT, SqlType
+from exdbsql.schema.values import date_style
 
 register_compiler(COMPILER)
 
@@ -302,7 +303,8 @@ class _Plans:
         function = compile_statement(bound, self.database)
         count = len(lifted.literals)
         call = self._watched(function.call, bound, context, sql, lifted, types)
-        signature = Signature(parsed.placeholders, context.slots[count:], count)
+        # Sessions with different DateStyles share no plans.
+        signature = Signature(parsed.placeholders, context.slots[count:], count, date_style.current.get())
         returns_rows = bound.query is not None or bound.columns
         statement = PreparedStatement(
             kind=bound.kind,

@@ -55,6 +55,7 @@ class SessionValues:
         current_user, session_user: the roles of the session.
         path: the database and search path of the session.
         last: the id of the sequence used last.
+        last_copy: the result of `copy`. Whatever changes the state sets it to None.
         locker: the session's row locks, if any.
         former: by sequence, earlier values that a re-executed statement has yet to reuse.
         settings: the session's settings, if any. A re-executed statement sees the original ones.
@@ -62,11 +63,11 @@ class SessionValues:
     """
 
     __slots__ = (
-        "_copy",
         "by_id",
         "current_user",
         "former",
         "last",
+        "last_copy",
         "locker",
         "path",
         "session_user",
@@ -82,14 +83,14 @@ class SessionValues:
         self.locker: RowLocker | None = None
         self.settings: SessionSettings | None = None
         self.statement: dict[int, list[Any]] | None = None
-        self._copy: SessionValues | None = None
+        self.last_copy: SessionValues | None = None
         self.former: dict[int, Iterator[Any]] = {}
 
     def copy(self) -> "SessionValues":
         """Return a read-only copy, which is reused until the state changes."""
-        if self._copy is None:
-            self._copy = self.again({})
-        return self._copy
+        if self.last_copy is None:
+            self.last_copy = self.again({})
+        return self.last_copy
 
     def again(self, statement: dict[int, list[Any]]) -> "SessionValues":
         """Return the state for re-executing a statement. It reuses the same values, which the client may know from
@@ -108,13 +109,13 @@ class SessionValues:
         """Record a result of nextval."""
         self.by_id[sequence_id] = value
         self.last = sequence_id
-        self._copy = None
+        self.last_copy = None
         if self.statement is not None:
             self.statement.setdefault(sequence_id, []).append(value)
 
-    def repeat(self, *sequence_ids: int) -> None:
-        """Make nextval return its last results once more, for a statement that restarts. The session clears `former`."""
-        self.former = {one: iter((self.by_id[one],)) for one in sequence_ids}
+    def repeat(self, *drawn: tuple[int, int]) -> None:
+        """Make nextval return these (sequence id, value) again, for a statement that restarts."""
+        self.former = {one: iter([value for other, value in drawn if other == one]) for one, _ in drawn}
 
     def random_uuid(self) -> UUID:
         """gen_random_uuid(): a statement that runs again gets the same ones, as from a sequence."""
@@ -126,16 +127,16 @@ class SessionValues:
     def set(self, sequence_id: int, value: int) -> None:
         """Set the result of currval."""
         self.by_id[sequence_id] = value
-        self._copy = None
+        self.last_copy = None
 
     def settings_changed(self) -> None:
         """The next copy must have the new settings."""
-        self._copy = None
+        self.last_copy = None
 
     def forget(self) -> None:
         """Discard the recorded values."""
         self.by_id.clear()
-        self.last = self._copy = None
+        self.last = self.last_copy = None
 
 
 NO_SESSION_VALUES: Final = SessionValues()

@@ -72,6 +72,7 @@ class Transaction(Reads):
         began_at: the value of now(); None until first use.
         is_plain: set by a session for a writable REPEATABLE READ transaction of a standalone database, without a memory
             limit, temporary tables or waiting locks. DDL, an error, or a change of modes or settings clears it.
+        began_during_ddl: whether its snapshot may have constraints that its plans do not know.
         has_savepoints: whether completed statements may be undone. Otherwise a fast path need not log its write.
     """
 
@@ -83,6 +84,7 @@ class Transaction(Reads):
     arbiters: frozenset[tuple[str, tuple[str, ...]]] = frozenset()
     deferral = AS_DEFINED
     bytes_bound = 0
+    began_during_ddl = False
     _moves: list[tuple[TableStore, Key, Row]] | None = None
     _moved: dict[tuple[TableStore, Key], Key] | None = None
     _statement_start = 0
@@ -123,7 +125,7 @@ class Transaction(Reads):
         """
         key_of = store.key_of
         if key_of is None:
-            key: Key = self._database.row_ids.take(1)
+            key: Key = next(self._database.row_ids.unused)
         else:
             key = key_of(row)
             if self.get(store, key) is not None:
@@ -172,7 +174,7 @@ class Transaction(Reads):
 
     def end_with_row(self, store: TableStore, key: Key, row: Row | None) -> None:
         """Buffer the only change of a statement, which is known to preserve all keys, and end the statement."""
-        if self.is_read_only or not self.is_open or self.catalog is not None:
+        if self.is_read_only or not self.is_open or self.catalog is not None or self.began_during_ddl:
             self.put(store, key, row)
             self.end_statement()
             return
@@ -190,6 +192,14 @@ class Transaction(Reads):
         else:
             overlay.writes[key] = row
         self._statement_start = len(self._undo)
+
+    def end_with_rows(self, store: TableStore, rows: dict[Key, Row]) -> None:
+        """Like `end_with_row`, for several rows. The transaction takes ownership of the dictionary."""
+        if self.has_savepoints:
+            for key, row in rows.items():
+                self.end_with_row(store, key, row)
+        else:
+            self._writable(store).put_many(rows)
 
     def update_many(self, store: TableStore, rows: dict[Key, Row], assigned: frozenset[int] | None = None) -> None:
         """Replace the visible rows of these keys, like `update`. The transaction takes ownership of the dictionary.
@@ -560,6 +570,8 @@ class Transaction(Reads):
         self.snapshot = -1
         database.snapshots.holders[self] = database.head[0]
         self.snapshot, self.position = database.head
+        if database.in_force is None:
+            self.began_during_ddl, self.is_plain = True, False
 
     def commit(self) -> None:
         """Make the writes visible to later snapshots, all at once; the transaction ends either way.

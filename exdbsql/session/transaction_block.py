@@ -260,9 +260,8 @@ class TransactionBlock:
         modes.starts_plain = modes.isolation == REPEATABLE_READ and self._engine.memory_limit is None
         if transaction is not None and modes.starts_plain and transaction.isolation == REPEATABLE_READ:
             transaction.has_savepoints = self.has_savepoints
-            transaction.is_plain = (
-                transaction.catalog is None and transaction.temporary is None and self.temporary.catalog is None
-            )
+            catalogs = transaction.catalog, transaction.temporary, self.temporary.catalog
+            transaction.is_plain = catalogs == (None, None, None) and not transaction.began_during_ddl
 
     def fail(self) -> None:
         """A statement failed: refuse the next ones, where there is a block; undo it, where it was alone."""

@@ -112,6 +112,8 @@ def numeric_conversions(precision: int | None, scale: int | None) -> Conversions
     step = Decimal((0, (1,), -places))
     name = f"numeric({precision},{places})"
     context = new_context(prec=precision, rounding=ROUND_HALF_UP, traps=[InvalidOperation])
+    factor = 10 ** max(places, 0)
+    small = (10 ** min(precision, 12) - 1) / factor if 0 <= places <= 12 else 0.0
 
     def fit(value: Decimal) -> Decimal:
         try:
@@ -133,6 +135,11 @@ def numeric_conversions(precision: int | None, scale: int | None) -> Conversions
                 return value
             if value.is_finite():
                 return fit(value)
+        elif (type(value) is float or type(value) is int) and -small < value < small:
+            scaled = value * factor
+            units = round(scaled)
+            if -0.49 < scaled - units < 0.49:  # rounding to 15 digits first would give the same result
+                return context.multiply(units, step)
         number = _coerce_numeric(value)
         if number is None or number is DECIMAL_NAN:
             return number

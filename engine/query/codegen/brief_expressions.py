@@ -17,7 +17,9 @@ from exdbsql.schema.model.table import Sequence
 
 _EPOCHS: Final = (("local_epoch", datetime.fromisoformat("2000-01-01")), ("epoch", datetime(2000, 1, 1, tzinfo=UTC)))
 _LOCAL_TIME: Final = "(local_epoch + ({0} - epoch))"
-"""The session's zone is UTC, because a session with another zone does not use the fast paths."""
+
+SMALL: Final = 2**30 - 1
+"""Python compares integers up to this size faster than larger ones."""
 
 
 class BriefExpressions:
@@ -27,7 +29,8 @@ class BriefExpressions:
         drawn: for each call of nextval, its variable, its sequence, and whether it needs a privilege.
     """
 
-    def __init__(self, module: Module) -> None:
+    def __init__(self, module: Module, *, in_utc: bool) -> None:
+        self._in_utc = in_utc
         self._module = module
         self.drawn: list[tuple[str, Sequence, bool]] = []
 
@@ -40,19 +43,31 @@ class BriefExpressions:
             return replace(call, name="cast", template="uuid4()", names=(("uuid4", uuid4),))
         call = replace(call, args=self.rewritten(call.args, may_draw=may_draw and len(call.args) == 1))
         match call.args:
-            case (Clock(),) if call.template == "without_zone({0})":
+            case (Clock(),) if self._in_utc and call.template == "without_zone({0})":
                 return replace(call, template=_LOCAL_TIME, names=_EPOCHS)
             case (Const(value=str(text)),) if may_draw and call.template.startswith("txn.sequences.next("):
                 name = plain_name(text)
                 sequence = self._module.database.dictionary.sequences.get(name)
-                if sequence is not None and all(sequence is not other for _, other, _ in self.drawn):
+                if sequence is not None:
                     variable = self._module.name("drawn")
                     self.drawn.append((variable, sequence, "identity" not in call.template))
                     return replace(call, name="cast", template=variable, args=())
             case (Const(type=source),) if call.name == "cast" and source and call.type:
                 if (source.is_numeric and call.type.is_numeric) or (source.is_text and call.type.is_text):
                     return self._folded(call)
-        return call
+            case (Call(template="float_to_numeric({0})", args=args),) if call.template.startswith("coerce_numeric"):
+                return replace(call, args=args)  # it converts a float in the same way
+        return self._with_quick_check(call) if call.checked else call
+
+    def _with_quick_check(self, call: Call) -> Call:
+        """Check the range of an integer result only if it is not small."""
+        limits = call.known_type.integer_range
+        if limits is None or limits[1] < SMALL:
+            return call
+        name = self._module.temporary()
+        fits = f"({name} := {call.template}) < {SMALL} and {name} > -{SMALL} or {limits[0]} <= {name} <= {limits[1]}"
+        error = f"out_of_range({self._module.constant(call.known_type.name)})"
+        return replace(call, template=f"({name} if {fits} else {error})", checked=False)
 
     def _folded(self, call: Call) -> Expr:
         module = Module(self._module.database)

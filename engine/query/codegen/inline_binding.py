@@ -8,6 +8,7 @@ from contextvars import Context
 from dataclasses import dataclass
 from typing import Any, Final, Protocol
 
+from exdbsql.engine.query.codegen.brief_expressions import SMALL
 from exdbsql.engine.query.codegen.function import with_exact_numerics
 from exdbsql.engine.query.codegen.module import Module, indented
 from exdbsql.engine.query.parser.parse import Placeholders
@@ -17,15 +18,9 @@ from exdbsql.engine.query.semantics.parameters import Converter
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.sql_types import GUARD_NAMES, INTEGER, NUMERIC
+from exdbsql.schema.values import date_style
 
-_SMALL: Final = 2**30 - 1
-"""Python compares integers up to this size faster than larger ones."""
-
-_NAMES: Final = {
-    **GUARD_NAMES,
-    "UNBOUND": (Error, ValueError, KeyError, NeedsTypedPlan),
-    "new_context": with_exact_numerics(Context()).copy,
-}
+_NAMES: Final = {**GUARD_NAMES, "UNBOUND": (Error, ValueError, KeyError, NeedsTypedPlan)}
 
 
 class Binding(Protocol):
@@ -42,19 +37,21 @@ class Binding(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Signature:
-    """The placeholders of a statement, their slots, and the number of literals that precede them."""
+    """The placeholders of a statement, their slots, the number of literals before them, and the DateStyle."""
 
     placeholders: Placeholders
     slots: Sequence[Slot]
     literals: int
+    style: date_style.DateStyle
 
     def define(self, module: Module, name: str, last: str, body: list[str], *, in_context: bool) -> Callable[..., Any]:
         """Compile ``name(plan, given, last)``. A typed plan must have its own function in the attribute `name`.
 
-        With `in_context`, the body runs with exact numerics and the default DateStyle.
+        With `in_context`, the body runs with exact numerics and the DateStyle.
         """
         variables = {f"p{self.literals + number}": slot for number, slot in enumerate(self.slots)}
-        in_context = in_context or not all(_guard(slot, variable) for variable, slot in variables.items())
+        in_context |= self.style is not date_style.DEFAULT
+        in_context |= not all(_guard(slot, variable) for variable, slot in variables.items())
         body = [*_conversions(variables, in_context), *body]
         if any(slot < self.literals for slot in module.slots):
             body.insert(0, f"{''.join(f'p{slot}, ' for slot in range(self.literals))}= plan.literals")
@@ -64,7 +61,9 @@ class Signature:
             lines = [f"def in_context({arguments}):", *indented(body)]
             body = [*_float_dispatch(variables, name, last), f"return new_context().run(in_context, {arguments})"]
         lines += [f"def {name}(plan, given, {last}):", *indented([*self._unpacking(module, list(variables)), *body])]
-        return module.function(name, lines, **_NAMES)
+        context = with_exact_numerics(Context())
+        context.run(date_style.current.set, self.style)
+        return module.function(name, lines, new_context=context.copy, **_NAMES)
 
     def _unpacking(self, module: Module, variables: list[str]) -> list[str]:
         if not variables:
@@ -90,8 +89,8 @@ def _guard(slot: Slot, variable: str) -> str | None:
     limits = slot.type.integer_range
     if limits is not None and slot.mode == COMPARE:
         return f"type({variable}) is int"
-    if limits is not None and limits[1] > _SMALL:
-        is_small = f"{variable} < {_SMALL} and {variable} > -{_SMALL}"
+    if limits is not None and limits[1] > SMALL:
+        is_small = f"{variable} < {SMALL} and {variable} > -{SMALL}"
         return f"type({variable}) is int and ({is_small} or {limits[0]} <= {variable} <= {limits[1]})"
     return slot.type.guard(variable)
 

@@ -1,4 +1,4 @@
-"""Generates one function for a whole statement that changes at most one row.
+"""Generates one function for a statement that changes one row by a unique key, or inserts a few rows.
 
     write(plan, parameters, session_values)    commits the row
     buffer(plan, parameters, transaction)      adds the row to a transaction that `is_plain`
@@ -14,7 +14,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
-from typing import Any
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.index import Index
@@ -30,11 +30,14 @@ from exdbsql.engine.query.ir.plan import PointAccess, Scan, SeekAccess, Values
 from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Insert, OnConflict, Update
 from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.engine.txn.row_proof import RowProof
+from exdbsql.engine.txn.sequences import NONE_READY
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.schema.model.access import SUPERUSER, ObjectKey
 from exdbsql.schema.model.table import REPLICATED
 
 WriteFastPath = Callable[[Binding, Any, Any], Any]
+
+_MOST_ROWS: Final = 16
 
 
 class _Ineligible(Exception):
@@ -52,7 +55,7 @@ def compile_write(
     if table.kind is not REPLICATED or not all(key.is_valid for key in table.foreign_keys):
         return None
     try:
-        function = _Compiler(Module(catalog), change, database, in_transaction).function(signature)
+        function = _Compiler(Module(catalog), change, signature, database, in_transaction).function()
     except _Ineligible:
         return None
     return with_shortest_reals(function, [column.type for column in bound.columns])
@@ -62,7 +65,12 @@ class _Compiler(ChangeCompiler):
     """Compiles one function. It shares the computation of rows, NOT NULL and CHECK with the general form."""
 
     def __init__(
-        self, module: Module, change: Insert | Update | Delete, database: EngineState, in_transaction: bool
+        self,
+        module: Module,
+        change: Insert | Update | Delete,
+        signature: Signature,
+        database: EngineState,
+        in_transaction: bool,
     ) -> None:
         super().__init__(module, RowsCompiler(module))
         self.change = change
@@ -71,20 +79,28 @@ class _Compiler(ChangeCompiler):
         self.store = module.database.table(change.row.table.name)
         self.table = module.store(self.store.name)
         self.database = module.bind("database", database)
-        self.brief = BriefExpressions(module)
+        self.brief = BriefExpressions(module, in_utc=signature.style.zone is None)
+        self.signature = signature
         self.proof = RowProof(self.store, database.links, module.bind, "return None", in_transaction)
         self.unchanged = "return []" if change.returning else "return 0"
 
-    def function(self, signature: Signature) -> WriteFastPath:
+    def function(self) -> WriteFastPath:
         change, module = self.change, self.module
         self._require_brief(change.row.checks, change.row.generated, change.returning and change.returning.exprs)
-        lines = self._insertion(change) if isinstance(change, Insert) else self._change_by_key(change)
-        if change.returning:
-            lines.append(f"result = {self._row_result(change, 'old' if isinstance(change, Delete) else 'row')}")
-        lines = self._buffering(lines) if self.in_transaction else self._committing(lines)
-        body = [*self._clocks(), *module.root.lines, *lines, "return result" if change.returning else "return 1"]
+        if isinstance(change, Insert) and not is_one_row(change.source):
+            lines, writes, count = self._insertions(change), "writes", "len(writes)"
+            result = self._result(change.row, change.returning, "writes.values()")
+            buffering = [f"txn.end_with_rows({self.table}, writes)"]
+        else:
+            lines = self._insertion(change) if isinstance(change, Insert) else self._change_by_key(change)
+            writes, count, buffering = "{key: row}", "1", self._buffering()
+            result = self._row_result(change, "old" if isinstance(change, Delete) else "row")
+        if change.returning:  # it may fail, so it precedes the write
+            lines.append(f"result = {result}")
+        lines = ["own = txn.by_table", *lines, *buffering] if self.in_transaction else self._committing(lines, writes)
+        body = [*self._clocks(), *module.root.lines, *lines, f"return {'result' if change.returning else count}"]
         name, last = ("buffer", "txn") if self.in_transaction else ("write", "session")
-        return signature.define(module, name, last, body, in_context=self.in_context or module.numeric)
+        return self.signature.define(module, name, last, body, in_context=self.in_context or module.numeric)
 
     def _require_brief(self, *parts: Any) -> None:
         if not is_brief(parts):
@@ -99,20 +115,40 @@ class _Compiler(ChangeCompiler):
     # These methods return lines that assign and check ``key`` and ``row``. A row of None is a deletion.
 
     def _insertion(self, change: Insert) -> list[str]:
-        if not (isinstance(change.source, Values) and is_one_row(change.source)):
-            raise _Ineligible
-        values = self.brief.rewritten(change.source.rows[0], may_draw=True)
-        self._require_brief(values)
+        (values,) = self._inserted(change)
         lines = [*self._drawing(), *self._new_row(change.row, values, self.frame)]
         if change.conflict is not None:
             return lines + self._upsert(change.conflict)
         return lines + self._new_key() + self.proof.of_insert()
 
+    def _insertions(self, change: Insert) -> list[str]:
+        """Lines that put several checked rows into ``writes``."""
+        if change.conflict is not None or change.row.generated:
+            raise _Ineligible
+        rows = self._inserted(change)
+        lines = [*self._drawing(), "writes = {}"]
+        body = self.row_tests(
+            change.row, [any(value.nullable for value in column) for column in zip(*rows, strict=True)]
+        )
+        body += [*self._new_key(), *self.proof.unless("key in writes"), *self.proof.of_insert()]
+        for index in self.store.unique_indexes:
+            claimed = self.frame.assign("claimed", "{}")
+            body += self.proof.if_comparable(index, self.proof.unless(f"{claimed}.setdefault(value, key) != key"))
+        tuples = ", ".join(self.rows.tuple_of(values, self.frame) for values in rows)
+        return [*lines, f"for row in ({tuples}):", *indented([*body, "writes[key] = row"])]
+
+    def _inserted(self, change: Insert) -> list[tuple[Expr, ...]]:
+        if not (isinstance(change.source, Values) and 0 < len(change.source.rows) <= _MOST_ROWS):
+            raise _Ineligible
+        rows = [self.brief.rewritten(values, may_draw=True) for values in change.source.rows]
+        self._require_brief(*rows)
+        return rows
+
     def _drawing(self) -> list[str]:
         """Lines that call nextval. If a later proof fails, the general form reuses the values."""
         if not self.brief.drawn:
             return []
-        module = self.module
+        module, none_ready = self.module, self.module.bind("none_ready", NONE_READY)
         lines = ["session = txn.given_values"] if self.in_transaction else []
         for variable, sequence, needs_privilege in self.brief.drawn:
             if needs_privilege:
@@ -121,17 +157,22 @@ class _Compiler(ChangeCompiler):
                     f"if session.current_user != {module.constant(SUPERUSER)}:",
                     f"    {require}(session.current_user)",
                 ]
+            ready = f"{self.database}.sequences.ready.get({module.bind('definition', id(sequence))}, {none_ready})"
             lines += [
-                f"{variable} = {self.database}.sequences.next({module.bind('sequence', sequence)})",
-                f"session.note({sequence.id}, {variable})",
+                f"{variable} = next({ready}, None)",
+                f"if {variable} is None:",
+                f"    {variable} = {self.database}.sequences.next({module.bind('sequence', sequence)})",
+                f"session.by_id[{sequence.id}] = {variable}",  # `SessionValues.note`, inlined
+                f"session.last = {sequence.id}",
+                "session.last_copy = None",
             ]
-        ids = ", ".join(str(sequence.id) for _, sequence, _ in self.brief.drawn)
-        self.proof = replace(self.proof, give_up=f"return session.repeat({ids})")
+        drawn = ", ".join(f"({sequence.id}, {variable})" for variable, sequence, _ in self.brief.drawn)
+        self.proof = replace(self.proof, give_up=f"return session.repeat({drawn})")
         return lines
 
     def _new_key(self) -> list[str]:
         if self.store.primary is None:
-            return [*self._unless_rebuilt(), f"key = {self.database}.row_ids.take(1)"]
+            return [*self._unless_rebuilt(), f"key = next({self.database}.row_ids.unused)"]
         return [*self._find(self._key_of(self.change.row)), *self.proof.unless("old is not None")]
 
     def _upsert(self, conflict: OnConflict) -> list[str]:
@@ -208,11 +249,9 @@ class _Compiler(ChangeCompiler):
 
     # These methods add the write.
 
-    def _buffering(self, lines: list[str]) -> list[str]:
+    def _buffering(self) -> list[str]:
         table = self.table
         return [
-            "own = txn.by_table",
-            *lines,
             "if txn.has_savepoints:",
             f"    txn.end_with_row({table}, key, row)",
             f"elif {table} not in own:",
@@ -224,7 +263,7 @@ class _Compiler(ChangeCompiler):
             "    overlay.writes[key] = row",
         ]
 
-    def _committing(self, lines: list[str]) -> list[str]:
+    def _committing(self, lines: list[str], writes: str) -> list[str]:
         database = self.database
         return [
             "try:",
@@ -232,7 +271,7 @@ class _Compiler(ChangeCompiler):
             f"        if {database}.dictionary is not plan.dictionary:",
             "            return None",
             *indented(lines, 2),
-            f"        {database}.publish([({self.table}, {{key: row}})], {database}.head[1], ())",
+            f"        {database}.publish([({self.table}, {writes})], {database}.head[1], ())",
             "finally:",
             f"    if {database}.prune_wanted:",
             f"        {database}.prune()",
