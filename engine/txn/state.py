@@ -68,6 +68,12 @@ class EngineState:
         on_database_removed: called under the commit lock with the name of a dropped or renamed database.
     """
 
+    # Every commit reads these attributes, and slots are faster than the dictionary that holds the others.
+    __slots__ = (
+        *("__dict__", "__weakref__", "code", "commit_lock", "dictionary", "head", "in_force", "is_debug"),
+        *("prune_wanted", "recent", "redo", "sequences", "snapshots", "unpruned"),
+    )
+
     def __init__(self, dictionary: Dictionary, node_id: int, memory_limit: int | None, debug: bool) -> None:
         self.dictionary = Dictionary(next_table_id=dictionary.next_table_id)
         self.tables: dict[str, TableStore] = {}

@@ -45,7 +45,7 @@ from exdbsql.common.statement_arguments import check_text
 from exdbsql.engine.ddl.ddl_commits import definitions_conflict
 from exdbsql.engine.query.codegen.function import with_exact_numerics
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
-from exdbsql.engine.txn.transaction import REPEATABLE_READ
+from exdbsql.engine.txn.transaction import REPEATABLE_READ, Transaction
 from exdbsql.monitoring.statements import FAST_S
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import (
@@ -92,6 +92,12 @@ class Session(SessionDefinitions):
         copying: the COPY FROM that is under way.
         may_use_files: whether COPY may read and write files of this process's machine.
     """
+
+    # Every statement reads these attributes, and slots are faster than the dictionary that holds the others.
+    __slots__ = (
+        *("_catalog", "_commits_wait", "_controls", "_engine", "_planned", "_running", "_writes_directly", "block"),
+        *("consistency", "coordination", "engine", "last_query", "settings", "timer"),
+    )
 
     def __init__(self, database: SessionOwner) -> None:
         self.may_use_files = True
@@ -228,7 +234,7 @@ class Session(SessionDefinitions):
             if sql in self._controls and not parameters:
                 return self._controls[sql](sql)
             planned = self._of_known_shape(sql)
-            if planned is None:
+            if planned is None or running.thread:
                 return self._run_general(sql, None, parameters)
         block, timer, usage = self.block, self.timer, planned.usage
         outcome: Any = None
@@ -238,7 +244,7 @@ class Session(SessionDefinitions):
             transaction = block.transaction
             if transaction is not None:
                 if (write := planned.buffer) is not None:
-                    if transaction.is_plain:
+                    if transaction.is_plain or (self._in_cluster and self._may_buffer_in_cluster(transaction)):
                         outcome = write(planned, parameters, transaction)
                 elif (read := planned.read) is not None and (
                     transaction.is_plain or (transaction.isolation == REPEATABLE_READ and not block.failed)
@@ -277,7 +283,7 @@ class Session(SessionDefinitions):
 
     def _of_known_shape(self, sql: str) -> PlannedStatement | None:
         """The authorized plan of a short text that differs from a planned one only in its literals, or None."""
-        if self._is_provisional or self.date_style is not DEFAULT or self._catalog is not self.engine:
+        if self._is_provisional or self._catalog is not self.engine:
             return None  # see `_choose_catalog`
         try:
             if len(sql) > SHORT_TEXT or (self._in_cluster and self._database.is_joining):
@@ -290,6 +296,16 @@ class Session(SessionDefinitions):
         except Exception:  # noqa: BLE001 - the general path reports it
             return None
         return planned
+
+    def _may_buffer_in_cluster(self, transaction: Transaction) -> bool:
+        """Whether a write needs no step of `_run_with_hooks` but the check of the quorum, which this method makes."""
+        block = self.block
+        if block.failed or block.early is not None or block.locks.waits or self.engine.memory_limit is not None:
+            return False
+        if transaction.isolation != REPEATABLE_READ or transaction.is_read_only or transaction.began_during_ddl:
+            return False
+        self._database.require_quorum()
+        return True
 
     def _run_first(self, planned: PlannedStatement, parameters: Parameters) -> Any:
         """Begin the block's transaction with a fast path. Return None, with no effect, if that is not possible."""

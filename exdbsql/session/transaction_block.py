@@ -140,6 +140,8 @@ class TransactionBlock:
             return transaction
         transaction = self._engine.begin(self.modes.read_only, self.modes.isolation)
         transaction.given_values = self.given_values
+        if self._savepoints:
+            transaction.has_savepoints = True
         if self.temporary.catalog is not None:
             transaction.use_temporary(self.temporary.catalog)
         return transaction

@@ -81,6 +81,7 @@ class _Compiler(ChangeCompiler):
         self.database = module.bind("database", database)
         self.brief = BriefExpressions(module, in_utc=signature.style.zone is None)
         self.signature = signature
+        self.may_draw = database.sequence_log is None  # otherwise nextval may wait for the cluster
         self.proof = RowProof(self.store, database.links, module.bind, "return None", in_transaction)
         self.unchanged = "return []" if change.returning else "return 0"
 
@@ -140,7 +141,7 @@ class _Compiler(ChangeCompiler):
     def _inserted(self, change: Insert) -> list[tuple[Expr, ...]]:
         if not (isinstance(change.source, Values) and 0 < len(change.source.rows) <= _MOST_ROWS):
             raise _Ineligible
-        rows = [self.brief.rewritten(values, may_draw=True) for values in change.source.rows]
+        rows = [self.brief.rewritten(values, may_draw=self.may_draw) for values in change.source.rows]
         self._require_brief(*rows)
         return rows
 
