@@ -38,12 +38,28 @@ def _summary(status: Document, previous: Document | None) -> Iterator[tuple[str,
         yield "Quorum", f"{'yes' if cluster['quorum']['has_quorum'] else 'NO'}, {reason}"
         if cluster["waits_for"]:
             yield "Waits for", cluster["waits_for"]
+    if not status["ready"]:
+        yield "Not ready", status["why_not_ready"]
     states = "{total} ({active} active, {waiting} waiting for a lock, {idle_in_transaction} idle in transaction)"
     yield "Connections", states.format_map(status["connections"])
     yield "Transactions", ", ".join(_counter(name, status, previous) for name in ("commits", "rollbacks", "conflicts"))
     memory = _size(sum(table["memory_bytes"] or 0 for table in status["tables"]))
     limit = f", limit {_size(status['memory_limit'])}" if status["memory_limit"] else ""
     yield "Tables", f"{len(status['tables'])}, about {memory}{limit}"
+    if status["backup"] is not None:
+        yield "Last backup", _backup(status["backup"])
+
+
+def _backup(backup: Document) -> str:
+    success, failure = backup["last_success"], backup["last_failure"]
+    parts = [_time(success) if success else "none yet", backup["last_file"]]
+    if failure and failure > (success or 0):
+        parts += [f"FAILED at {_time(failure)}", backup["last_error"]]
+    return ", ".join(filter(None, parts))
+
+
+def _time(seconds: float) -> str:
+    return f"{datetime.fromtimestamp(seconds):%Y-%m-%d %H:%M:%S}"
 
 
 def _counter(name: str, status: Document, previous: Document | None) -> str:
@@ -96,7 +112,7 @@ def _tables(status: Document) -> list[Document]:
 def _slow(statement: Document) -> Document:
     query = " ".join(statement["query"].split())
     return {
-        "finished": f"{datetime.fromtimestamp(statement['finished_at']):%Y-%m-%d %H:%M:%S}",
+        "finished": _time(statement["finished_at"]),
         "duration": f"{statement['duration_ms']:.1f} ms",
         "user": statement["user"],
         "slow statement": query if len(query) <= QUERY_WIDTH else query[: QUERY_WIDTH - 3] + "...",

@@ -1,6 +1,7 @@
 """`exdbsql status` on one server, and on a cluster with a released member."""
 
 import json
+import re
 import signal
 import time
 from types import SimpleNamespace
@@ -10,7 +11,9 @@ from click.testing import CliRunner
 from released import MixedCluster
 
 import loopback
+from exdbsql.backup.information import ScheduleStatus
 from exdbsql.cluster.features import VERSION
+from exdbsql.shell.render.status import status_lines
 from exdbsql.shell.subcommands.status import status
 from waiting import eventually
 
@@ -32,6 +35,17 @@ def test_a_standalone_server(admin, service):
     assert (table["kind"], table["rows"]) == ("local", 500)
     assert 500_000 < table["memory_bytes"] < 700_000
     assert "a\\x1bb | local | 500 |" in " ".join(run(service.address).stdout.split())
+
+
+def test_rates_and_a_failed_backup(admin, database, service):
+    first = read(service.address)
+    for k in range(1, 4):
+        admin.execute("DELETE FROM w WHERE k = ?", (k,))
+    database.backups.schedule = ScheduleStatus(last_failure=1e9, last_error="disk full")
+    second = read(service.address) | {"taken_at": first["taken_at"] + 0.5}
+    report = "\n".join(status_lines(second, first))
+    assert "(6/s), rollbacks" in report
+    assert re.search("none yet, FAILED at 2001-.*, disk full", report)
 
 
 def test_a_missing_folder_is_not_created(tmp_path):
