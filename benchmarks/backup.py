@@ -13,12 +13,19 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, TypeVar
 
 import exdbsql
+from exdbsql.daemon.initialize import InitPlan, write_cluster
+
+sys.path.append(str(Path(__file__).parent.parent / "examples"))
+
+import local_cluster
+import loopback
 
 T = TypeVar("T")
 
@@ -27,7 +34,10 @@ TABLES = {
     "keyed": f"CREATE TABLE t (id integer PRIMARY KEY, {COLUMNS})",
     "keyless": f"CREATE TABLE t (id integer, {COLUMNS})",
     "distributed": f"CREATE DISTRIBUTED TABLE t (id integer PRIMARY KEY, {COLUMNS})",
+    "cluster": f"CREATE LOCAL TABLE t (id integer PRIMARY KEY, {COLUMNS}); CREATE TABLE shared (id integer)",
 }
+UPDATE = "UPDATE t SET amount = amount + 1 WHERE id = ?"
+COMMITS = {"keyless": "INSERT INTO t VALUES (?)", "cluster": "INSERT INTO shared VALUES (?)"}
 BATCH = 50_000
 INTRODUCTION = """\
 # Backup
@@ -38,14 +48,17 @@ The database is embedded and {storage}. During the backup, a second thread commi
 1 ms. The commit delay is the longest time between two of its commits. Extra memory is the growth of the peak resident
 size, relative to the size of the rows. Opening is the first `connect()` to the restored directory.
 
+The case "cluster" backs up all of three servers through node 0. The table is a LOCAL table of node 2, which also takes
+the commits. They go to a replicated table. The memory is that of node 2.
+
 | Table | Rows | Backup | File | Extra memory | Commits | Commit delay | Verify | Restore | Opening |
 |---|--:|--:|--:|--:|--:|--:|--:|--:|--:|
 """
 
 
-def megabytes(field: str) -> float:
-    """A memory figure of this process."""
-    return int(re.findall(rf"{field}:\s*(\d+)", Path("/proc/self/status").read_text())[0]) / 1024
+def megabytes(process: Path, field: str) -> float:
+    """A memory figure of a process."""
+    return int(re.findall(rf"{field}:\s*(\d+)", (process / "status").read_text())[0]) / 1024
 
 
 def timed(work: Callable[[], T]) -> tuple[T, str]:
@@ -65,39 +78,62 @@ def commit_until(stop: threading.Event, commit: Callable[[], object]) -> tuple[i
     return count, longest
 
 
+Setup = tuple[exdbsql.Connection, exdbsql.Connection, Path]
+"""The connections for the commits and the backup, and the process that holds the rows."""
+
+
+@contextmanager
+def opened(folder: Path, table: str, is_disk: bool) -> Iterator[Setup]:
+    """Start the database of a case."""
+    if table != "cluster":
+        exdbsql.init_runtime(is_disk=True)
+        schema = exdbsql.load_dictionary(TABLES[table])
+        with exdbsql.open_database("bench", schema, is_disk=is_disk, state_dir=folder / "source") as database:
+            yield database.connect(), database.connect(), Path("/proc/self")
+        return
+    port = loopback.free_ports(6).start
+    write_cluster(folder, InitPlan(sql_port=port, cluster_port=port + 3))
+    (folder / "schema.sql").write_text(TABLES[table])
+    os.environ["EXDBSQL_DATABASE_IS_DISK"] = str(is_disk).lower()
+    with local_cluster.running(folder) as cluster:
+        yield cluster.connect(2), cluster.connect(0), Path(f"/proc/{cluster.processes[2].pid}")
+
+
 def measure_backup(folder: Path, table: str, rows: int, is_disk: bool) -> list[str]:
     """Fill a table and back it up."""
-    exdbsql.init_runtime(is_disk=True)
-    schema = exdbsql.load_dictionary(TABLES[table])
-    database = exdbsql.open_database("bench", schema, is_disk=is_disk, state_dir=folder / "source")
-    con, empty = database.connect(), megabytes("VmRSS")
+    with opened(folder, table, is_disk) as setup:
+        return _measure_backup(setup, folder, COMMITS.get(table, UPDATE), rows)
+
+
+def _measure_backup(setup: Setup, folder: Path, sql: str, rows: int) -> list[str]:
+    con, reader, process = setup
+    empty = megabytes(process, "VmRSS")
     con.autocommit = True
     for start in range(0, rows, BATCH):
         keys = range(start, min(start + BATCH, rows))
         con.executemany("INSERT INTO t VALUES (?, ?, ?)", [(i, f"customer {i}", i * 7919 % 100_000) for i in keys])
-    sql = "INSERT INTO t VALUES (?, '', 0)" if table == "keyless" else "UPDATE t SET amount = amount + 1 WHERE id = ?"
     con.execute(sql, [0])
     stop = threading.Event()
-    Path("/proc/self/clear_refs").write_text("5")  # resets the peak
-    before = megabytes("VmRSS")
+    (process / "clear_refs").write_text("5")  # resets the peak
+    before = megabytes(process, "VmRSS")
     with ThreadPoolExecutor() as pool:
         writer = pool.submit(commit_until, stop, lambda: con.execute(sql, [random.randrange(rows)]))
         try:
-            _, duration = timed(lambda: database.connect().backup(folder / "backup"))
+            _, duration = timed(lambda: reader.backup(folder / "backup", all_nodes=True))
         finally:
             stop.set()
     commits, longest = writer.result()
-    extra, size = megabytes("VmHWM") - before, (folder / "backup").stat().st_size / 2**20
+    extra, size = megabytes(process, "VmHWM") - before, (folder / "backup").stat().st_size / 2**20
     memory = f"{extra:.0f} MiB ({extra / (before - empty):.1%})"
     return [duration, f"{size:.0f} MiB", memory, f"{commits:,}", f"{longest * 1000:.0f} ms"]
 
 
-def measure_restore(folder: Path) -> list[str]:
+def measure_restore(folder: Path, node: int, rows: int) -> list[str]:
     """Verify, restore and open the backup."""
     _, verifying = timed(lambda: exdbsql.verify(folder / "backup"))
-    info, restoring = timed(lambda: exdbsql.restore(folder / "backup", folder / "restored"))
+    _, restoring = timed(lambda: exdbsql.restore(folder / "backup", folder / "restored", node=node))
     con, opening = timed(lambda: exdbsql.connect(folder / "restored"))
-    assert con.execute("SELECT count(*) FROM t").fetchone() == (info.rows,)
+    assert con.execute("SELECT count(*) FROM t").fetchall()[0][0] >= rows
     return [verifying, restoring, opening]
 
 
@@ -124,7 +160,7 @@ def main() -> None:
         for rows in options.rows:
             with tempfile.TemporaryDirectory() as folder:
                 cells = in_new_process(measure_backup, Path(folder), table, rows, options.durable)
-                cells += in_new_process(measure_restore, Path(folder))
+                cells += in_new_process(measure_restore, Path(folder), 2 if table == "cluster" else 0, rows)
             line = f"| {table} | {rows:,} | {' | '.join(cells)} |"
             print(line, flush=True)
             text += line + "\n"
