@@ -33,6 +33,10 @@ class SessionOwner(CommandDatabase, Protocol):
         """The node's ID, or None outside a cluster."""
 
     @property
+    def is_closed(self) -> bool:
+        """Whether the database has been closed."""
+
+    @property
     def is_joining(self) -> bool:
         """Whether the node has yet to join its cluster."""
 
