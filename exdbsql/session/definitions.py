@@ -372,10 +372,9 @@ class SessionDefinitions(SessionCommits):
             below = private or self.engine
             self._catalog = below if temporary is None else SessionCatalog(below, temporary)
             self._statements = StatementCache(self._catalog, self._database.statements.user_functions, self.path)
-        # Fast paths run outside `run_guarded`, where only the default DateStyle is in force.
         # A private catalog does not follow a concurrent REVOKE, so each of its statements is authorized anew.
         identity = self._authorization.identity
-        if self._is_provisional or self.date_style is not DEFAULT or (identity is not None and private is not None):
+        if self._is_provisional or (identity is not None and private is not None):
             self._planned = {}
         else:
             self._planned = self._statements.planned if identity is None else self._statements.authorized(identity)
