@@ -82,7 +82,7 @@ class Reads:
         """The row of each key, or None; in the order of the keys, which may repeat."""
         if store not in self.by_table:
             rows = list(map(store.rows.get, keys))
-            if store.changed_at <= self.snapshot:
+            if store.changed_at <= self.snapshot or store.chains.keys().isdisjoint(keys):
                 return rows
         get = self.get
         return [get(store, key) for key in keys]
