@@ -35,7 +35,7 @@ _KEEP_PREIMAGE: Final = f"""\
     for key in writes:
         old = rows.get(key)
         row = writes[key]
-        if old is None and row is None:
+        if row is None and old is None:
             continue
         if key in chains:
             chain = chains[key]
@@ -44,14 +44,6 @@ _KEEP_PREIMAGE: Final = f"""\
                 store.deep.append(key)
         else:
             chains[key] = (version, old, None, 1)"""
-
-_STORE_ROW: Final = """\
-        if row is None:
-            del rows[key]
-        else:
-            untrack(row)
-            rows[key] = row
-    return growth"""
 
 
 def _compile_changes_indexes(store: "TableStore") -> Callable[..., bool]:
@@ -70,45 +62,41 @@ def _compile_changes_indexes(store: "TableStore") -> Callable[..., bool]:
     return define_cached("changes_indexes", lines, {})
 
 
-def _index_lines(index: Index, name: str) -> list[str]:
-    """Lines that move `key` from its entry for `old` to its entry for `row`, like `Index.replace`."""
+def _index_lines(index: Index, name: str) -> tuple[list[str], list[str], list[str]]:
+    """Lines that maintain an index for an insert, a deletion and an update of `key`, like `Index.replace`."""
     if index.is_primary:
         arguments = "key" if index.width == 1 else "key, key"
-        return [
-            "if old is None:",
-            f"    {name}.sorted_part.add({arguments})",
-            "elif row is None:",
-            f"    {name}.sorted_part.remove({arguments})",
-        ]
-    lines = ["store.has_gone = True", f"{name}.replace(key, old, row, version)"]
+        return [f"{name}.sorted_part.add({arguments})"], [f"{name}.sorted_part.remove({arguments})"], []
+    add = remove = move = ["store.has_gone = True", f"{name}.replace(key, old, row, version)"]
     if index.is_computed:
-        return lines
+        return add, remove, move
 
     def value(row: str) -> str:
         return f"({', '.join(f'{row}[{at}]' for at in index.positions)})"
 
     if not index.order.may_be_nan:
-        lines = [
-            "if old is not None:",
-            f"    value = {value('old')}",
-            "    store.has_gone = True",
-            f"    {name}.gone.setdefault(value, {{}})[key] = version",
-            f"    {name}.entries.remove(value, key)",
-            "if row is not None:",
-            f"    {name}.entries.add({value('row')}, key)",
+        add = [f"{name}.entries.add({value('row')}, key)"]
+        remove = [
+            f"value = {value('old')}",
+            "store.has_gone = True",
+            f"{name}.gone.setdefault(value, {{}})[key] = version",
+            f"{name}.entries.remove(value, key)",
         ]
-    changed = " or ".join(f"old[{at}] != row[{at}]" for at in index.positions)
-    return [f"if old is None or row is None or {changed}:", *indented(lines)]
+        move = remove + add
+    changed = " or ".join(f"old[{at}] is not row[{at}] and old[{at}] != row[{at}]" for at in index.positions)
+    return add, remove, [f"if {changed}:", *indented(move)]
 
 
 def compile_and_apply(store: "TableStore", version: int, writes: Mapping[Key, Row | None]) -> int:
     """Generate the function for the table's current indexes, and call it. The caller holds the commit lock."""
     scope: dict[str, Any] = {"note_changes": note_changes, "untrack": untrack, "wants_thinning": wants_thinning}
     scope["changes_indexes"] = _compile_changes_indexes(store)
-    body = []
+    body: list[str] = []
+    inserts, deletions, updates = cases = [list[str]() for _ in range(3)]
     for number, index in enumerate([*store.indexes.values(), *filter(None, [store.primary])]):
         scope[f"index{number}"] = index
-        body += _index_lines(index, f"index{number}")
+        for lines, more in zip(cases, _index_lines(index, f"index{number}"), strict=True):
+            lines.extend(more)
     if store.retired:
         body += [
             "store.has_gone = True",
@@ -117,9 +105,12 @@ def compile_and_apply(store: "TableStore", version: int, writes: Mapping[Key, Ro
         ]
     if store.size_of is not None:
         body.append("growth += (0 if row is None else store.size_of(row)) - (0 if old is None else store.size_of(old))")
+    keep = ["untrack(row)", "rows[key] = row"]
+    body += ["if row is None:", *indented([*deletions, "del rows[key]"])]
+    body += ["elif old is None:", *indented(inserts + keep), "else:", *indented(updates + keep)]
     # An exchange installs rows under a future version, while other commits continue.
     newest = "version" if store.distributed is None else "max(version, store.changed_at)"
     head = ["def apply(store, version, writes):", f"    store.changed_at = {newest}"]
-    apply: Apply = define_cached("apply", [*head, _KEEP_PREIMAGE, *indented(body, 2), _STORE_ROW], scope)
+    apply: Apply = define_cached("apply", [*head, _KEEP_PREIMAGE, *indented(body, 2), "    return growth"], scope)
     store.apply = apply
     return apply(store, version, writes)

@@ -14,6 +14,10 @@ from exdbsql.engine.mvcc.versions import Key
 
 Buckets = dict[Any, Any]
 
+LONG_QUEUE: Final = 4096
+_COPY_COST: Final = 200
+"""Copying a key of a dict costs about as much as passing this many deleted ones."""
+
 
 def keys_of_bucket(bucket: Any) -> list[Key]:
     """Return the keys of a bucket in a new list. None is an empty bucket."""
@@ -64,14 +68,16 @@ class ColumnEntries:
     Attributes:
         buckets: the bucket of each value.
         ordered: the distinct values except NULL. It is empty unless `is_ordered`.
+        queues: for each bucket above `LONG_QUEUE` whose first keys are read, the number of removals since.
     """
 
-    __slots__ = ("buckets", "is_ordered", "ordered")
+    __slots__ = ("buckets", "is_ordered", "ordered", "queues")
 
     def __init__(self, is_ordered: bool) -> None:
         self.buckets: Final[Buckets] = {}
         self.ordered: Final = SortedBlocks()
         self.is_ordered = is_ordered
+        self.queues: Final[dict[Any, int]] = {}
 
     def keep_ordered(self) -> None:
         """Sort the values, and maintain their order from now on."""
@@ -94,6 +100,8 @@ class ColumnEntries:
         bucket = self.buckets.get(value)
         if type(bucket) is dict:
             remove_duplicate(self.buckets, value, key)
+            if value in self.queues:
+                self._count_removals(value, 1)
         elif bucket is key or bucket == key:
             del self.buckets[value]
             if value is not None:
@@ -116,6 +124,7 @@ class ColumnEntries:
     def remove_many(self, pairs: Iterable[tuple[Any, Key]]) -> None:
         """Like `remove`, for (value, key) pairs. Requires `is_ordered`."""
         buckets, emptied = self.buckets, []
+        lengths = {value: count_keys([buckets.get(value)]) for value in list(self.queues)}
         for value, key in pairs:
             bucket = buckets.get(value)
             if type(bucket) is dict:
@@ -126,6 +135,18 @@ class ColumnEntries:
                 del buckets[value]
                 emptied.append(value)
         self.ordered.remove_sorted(sorted_values(emptied))
+        for value, length in lengths.items():
+            self._count_removals(value, length - count_keys([buckets.get(value)]))
+
+    def _count_removals(self, value: Any, count: int) -> None:
+        """Rebuild a bucket when that is cheaper for its readers. Iteration over a dict passes its deleted keys."""
+        removed = self.queues[value] = self.queues[value] + count
+        bucket = self.buckets.get(value)
+        if type(bucket) is not dict:
+            del self.queues[value]
+        elif removed * removed > _COPY_COST * len(bucket):
+            self.buckets[value] = dict.fromkeys(bucket)
+            del self.queues[value]
 
     def bucket_batch(self, near: Bound, far: Bound, reverse: bool, size: int) -> tuple[list[Any], Any]:
         """Return the buckets of `SortedBlocks.batch`, and its last value."""

@@ -232,6 +232,11 @@ class Index:
             return self.sorted_part.batch(start, stop, False, maxsize)
         return self.entries.buckets_between(start, stop)
 
+    def note_queue(self, value: Any) -> None:
+        """Record that a reader has taken the first keys of a large bucket."""
+        if isinstance(self.entries, ColumnEntries):
+            self.entries.queues.setdefault(value, 0)
+
     def has_duplicates(self) -> bool:
         """Whether a bucket may have several keys."""
         return not self.is_primary and len(self.buckets) < len(self.store.rows)

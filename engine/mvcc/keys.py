@@ -92,6 +92,13 @@ def value_reader(positions: Sequence[int], may_be_nan: bool) -> Callable[[Row], 
 def sorted_values(values: Iterable[Any], null: _Null | None = None) -> list[Any]:
     """Sort the distinct values of one column. NULL becomes the marker `null`, or is omitted if there is none."""
     given = list(values)
+    if len(given) > 1 and type(given[0]) in (int, str):
+        try:
+            given.sort()
+        except TypeError:  # a NULL
+            pass
+        else:
+            return given
     found = [value for value in given if value is not None and value is not null]
     if found:
         found.sort(key=_SORT_KEYS.get(type(found[0])))

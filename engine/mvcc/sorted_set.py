@@ -138,11 +138,14 @@ class SortedBlocks:
     def remove(self, entry: Any) -> None:
         """Remove an entry if it is in the set."""
         blocks, fences = self.top
+        if blocks and (block := blocks[0])[0] is entry and len(block) > 1:  # the head of a queue
+            del block[0]
+            return
         at = bisect_left(fences, entry)
         if at == len(fences):
             return
         block = blocks[at]
-        position = 0 if block[0] is entry else bisect_left(block, entry)
+        position = bisect_left(block, entry)
         if position == len(block) or block[position] != entry:
             return
         del block[position]

@@ -19,7 +19,7 @@ import hashlib
 import weakref
 from collections.abc import Callable, Iterable, Mapping
 from itertools import compress, islice, pairwise
-from operator import not_
+from operator import itemgetter, not_
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.apply_code import Apply, compile_and_apply
@@ -231,14 +231,9 @@ class TableStore:
         self.has_gone = True
         growth = 0
         if not all(writes.values()):  # a row is true, whatever its values
-            deleted = {key: old for key, row in writes.items() if row is None and (old := rows.get(key))}
+            deleted = self._delete_many(version, list(compress(writes, map(not_, writes.values()))))
             writes = dict(compress(writes.items(), writes.values())) if len(deleted) < len(writes) else {}
-            self._lengthen_chains(version, deleted, deleted)
-            for key in deleted:
-                del rows[key]
-            for index in self._all_indexes():
-                index.remove_many(deleted, deleted.values(), version)
-            growth -= self._size(deleted.values())
+            growth -= self._size(deleted)
         if len(writes) < MANY:
             untrack_each(writes.values())
         inserted = writes
@@ -252,6 +247,29 @@ class TableStore:
             rows.update(inserted)
         return growth + self._size(writes.values())
 
+    def _rows_of(self, keys: list[Key]) -> list[Any]:
+        """Return the row of each key, or None. One `itemgetter` call lets the processor overlap the cache misses."""
+        try:
+            return list(itemgetter(*keys)(self.rows)) if len(keys) > 1 else [self.rows[keys[0]]]
+        except KeyError:
+            return list(map(self.rows.get, keys))
+
+    def _delete_many(self, version: int, all_keys: list[Key]) -> list[Row]:
+        """Delete the rows that exist, and return them."""
+        rows = self.rows
+        deleted: list[Key] = []
+        all_former: list[Row] = []
+        for at in range(0, len(all_keys), CACHED_ROWS):
+            keys = all_keys[at : at + CACHED_ROWS]
+            former = self._rows_of(keys)
+            preimage = dict(compress(zip(keys, former, strict=True), former))
+            self._lengthen_chains(version, preimage, preimage)
+            all_former.extend(map(rows.pop, preimage))
+            deleted.extend(preimage)
+        for index in self._all_indexes():
+            index.remove_many(deleted, all_former, version)
+        return all_former
+
     def _replace_many(
         self, version: int, writes: Mapping[Key, Any], changes_indexes: Callable[..., bool]
     ) -> dict[Key, Any]:
@@ -262,7 +280,7 @@ class TableStore:
         all_keys, all_rows = iter(writes), iter(writes.values())
         while keys := list(islice(all_keys, CACHED_ROWS)):
             new = list(islice(all_rows, CACHED_ROWS))
-            former: list[Any] = list(map(rows.get, keys))
+            former = self._rows_of(keys)
             if not all(former):
                 inserted.update(compress(zip(keys, new, strict=True), map(not_, former)))
                 keys, new, former = (

@@ -13,7 +13,7 @@ from operator import itemgetter
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.atomic import last_of
-from exdbsql.engine.mvcc.entries import keys_of_buckets
+from exdbsql.engine.mvcc.entries import LONG_QUEUE, keys_of_buckets
 from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.index import ALL_GROUPS, Index
 from exdbsql.engine.mvcc.keys import TOP, same
@@ -226,6 +226,8 @@ def first_committed(txn: "Reads", index: Index, value: Any, bucket: Any, count: 
     """Return the first `count` results of `committed` by key. The cost does not grow with the bucket, or only once."""
     store, snapshot, overlay = index.store, txn.snapshot, txn.by_table.get(index.store)
     version = store.changed_at
+    if len(bucket) > LONG_QUEUE:
+        index.note_queue(value)
     if version <= snapshot:
         with suppress(RuntimeError):  # a concurrent commit resized the bucket
             keys = islice(bucket, count) if overlay is None else overlay.first_unwritten(index, bucket, count, version)

@@ -54,7 +54,7 @@ class Overlay:
         rewritten: how often what the buffer held was written again or taken back. While that stays, new keys come
             behind the others, and nothing else has changed.
         indexed: the private indexes. While there are none, a caller may assign to `writes` directly.
-        skips: by the origin of an index scan, the bound up to which this buffer hides all committed rows. It exists
+        skips: by the origin of an index read, where the committed rows that this buffer hides end. It exists
             once `indexed` does. Without it, a transaction that consumes a queue would take quadratic time.
     """
 

@@ -259,7 +259,7 @@ class Reads:
         order = index.order
         backwards = reverse is not order.flipped
         if order.width > 1:
-            prefix = low or ()
+            prefix: Any = low or ()
             if low != high:
                 prefix, nulls = max(prefix, high or (), key=len)[:-1], False
             if None in prefix:

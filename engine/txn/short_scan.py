@@ -8,7 +8,7 @@ from collections.abc import Callable
 from itertools import islice
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.entries import count_keys
+from exdbsql.engine.mvcc.entries import LONG_QUEUE, count_keys
 from exdbsql.engine.mvcc.index import ALL_GROUPS, Index
 from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.table import TableStore
@@ -17,6 +17,8 @@ from exdbsql.engine.txn.overlay import Overlay
 
 SHORT_RANGE: Final = 128
 """Longer ranges are read in batches."""
+
+_READ_AHEAD: Final = 24
 
 
 def read_short(
@@ -39,12 +41,12 @@ def read_short(
             found = [*map(rows.get, index.sorted_part.batch(near, far, reverse, limit))]
         else:
             if prefix is ALL_GROUPS:
-                buckets = index.entries.bucket_batch(near, far, reverse, limit)[0]
+                group, entries = None, index.entries.bucket_batch(near, far, reverse, limit)[0]
             else:
-                group, suffixes = index.entries.group_batch(prefix, near, far, reverse, limit)
-                buckets = map(group.get, suffixes)
+                group, entries = index.entries.group_batch(prefix, near, far, reverse, limit)
             found = []
-            for bucket in buckets:
+            for entry in entries:
+                bucket = entry if group is None else group[entry]
                 if type(bucket) is not dict:
                     found.append(rows[bucket])
                 elif len(found) < limit:
@@ -66,6 +68,8 @@ def seek_short(index: Index, value: Any, limit: int, snapshot: int, by_table: An
         return None
     if type(bucket) is not dict:
         bucket = () if bucket is None else (bucket,)
+    elif len(bucket) > LONG_QUEUE:
+        index.note_queue(value)
     try:
         if store in by_table:
             overlay = by_table[store]
@@ -108,24 +112,28 @@ def row_getter(store: TableStore, by_table: Any) -> Callable[[Key], Row | None]:
 def _with_writes(
     index: Any, prefix: Any, near: Bound, far: Bound, reverse: bool, limit: int, version: int, overlay: Overlay
 ) -> list[Any]:
-    """Merge the first committed rows that the transaction has not written with the first of its own."""
+    """Merge the first committed rows that the transaction has not written with the first of its own.
+
+    If leading entries are hidden by own writes, the rest of their batch is kept, and the next read begins with it.
+    """
     own = overlay.first_rows(index, prefix, near, far, reverse, limit)
-    store, writes = index.store, overlay.writes
-    rows = store.rows
-    origin = hidden = None
+    rows, writes = index.store.rows, overlay.writes
+    found: list[Any] = []
+    origin = known = skip = None
     if overlay.indexed:
-        origin = (index, prefix, near, reverse, version)
-        near = overlay.skips.get(origin, near)
-        size = 2 * limit
+        origin = (index, prefix, near, far, reverse, version)
+        known, size = overlay.skips.get(origin), limit + 1
     else:
         size = limit + len(writes)
-    found: list[Any] = []
     while True:
-        if prefix is ALL_GROUPS:
+        if known:
+            buckets, entries = known
+        elif prefix is ALL_GROUPS:
             buckets = None if index.is_primary else index.buckets
             entries = index.sorted_part.batch(near, far, reverse, size)
         else:
             buckets, entries = index.entries.group_batch(prefix, near, far, reverse, size)
+        hidden = 0
         for entry in entries:
             key = entry if buckets is None else buckets[entry]
             if type(key) is dict:
@@ -133,16 +141,16 @@ def _with_writes(
             elif key not in writes:
                 found.append(rows[key])
             if not found:
-                hidden = entry
+                hidden += 1
             elif len(found) >= limit:
                 break
-        else:
-            if len(entries) == size:
-                near, size = (entries[-1], not reverse), 2 * size
-                continue
-        break
-    if hidden is not None and origin and store.changed_at == version:
-        overlay.skips[origin] = (hidden, not reverse)
+        if hidden:
+            skip = buckets, entries[hidden:] or entries[-1:]
+        if len(found) >= limit or (len(entries) < size and not known):
+            break
+        near, size, known = (entries[-1], not reverse), size + _READ_AHEAD, None
+    if skip and origin and index.store.changed_at == version:
+        overlay.skips[origin] = skip
     if not own:
         return found
     found += own

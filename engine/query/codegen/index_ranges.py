@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import NamedTuple
+from dataclasses import dataclass
 
 from exdbsql.engine.mvcc.index import ALL_GROUPS, Index
 from exdbsql.engine.mvcc.keys import TOP
@@ -13,7 +13,8 @@ from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import RangeAccess, Scan, SeekAccess
 
 
-class IndexRange(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class IndexRange:
     """The source of a range. It is invalid if one of the tests in `unusual` holds, such as that for a NULL bound."""
 
     index: Index

@@ -42,8 +42,8 @@ from exdbsql.engine.query.ir.plan import (
     walk,
 )
 from exdbsql.engine.query.parser.parse import Placeholders
+from exdbsql.engine.query.runtime.scans import ROW_ERRORS
 from exdbsql.engine.query.semantics.context import COMPARE, Slot
-from exdbsql.schema.errors import DataError, ProgrammingError
 
 _ACCEPTED: Final = (*HARMLESS, Case, Coalesce, Exists, ScalarSubquery, Project, Sort, Cut, Filter, Derived, OneRow)
 
@@ -104,7 +104,7 @@ def _query_lines(plan: Plan, module: Module) -> list[str]:
     if by_key:
         changed = " or ".join(f"{module.store(table)}.changed_at > snapshot" for table in by_key)
         result = f"None if {changed} else {module.root.assign('result', result)}"
-    errors = module.bind("errors", (NotShort, DataError, ProgrammingError, ArithmeticError, ValueError))
+    errors = module.bind("errors", (NotShort, *ROW_ERRORS))
     return ["try:", *indented([*module.root.lines, f"return {result}"]), f"except {errors}:", "    return None"]
 
 

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, NamedTuple
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.codegen.expressions import ExpressionCompiler
 from exdbsql.engine.query.codegen.index_ranges import index_range
@@ -28,7 +29,8 @@ if TYPE_CHECKING:
     from exdbsql.engine.query.codegen.streams import StreamCompiler
 
 
-class Demand(NamedTuple):
+@dataclass(frozen=True, slots=True)
+class Demand:
     """What the consumer of a scan needs.
 
     Attributes:

@@ -11,9 +11,14 @@ from exdbsql.engine.mvcc.scan_cache import ROWS
 from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.table import CACHED_ROWS, TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.txn.index_scan import rows_of_keys
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.short_scan import count_short
+from exdbsql.schema.errors import DataError, ProgrammingError
+
+ROW_ERRORS: Final = (DataError, ProgrammingError, ArithmeticError, ValueError)
+"""The errors of expressions, which must not be reported for a row that may be invisible."""
 
 Select = Callable[[Iterable[Any]], list[Any]]
 
@@ -65,19 +70,19 @@ def filtered(txn: Reads, store: TableStore, select: Select, with_keys: bool) -> 
         return select(txn.items(store) if with_keys else txn.scan(store))
 
     def batches() -> Iterator[list[Row]]:
-        keys, values, given = iter(store.rows), iter(store.rows.values()), []
-        while True:
+        rows, given = iter(store.rows.items() if with_keys else store.rows.values()), []
+        for _ in range(len(store.rows) // CACHED_ROWS + 1):
             try:
-                rows = list(islice(values, CACHED_ROWS))
-                their_keys = list(islice(keys, CACHED_ROWS)) if with_keys else ()
-            except RuntimeError:  # a concurrent commit resized the table
-                break
+                found = select(islice(rows, CACHED_ROWS))
+            except (RuntimeError, *ROW_ERRORS):  # a concurrent commit may have resized the table or added the row
+                if store.changed_at <= txn.snapshot:
+                    raise
             if store.changed_at > txn.snapshot:
                 break
-            given.append(select(zip(their_keys, rows, strict=True) if with_keys else rows))
-            yield given[-1]
-            if len(rows) < CACHED_ROWS:
-                return
+            given.append(found)
+            yield found
+        else:
+            return
         seen = set(map(key_of, chain.from_iterable(given)))
         yield [row for row in whole() if key_of(row) not in seen]
 
@@ -99,7 +104,7 @@ def filtered_by_key(txn: Reads, store: TableStore, select: Select, start: Bound,
         return None
     untrack(keys)  # the caller's allocations would make the collector visit every key
     batches = (select(keys[at : at + CACHED_ROWS]) for at in range(0, len(keys), CACHED_ROWS))
-    return chain.from_iterable(txn.get_many(store, batch) for batch in batches)
+    return chain.from_iterable(rows_of_keys(store.primary, batch, txn.snapshot) for batch in batches)
 
 
 def count_in_index(txn: Reads, index: Index, prefix: Any, start: Bound, stop: Bound) -> int | None:

@@ -21,6 +21,7 @@ ROWS = [(i, i % 3, i // 2 % 7 or None) for i in range(24)]
 def small_blocks(monkeypatch):
     monkeypatch.setattr(sorted_set, "BLOCK_ENTRIES", 2)
     monkeypatch.setattr(grouped_entries, "SMALL_GROUP", 6)
+    monkeypatch.setattr(table, "CACHED_ROWS", 4)
 
 
 def traced(work, at_line):
@@ -179,3 +180,39 @@ def test_an_index_changes_no_answer(order):
     execute("ROLLBACK TO s")
     compare()
     connection.close()
+
+
+@pytest.mark.parametrize("batch", [1, 20])
+def test_a_queue_in_one_bucket_is_compacted(make_database, write, monkeypatch, batch):
+    monkeypatch.setattr(short_scan, "LONG_QUEUE", 10)
+    database = make_database(DDL + "; CREATE INDEX t_a ON t (a)")
+    database.is_debug = False
+    write(database, "t", *[(i, 1, i) for i in range(400)])
+    by_a = database.tables["t"].indexes["t_a"]
+    size, old = sys.getsizeof(by_a.buckets[1]), database.begin()
+    for i in range(0, 380, batch):
+        assert short_scan.seek_short(by_a, 1, 1, database.head[0], ()) == [(i, 1, i)]
+        write(database, "t", delete=range(i, i + batch))
+    assert sys.getsizeof(by_a.buckets[1]) < size / 2
+    assert len(list(old.seek(by_a, 1))) == 400
+
+
+@pytest.mark.parametrize("beside_a_commit", [False, True])
+def test_a_transaction_passes_its_hidden_duplicates_once(make_database, write, beside_a_commit):
+    lookups = count()
+
+    class CountedKey(int):
+        def __hash__(self):
+            next(lookups)
+            return int(self)
+
+    database = make_database(DDL)
+    database.is_debug = False
+    write(database, "t", *[(CountedKey(i), 1, 1) for i in range(1000)])
+    store, txn = database.tables["t"], database.begin()
+    if beside_a_commit:
+        write(database, "t", (5000, 1, 1))
+    for i in range(700):
+        assert next(iter(txn.seek(store.indexes["t_ab"], (1, 1)))) == (i, 1, 1)
+        txn.delete(store, i)
+    assert next(lookups) < 700 * 700 / 4

@@ -8,7 +8,9 @@ import pytest
 
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
-from exdbsql.engine.mvcc import grouped_entries, sorted_set
+from exdbsql.engine.mvcc import grouped_entries, sorted_set, table
+from exdbsql.engine.query.runtime import scans
+from exdbsql.engine.txn import index_scan
 from exdbsql.schema.model.dictionary import Dictionary
 
 INDEXES = [
@@ -64,6 +66,8 @@ CHANGES = [
 def test_answers_equal_those_of_sqlite(monkeypatch, seed):
     monkeypatch.setattr(sorted_set, "BLOCK_ENTRIES", 4)
     monkeypatch.setattr(grouped_entries, "SMALL_GROUP", 6)
+    for module in (table, index_scan, scans):
+        monkeypatch.setattr(module, "CACHED_ROWS", 7)
     rng = Random(seed)
 
     def values(count):
@@ -98,6 +102,7 @@ def test_answers_equal_those_of_sqlite(monkeypatch, seed):
         ours.execute(f"CREATE INDEX ON t {INDEXES[seed % len(INDEXES)]}")
         insert(range(rng.choice((40, 400))))
         for turn in range(4):
+            both(rng.choice(CHANGES))
             compare()
             both("BEGIN")
             insert(range(1000 + 10 * turn, 1003 + 10 * turn))
@@ -110,3 +115,12 @@ def test_answers_equal_those_of_sqlite(monkeypatch, seed):
                 compare()
             both("ROLLBACK" if turn == 3 else "COMMIT")
             database.engine.tables["t"].check()
+
+
+def test_a_subquery_in_a_set_list_uses_an_index():
+    with Database("indexed", Engine(Dictionary())) as database, database.connect() as connection:
+        connection.execute("CREATE TABLE t (id integer PRIMARY KEY, a integer)")
+        connection.execute("INSERT INTO t SELECT i, i FROM generate_series(1, 500) i")
+        update = "UPDATE t SET a = (SELECT u.a FROM t u WHERE u.id = t.id + 1) WHERE id < 3 RETURNING a"
+        assert "txn.scan" not in str(connection.execute(f"EXPLAIN PYTHON {update}").fetchall())
+        assert connection.execute(update).fetchall() == [(2,), (3,)]

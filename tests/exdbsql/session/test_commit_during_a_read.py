@@ -10,6 +10,7 @@ from exdbsql import load_dictionary
 from exdbsql.database.database import Database
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc import grouped_entries, sorted_set
+from exdbsql.engine.query.runtime import scans
 from interleaving import at_each_collection, at_each_line, intruders
 
 Points = Callable[[Callable[[], None]], AbstractContextManager[None]]
@@ -45,6 +46,7 @@ READS = [
     "SELECT * FROM t",
     "SELECT a.id, b.id FROM t a JOIN t b ON b.id = a.id + 2 WHERE a.kind = 0",
     "UPDATE t SET n = 5 WHERE id % 7 = 0 RETURNING *",
+    "UPDATE t SET n = 5 WHERE 1 / (n - 1) < kind - 1 RETURNING *",
     "DELETE FROM t WHERE id BETWEEN 13 AND 15 RETURNING *",
 ]
 COMMITS = [
@@ -60,6 +62,8 @@ COMMITS = [
 def database(monkeypatch: pytest.MonkeyPatch) -> Iterator[Database]:
     monkeypatch.setattr(sorted_set, "BLOCK_ENTRIES", 4)  # so that blocks split, and go
     monkeypatch.setattr(grouped_entries, "SMALL_GROUP", 5)
+    monkeypatch.setattr(scans, "CACHED_ROWS", 5)
+    monkeypatch.setattr(scans, "_LAZY_SHARE", 1)
     with Database("interleaved", Engine(load_dictionary(SCHEMA))) as opened:
         yield opened
 
