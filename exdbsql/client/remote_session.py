@@ -1,7 +1,8 @@
 """A network session with the same interface as an in-process session.
 
 One request runs at a time; only `cancel` may be called from another thread. Every reply carries the transaction state.
-Results are fetched by page, and an abandoned result is closed with the next request.
+Results are fetched by page, and an abandoned result is closed with the next request. A plain BEGIN
+outside a transaction fails only if all later requests fail too, so only the first one waits for its reply.
 
 The server rolls back when the connection is lost. The outcome is unknown (08007) only if a request that may commit was
 sent in full. In a cluster, the error carries a commit ID that another node can resolve
@@ -49,6 +50,8 @@ MANY_TABLES: Final = 1000
 READ_AHEAD_PAGES: Final = 8
 SMALL_PAGE_BYTES: Final = 512 * 1024
 KEPT_SHAPES: Final = 256
+_PLAIN_BEGIN: Final = ("BEGIN", "BEGIN;", "begin", "begin;")
+_BEGUN: Final[Answer] = (Shape("BEGIN"), None, 0, None)
 _SENDABLE: Final = frozenset({tuple, list, dict, type(None)})
 
 
@@ -99,6 +102,7 @@ class RemoteSession:
         self.copying: RemoteCopyIn | None = None
         self._state, self._bound = IDLE, ""
         self._state_text = IDLE
+        self._has_begun = False
         self._alone = ""
         """What makes the names of statements that commit by themselves, where the node has told."""
         self._not_logged: set[str] = set()
@@ -212,7 +216,11 @@ class RemoteSession:
             with self._before_sending():
                 check_text(sql)
                 parameters = sendable(parameters)
-        payload = self._ask("execute", sql, parameters, self._page_rows)
+        if sql in _PLAIN_BEGIN and self._state == IDLE and not parameters and self.copying is None:
+            payload = self._ask("execute", sql, None, self._page_rows, only_begins=self._has_begun)
+            self._has_begun = type(payload) is tuple
+        else:
+            payload = self._ask("execute", sql, parameters, self._page_rows)
         return payload if type(payload) is tuple else self._answer(payload, sql)
 
     def run_many(self, sql: str, rows: Sequence[Any]) -> Answer:
@@ -332,8 +340,10 @@ class RemoteSession:
 
     # --- requests ----------------------------------------------------------------------------------------------------
 
-    def _ask(self, operation: str, *arguments: Any, meanwhile: Callable[[], None] | None = None) -> Any:
-        """One request and its reply. `meanwhile` is called between the two.
+    def _ask(
+        self, operation: str, *arguments: Any, meanwhile: Callable[[], None] | None = None, only_begins: bool = False
+    ) -> Any:
+        """One request and its reply. `meanwhile` is called between the two. `only_begins` skips the reply of a BEGIN.
 
         Raises:
             Error: the server's, or OperationalError where the connection is lost.
@@ -354,8 +364,8 @@ class RemoteSession:
             try:
                 while self._unwanted:
                     self._exchange("close", [self._unwanted.pop()])
-                reply = self._exchange_named(operation, arguments) if self._alone else None
-                reply = reply or self._exchange(operation, arguments, meanwhile)
+                reply = self._exchange_named(operation, arguments) if self._alone and self._state == IDLE else None
+                reply = reply or self._exchange(operation, arguments, meanwhile, only_begins)
                 return reply if isinstance(reply, tuple) else reply.value()
             finally:
                 self._under_way = 0
@@ -370,7 +380,7 @@ class RemoteSession:
     def _exchange_named(self, operation: str, arguments: Sequence[Any]) -> Reply | Answer | None:
         """The same for a statement that commits by itself, if its commit is in the cluster's log: then its outcome can be known though the
         answer is lost. None where nothing was done, because it would not be."""
-        if not (self._autocommit and self._state == IDLE and operation in messages.COMMITTING):
+        if not (self._autocommit and operation in messages.COMMITTING):
             return None
         changed = operation if operation == "copydone" else changed_by(arguments[0])
         if changed is None or changed in self._not_logged:
@@ -385,17 +395,24 @@ class RemoteSession:
         return None
 
     def _exchange(
-        self, operation: str, arguments: Sequence[Any], meanwhile: Callable[[], None] | None = None
+        self,
+        operation: str,
+        arguments: Sequence[Any],
+        meanwhile: Callable[[], None] | None = None,
+        only_begins: bool = False,
     ) -> Reply | Answer:
         request_id = next(self._request_ids)
         commits = may_commit(operation, arguments, self._autocommit and self._state == IDLE)
         was_sent = False
         try:
-            if commits:
+            if commits or only_begins:
                 self._wire.check_open()
             self._under_way = request_id
             self._wire.send([request_id, operation, *arguments])
             was_sent = True
+            if only_begins:
+                self._take_state(OPEN)
+                return _BEGUN
             if meanwhile is not None:
                 meanwhile()
             reply = self._read_reply(request_id)

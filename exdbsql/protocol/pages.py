@@ -2,13 +2,14 @@
 
 msgpack calls a Python hook for each numeric, date and time value. A columnar page converts such a column in one
 pass instead. It is a list of ``[conversion, values]``, where the conversion is nil for ordinary msgpack values.
+Text and numeric columns without NULL are sent as one string with NUL separators.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from datetime import UTC, date, datetime, time
 from decimal import Decimal
-from itertools import repeat
-from operator import attrgetter, itemgetter
+from itertools import repeat, starmap
 from types import NoneType
 from typing import Any, Final
 
@@ -25,7 +26,6 @@ _WRITERS: Final[dict[type, tuple[str, _Convert]]] = {
     time: ("time", time.isoformat),
     datetime: ("timestamp", datetime.isoformat),
 }
-_FIELDS: Final = tuple(map(attrgetter, ("year", "month", "day", "hour", "minute", "second", "microsecond")))
 _READERS: Final[dict[str, _Convert]] = {
     "numeric": Decimal,
     "date": date.fromordinal,
@@ -35,17 +35,22 @@ _READERS: Final[dict[str, _Convert]] = {
 
 
 def suits_columns(rows: Sequence[Row]) -> bool:
-    """Whether a sample suggests that a columnar page is faster than a page of rows."""
-    return len(rows) >= MIN_ROWS and not _WRITERS.keys().isdisjoint(map(type, (*rows[0], *rows[-1])))
+    """Whether a columnar page is faster than a page of rows."""
+    return len(rows) >= MIN_ROWS and 0 < len(rows[0]) <= len(rows)
 
 
 def pack_columns(rows: Sequence[Row]) -> bytes:
     """Encode at least one row of at least one column."""
-    return codec.pack([_column(list(map(itemgetter(at), rows))) for at in range(len(rows[0]))])
+    return codec.pack([_column([row[at] for row in rows]) for at in range(len(rows[0]))])
 
 
-def _column(values: list[Any]) -> tuple[str | None, list[Any]]:
+def _column(values: list[Any]) -> tuple[str | None, Any]:
     kind = next((type(value) for value in values if value is not None), NoneType)
+    with suppress(TypeError):  # NULL, or a value of another class
+        if kind is str and (text := "\0".join(values)).count("\0") == len(values) - 1:
+            return "texts", text
+        if kind is Decimal and "N" not in (text := "\0".join(map(Decimal.__str__, values))) and "I" not in text:
+            return "numerics", text
     if kind not in _WRITERS:
         return None, values
     kinds = set(map(type, values))
@@ -54,13 +59,25 @@ def _column(values: list[Any]) -> tuple[str | None, list[Any]]:
     if kind is Decimal and not all(map(Decimal.is_finite, filter(None, values))):
         return None, values
     if kind is datetime:
-        zones = set(map(attrgetter("tzinfo"), filter(None, values)))
+        zones = {value.tzinfo for value in values if value is not None}
         if not zones <= {None, UTC}:
             return None, values
         if len(zones) == 1 and NoneType not in kinds:  # formatting takes twice as long
-            return "fields", [UTC in zones, *(list(map(field, values)) for field in _FIELDS)]
+            return "fields", [UTC in zones, *_fields(values)]
     name, write = _WRITERS[kind]
     return name, _convert(write, values, NoneType in kinds)
+
+
+def _fields(values: list[datetime]) -> list[Sequence[int]]:
+    return [
+        [value.year for value in values],
+        bytes([value.month for value in values]),
+        bytes([value.day for value in values]),
+        bytes([value.hour for value in values]),
+        bytes([value.minute for value in values]),
+        bytes([value.second for value in values]),
+        [value.microsecond for value in values],
+    ]
 
 
 def _convert(convert: _Convert, values: Sequence[Any], has_nulls: bool) -> list[Any]:
@@ -69,10 +86,13 @@ def _convert(convert: _Convert, values: Sequence[Any], has_nulls: bool) -> list[
     return list(map(convert, values))
 
 
-def _read_column(name: str | None, values: Sequence[Any]) -> Sequence[Any]:
+def _read_column(name: str | None, values: Any) -> Iterable[Any]:
+    if name in ("texts", "numerics"):
+        texts = str.split(values, "\0")
+        return texts if name == "texts" else map(Decimal, texts)
     if name == "fields":
         is_utc, *fields = values
-        return list(map(datetime, *fields, repeat(UTC if is_utc else None)))
+        return starmap(datetime, zip(*fields, repeat(UTC)) if is_utc else zip(*fields, strict=True))
     return values if name is None else _convert(_READERS[name], values, not all(values))
 
 

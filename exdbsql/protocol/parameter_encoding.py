@@ -20,7 +20,7 @@ _CHANGE: Final = re.compile(
 def may_commit(operation: str, arguments: Sequence[Any], alone: bool) -> bool:
     """Whether a request may commit, so that a lost reply leaves its outcome unknown. `alone` means autocommit."""
     if operation == "execute":
-        return alone or _COMMIT.match(arguments[0]) is not None
+        return alone or (arguments[0][:1] not in "SUIDsuid" and _COMMIT.match(arguments[0]) is not None)
     return operation == "commit" or (alone and operation.removesuffix(NAMED) in COMMITTING)
 
 

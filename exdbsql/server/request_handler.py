@@ -6,6 +6,7 @@ time.
 
 import itertools
 from collections.abc import Mapping
+from time import thread_time
 from typing import Any, Final
 
 from exdbsql.commands.copy.copy_in import CopyIn
@@ -23,7 +24,7 @@ from exdbsql.schema.errors import Error, InternalError, OperationalError, Protoc
 from exdbsql.schema.model.dictionary import dictionary_to_wire
 from exdbsql.schema.types import codec
 from exdbsql.schema.types.value_size import rows_fit
-from exdbsql.server.executors import Executor, ExecutorPolicy
+from exdbsql.server.executors import QUICK_S, Executor, ExecutorPolicy
 from exdbsql.session.session import FEW_BYTES, Session
 
 Request = tuple[int, str, list[Any], int]
@@ -65,6 +66,8 @@ class RequestHandler:
         self._notices: list[str] = []
         self._frame_limit = frame_limit
         self._results: dict[int, tuple[list[Row], int]] = {}
+        self._quick_result = 0
+        """The result whose last page was small and quickly encoded. The event loop encodes its next page."""
         self._result_ids = itertools.count(1)
         self._copy_in: CopyIn | None = None
         self._copy_out: CopyOut | None = None
@@ -78,6 +81,8 @@ class RequestHandler:
             case "commit":
                 return self._policy.for_commit()
             case "rollback" | "autocommit" | "close" | "fail":
+                return "loop"
+            case "next" if arguments[0] == self._quick_result and abs(arguments[1]) <= messages.PAGE_ROWS:
                 return "loop"
             case "call":
                 return "thread"
@@ -126,8 +131,9 @@ class RequestHandler:
             and (rows is None or (len(rows) == count and (count < 2 or (count < MIN_ROWS and rows_fit(rows, limit)))))
             and (policy.keeps_settings or self._own_state() == self._told)
         ):
-            self._notices += session.take_notices()
-            if not self._notices:
+            if notices := session.take_notices():
+                self._notices = notices
+            else:
                 alone = self._alone
                 state = session.transaction_state if self._replication is None else self._state()
                 body = codec.pack((request_id, pack_shape(shape), count if rows is None else rows, state))
@@ -302,20 +308,26 @@ class RequestHandler:
                 hint=f"a connection keeps at most {MAX_OPEN_RESULTS} partly read results open",
             )
         rows, position = found
-        page, end = self._page(rows, position, page_rows)
+        began = thread_time()
+        page, end = self._page(rows, position, page_rows, is_in_loop=result_id == self._quick_result)
+        size = len(page if isinstance(page, bytes) else page[0])
+        self._quick_result = result_id if thread_time() - began < QUICK_S and size <= FEW_BYTES // 2 else 0
         if end < len(rows):
             self._results[result_id] = rows, end
         else:
             del self._results[result_id]
         return [page, end >= len(rows)]
 
-    def _page(self, rows: list[Row], start: int, page_rows: int) -> tuple[bytes | list[bytes], int]:
+    def _page(
+        self, rows: list[Row], start: int, page_rows: int, *, is_in_loop: bool = False
+    ) -> tuple[bytes | list[bytes], int]:
         """Packed rows from `start`, as many as asked for and as fit into half a frame, and where they end."""
         wanted = min(abs(page_rows) or 1, MAX_PAGE_ROWS)
         limit = self._frame_limit // 2
+        room = min(limit, FEW_BYTES) if is_in_loop else limit
         while True:
             part = rows[start : start + wanted]
-            if len(part) > 1 and not rows_fit(part, limit):  # rows that share a value take far more when packed
+            if len(part) > 1 and not rows_fit(part, room):  # rows that share a value take far more when packed
                 wanted = len(part) // 2
                 continue
             is_columnar = page_rows < 0 and suits_columns(part)

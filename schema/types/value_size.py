@@ -56,6 +56,14 @@ def room_behind(values: Iterable[Any], room: int) -> int:
 def rows_fit(rows: Sequence[Sequence[Any]], room: int) -> bool:
     """Whether the values of one or more rows of a result fit into `room` bytes, as `room_behind` counts them."""
     for at, first in enumerate(rows[0]):
+        if first is not None and type(first) in _SMALL:
+            continue
+        try:
+            if type(first) is str:
+                room -= sum([len(row[at]) for row in rows])
+                continue
+        except TypeError:  # NULL
+            pass
         if first is None or isinstance(first, (str, bytes, Array, Jsonb)):
             values = list(filter(None, map(itemgetter(at), rows)))
             if values and isinstance(values[0], (str, bytes)):

@@ -25,6 +25,10 @@ COLUMNS = [
     [datetime(2020, 1, 1, tzinfo=timezone(timedelta(hours=2)))],
     [float("nan"), "", b"", UUID(int=5), 2**70],
     [None],
+    ["", "é", "\ud800", ""],
+    ["a\0b", "c"],
+    ["a", 1],
+    [""],
 ]
 QUERY = "SELECT i, nullif(i, 3) * 1.50, date '2020-01-01' + i FROM generate_series(1, 4100) i"
 

@@ -1,0 +1,72 @@
+"""Compact replies, and the BEGIN whose reply the client skips."""
+
+import pytest
+
+import exdbsql
+from exdbsql.protocol.messages import COMPACT, PAGE_ROWS
+from exdbsql.schema.types import codec
+from exdbsql.server.request_handler import RequestHandler
+from waiting import eventually
+
+
+def ask(handler, operation, *arguments):
+    request = (1, operation, list(arguments), 100)
+    return handler.executor_for(request), handler.reply(request)[4:]
+
+
+@pytest.fixture
+def handler(database):
+    return RequestHandler(database.open_session(), 8 << 20)
+
+
+@pytest.fixture
+def remote(service):
+    connection = exdbsql.connect(f"exdb://{service.address}")
+    connection.autocommit = True
+    yield connection
+    connection.close()
+
+
+@pytest.mark.parametrize(
+    ("sql", "page_rows", "is_compact"),
+    [
+        ("SELECT 1", -PAGE_ROWS, True),
+        ("DELETE FROM t", -PAGE_ROWS, True),
+        ("SELECT 1", PAGE_ROWS, False),
+        ("SELECT generate_series(1, 3)", -2, False),
+        ("SELECT generate_series(1, 100)", -PAGE_ROWS, False),
+        ("SELECT repeat('x', 3000000) FROM generate_series(1, 2)", -PAGE_ROWS, False),
+        ("SELECT set_config('application_name', 'x', false)", -PAGE_ROWS, False),
+        ("SELECT 1 / 0", -PAGE_ROWS, False),
+    ],
+)
+def test_which_replies_are_compact(handler, sql, page_rows, is_compact):
+    assert (ask(handler, "execute", sql, None, page_rows)[1][0] == COMPACT) == is_compact
+
+
+def test_the_loop_encodes_only_small_pages(handler, monkeypatch):
+    monkeypatch.setattr("exdbsql.server.request_handler.thread_time", float)
+    sql = "SELECT repeat('x', CASE WHEN i > 6 THEN 200000 ELSE 1 END) FROM generate_series(1, 12) i"
+    ask(handler, "execute", sql, None, 2)
+    replies = [ask(handler, "next", 1, 2) for _ in range(4)]
+    pages = [(executor, len(codec.unpack_rows(codec.unpack(body)[2][0]))) for executor, body in replies]
+    assert pages == [("pool", 2), ("loop", 2), ("loop", 1), ("pool", 2)]
+
+
+def test_each_begin_opens_a_transaction(remote):
+    for key, ending in enumerate(["COMMIT", "ROLLBACK", "COMMIT", "ROLLBACK"]):
+        assert (remote.session.execute("BEGIN").tag, remote.transaction_state) == ("BEGIN", "open")
+        assert remote.execute("INSERT INTO t (id) VALUES (?) RETURNING id", [key]).fetchall() == [(key,)]
+        assert "already" in remote.session.execute("BEGIN").notices[0]
+        remote.execute(ending)
+        assert remote.transaction_state == "idle"
+    assert remote.execute("SELECT id FROM t ORDER BY id").fetchall() == [(0,), (2,)]
+
+
+def test_an_unawaited_begin_starts_the_idle_timeout(remote, service):
+    for sql in ("BEGIN", "COMMIT", "SET idle_in_transaction_session_timeout = 1", "BEGIN"):
+        remote.execute(sql)
+    eventually(lambda: not service.links)
+    with pytest.raises(exdbsql.OperationalError) as caught:
+        remote.execute("INSERT INTO t (id) VALUES (1)")
+    assert caught.value.sqlstate == "25P03"
