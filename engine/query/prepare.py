@@ -96,7 +96,7 @@ class PreparedStatement:
         generic_converters: the same, but raise NeedsTypedPlan; see `parameter_types`.
         prepare_typed: plans a text with given parameter types, for the same definitions.
         read: the fast path of a small query.
-        write, buffer: the fast paths of a single-row change, for autocommit and for a transaction.
+        write, buffer: the fast paths of a short change, for autocommit and for a transaction.
         bulk: the fast path of an INSERT, or an UPDATE by key, for many rows of parameters.
         is_short: whether it finishes quickly and never blocks.
         sequence_demand: for a short change, the number of values that it takes, by sequence ID.

@@ -193,7 +193,7 @@ class Transaction(Reads):
             overlay.writes[key] = row
         self._statement_start = len(self._undo)
 
-    def end_with_rows(self, store: TableStore, rows: dict[Key, Row]) -> None:
+    def end_with_rows(self, store: TableStore, rows: dict[Key, Row | None]) -> None:
         """Like `end_with_row`, for several rows. The transaction takes ownership of the dictionary."""
         if self.has_savepoints:
             for key, row in rows.items():

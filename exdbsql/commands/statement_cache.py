@@ -57,6 +57,7 @@ _TYPE_ERRORS: Final = frozenset(
 )
 _IDLE_PATHS: Final = 256
 """Search paths whose plans are kept while no session uses them."""
+_SMALL_BATCH: Final = 8
 _TYPED_PLANS: Final = 64
 """Typed plans that are kept for one text."""
 
@@ -70,7 +71,7 @@ class PlannedStatement:
         run: the compiled statement, called with a transaction and its values.
         bind: the user's parameters to those values; in a generic plan it may raise NeedsTypedPlan.
         read: the fast path of a small query: rows from the user's parameters and a snapshot, or None; none on the first run.
-        write, buffer: the fast paths of a single-row change, compiled on its second use.
+        write, buffer: the fast paths of a short change, compiled on its second use.
         converters, by_operands: see :class:`~exdbsql.engine.query.codegen.inline_binding.Binding`.
         with_floats: by parameter classes, the typed plans for floats that this plan never accepts.
         literals: what the fast paths want to know of the text.
@@ -216,10 +217,27 @@ class PlannedStatement:
 
     def run_many(self, transaction: Transaction, rows: Sequence[Any]) -> int:
         """Run it for each row of parameters; how many rows changed."""
-        bulk = self._lazy_bulk.get()
+        may_buffer = transaction.is_plain and type(rows) in (list, tuple)
+        bulk = None if may_buffer and len(rows) <= _SMALL_BATCH else self._lazy_bulk.get()
         count = None if bulk is None else bulk.run(transaction, self.literals, rows)
         if count is not None:
             return count
+        buffer = self.statement.buffer.get() if may_buffer else None
+        if buffer is None:
+            return self._run_each(transaction, rows)
+        count = 0
+        try:
+            for done, row in enumerate(rows):
+                changed = buffer(self, row, transaction)
+                if changed is None:
+                    return count + self._run_each(transaction, rows[done:])
+                count += changed
+        finally:
+            transaction.given_values.former = {}
+        return count
+
+    def _run_each(self, transaction: Transaction, rows: Sequence[Any]) -> int:
+        """Run the general form for each row of parameters."""
         if self.shape.kind == "INSERT" and self._serves(rows):
             count = run_inserts(self._call, transaction, map(self.bind, rows))
             if count is not None:

@@ -492,12 +492,7 @@ class Session(SessionDefinitions):
     def _run_with_hooks(self, call: Callable[..., Any], planned: PlannedStatement, values: tuple[Any, ...]) -> Any:
         """Execute a plan with the steps that a cluster, waiting locks and non-default modes add."""
         block = self.block
-        if block.failed or block.modes.read_only or self._in_cluster:
-            self.check_may_run(planned)
-            if self.consistency.linearizable:
-                self.consistency.before_statement(block, uses_replicated=planned.uses_replicated)
-        elif block.log is None and block.modes.isolation != READ_COMMITTED and not block.locks.waits:
-            block.skip_hooks()
+        self._before_statement(planned)
         if block.autocommitting:
             return self._run_autocommit(call, planned, values)
         transaction = block.transaction or block.enter()
@@ -516,6 +511,16 @@ class Session(SessionDefinitions):
         if block.early is not None and planned.writes:
             block.early.after_statement(block.enter())  # which may be another one by now: see `replace`
         return outcome
+
+    def _before_statement(self, planned: PlannedStatement) -> None:
+        """Run the hooks that precede a snapshot, or note that the session needs no hooks."""
+        block = self.block
+        if block.failed or block.modes.read_only or self._in_cluster:
+            self.check_may_run(planned)
+            if self.consistency.linearizable:
+                self.consistency.before_statement(block, uses_replicated=planned.uses_replicated)
+        elif block.log is None and block.modes.isolation != READ_COMMITTED and not block.locks.waits:
+            block.skip_hooks()
 
     def _run_autocommit(
         self, call: Callable[..., Any], planned: PlannedStatement, values: tuple[Any, ...], attempt: int = 1
@@ -567,7 +572,9 @@ class Session(SessionDefinitions):
     def run_many(self, sql: str, rows: Sequence[Any]) -> Answer:
         """Run one statement for each row of parameters, as one statement: all or nothing."""
         self.last_query, self.timer.started = sql, perf_counter()
-        planned = self._prepare(sql, rows[0] if rows else None)
+        planned: object = self._planned.get(sql)
+        if not isinstance(planned, PlannedStatement) or planned.dictionary is not self._catalog.dictionary:
+            planned = self._prepare(sql, rows[0] if rows else None)
         if not isinstance(planned, PlannedStatement) or planned.gives_rows:
             raise InterfaceError("executemany requires a data-modifying statement that returns no rows")
         for attempt in itertools.count(1):
@@ -617,9 +624,8 @@ class Session(SessionDefinitions):
     ) -> int | object:
         """How many rows changed; or STALE if DDL came between the plan and the snapshot."""
         block = self.block
-        self.check_may_run(planned)
-        if self.consistency.linearizable:
-            self.consistency.before_statement(block, uses_replicated=planned.uses_replicated)
+        if not block.modes.is_plain:
+            self._before_statement(planned)
         transaction, log = block.enter(), block.log
         if planned.dictionary is not self._catalog.dictionary:
             return STALE

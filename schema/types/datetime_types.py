@@ -40,6 +40,9 @@ _DATE = r"(?:(\d{4})-(\d{1,2})-(\d{1,2})|(\d{4})(\d{2})(\d{2}))"
 _TIME = r"(\d{1,2}):(\d{1,2})(?::(\d{1,2})(\.\d*)?)?"
 _ZONE = r"(?:(Z|UTC|GMT)|([+-])(\d{1,2})(?::?(\d{2}))?(?::(\d{2}))?)"
 _TIMESTAMP_TEXT = re.compile(rf"\s*{_DATE}(?:(?:\s+|\s*[Tt]\s*){_TIME}\s*{_ZONE}?)?\s*", re.IGNORECASE | re.ASCII)
+_CANONICAL_TEXT = re.compile(
+    r"\d{4}-\d\d-\d\d(?:[ T](?!24)\d\d:\d\d:\d\d(?:\.\d{1,6})?(?:Z|[+-]\d\d:[0-5]\d)?)?", re.ASCII
+)
 _TIME_TEXT = re.compile(rf"\s*{_TIME}\s*{_ZONE}?\s*", re.IGNORECASE | re.ASCII)
 
 
@@ -72,6 +75,11 @@ def _clock(hour: str, minute: str, second: str | None, fraction: str | None) -> 
 
 def _parse_moment(name: str, text: str, hint: str) -> datetime:
     """Date, time and zone as written; naive where no zone is written."""
+    if _CANONICAL_TEXT.fullmatch(text):
+        try:
+            return datetime.fromisoformat(text)
+        except ValueError:
+            pass  # a leap second is valid
     found = _TIMESTAMP_TEXT.fullmatch(text)
     if found is not None:
         fields = found.groups()
@@ -229,6 +237,8 @@ def timestamp_conversions(name: str, precision: int | None, *, zoned: bool) -> C
 
     def parse(text: str) -> datetime:
         moment = _parse_moment(name, text, TIMESTAMP_HINT)
+        if not zoned and moment.tzinfo is None and rounded is None:
+            return moment
         if zoned and moment.tzinfo is None and (style := date_style.current.get()).zone is not None:
             moment = with_zone(moment)
             if style.spellings is not None:

@@ -1,18 +1,22 @@
-"""Prepares the expressions of a single-row change, which runs without cancellation and may have no transaction."""
+"""Prepares the expressions of a short change, which runs without cancellation and may have no transaction."""
 
 from dataclasses import replace
 from datetime import UTC, datetime
+from functools import partial
 from typing import Any, Final
 from uuid import uuid4
 
+from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.query.codegen.fast_path_eligibility import is_harmless
 from exdbsql.engine.query.codegen.function import compile_function
 from exdbsql.engine.query.codegen.module import Module
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
 from exdbsql.engine.query.ir.plan import walk
+from exdbsql.engine.txn.sequences import NONE_READY
 from exdbsql.engine.txn.session_sequences import plain_name
 from exdbsql.schema.errors import Error
+from exdbsql.schema.model.access import SUPERUSER, ObjectKey
 from exdbsql.schema.model.table import Sequence
 
 _EPOCHS: Final = (("local_epoch", datetime.fromisoformat("2000-01-01")), ("epoch", datetime(2000, 1, 1, tzinfo=UTC)))
@@ -37,6 +41,25 @@ class BriefExpressions:
     def rewritten(self, values: tuple[Expr, ...], *, may_draw: bool = False) -> tuple[Expr, ...]:
         """Equivalent values. With `may_draw`, a column's nextval becomes a variable that the caller must assign."""
         return tuple(self._call(value, may_draw) if isinstance(value, Call) else value for value in values)
+
+    def drawing(self, database: str) -> list[str]:
+        """Lines that assign the variables in `drawn`, and note their values in ``session``."""
+        module, lines = self._module, []
+        for variable, sequence, needs_privilege in self.drawn:
+            if needs_privilege:
+                require = module.bind("require", partial(_require_usage, module.database, sequence.name))
+                is_restricted = f"session.current_user != {module.constant(SUPERUSER)}"
+                lines += [f"if {is_restricted}:", f"    {require}(session.current_user)"]
+            definition, none = module.bind("definition", id(sequence)), module.bind("none", NONE_READY)
+            lines += [
+                f"{variable} = next({database}.sequences.ready.get({definition}, {none}), None)",
+                f"if {variable} is None:",
+                f"    {variable} = {database}.sequences.next({module.bind('sequence', sequence)})",
+                f"session.by_id[{sequence.id}] = {variable}",  # `SessionValues.note`, inlined
+                f"session.last = {sequence.id}",
+                "session.last_copy = None",
+            ]
+        return lines
 
     def _call(self, call: Call, may_draw: bool) -> Expr:
         if call.template == "random_uuid(txn)":
@@ -76,6 +99,10 @@ class BriefExpressions:
             return Const(call.type, call.nullable, compile_function(module, (), source)())
         except Error:  # the statement raises it if it needs the value
             return call
+
+
+def _require_usage(catalog: Catalog, sequence: str, role: str) -> None:
+    catalog.dictionary.access.require_use(role, ObjectKey("sequence", sequence), "USAGE", "UPDATE")
 
 
 def reads_context(parts: Any) -> bool:

@@ -18,12 +18,14 @@ from exdbsql.engine.query.ir.expressions import (
     Column,
     Compare,
     Const,
+    Exists,
     Expr,
     InList,
     IsNull,
     Logical,
     Not,
     Param,
+    ScalarSubquery,
 )
 from exdbsql.engine.query.ir.plan import Scan, walk
 from exdbsql.engine.query.ir.statements import CheckedRow, Insert, Update
@@ -66,14 +68,16 @@ def is_harmless(parts: Any) -> bool:
 
 
 def is_brief(parts: Any) -> bool:
-    """Whether expressions finish quickly, never wait and need no transaction."""
+    """Whether expressions finish quickly, never wait and need no transaction. It ignores what subqueries read."""
     for part in walk(parts):
         if isinstance(part, Call):
             if part.name not in _BRIEF_CALLS or "txn" in part.template or not _has_simple_types(part):
                 return False
             if part.names and part.name.isalpha() and part.name != "cast":  # it may be user-defined
                 return False
-        elif isinstance(part, Expr) and not isinstance(part, (*HARMLESS, InList, Case, Coalesce, Clock)):
+        elif isinstance(part, Expr) and not isinstance(
+            part, (*HARMLESS, InList, Case, Coalesce, Clock, Exists, ScalarSubquery)
+        ):
             return False
     return True
 

@@ -17,7 +17,7 @@ from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan, keeps
 from exdbsql.engine.query.semantics.parameters import Converter
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.types.sql_types import GUARD_NAMES, INTEGER, NUMERIC
+from exdbsql.schema.types.sql_types import DOUBLE, GUARD_NAMES, INTEGER, NUMERIC
 from exdbsql.schema.values import date_style
 
 _NAMES: Final = {**GUARD_NAMES, "UNBOUND": (Error, ValueError, KeyError, NeedsTypedPlan)}
@@ -104,10 +104,10 @@ def _conversions(variables: dict[str, Slot], in_context: bool) -> list[str]:
             f"if type({variable}) in NATIVE_CLASSES or ({variable} := adapt({variable})) is not None:",
             f"    {variable} = {call}",
         ]
-        if slot.type == NUMERIC and slot.mode == OPERAND:
+        if (slot.type == NUMERIC and slot.mode == OPERAND) or (slot.type == DOUBLE and slot.mode in (OPERAND, ASSIGN)):
             convert = [
                 f"if {INTEGER.guard(variable)}:",
-                f"    {variable} = Decimal({variable})",
+                f"    {variable} = {'float' if slot.type == DOUBLE else 'Decimal'}({variable})",
                 "else:",
                 *indented(convert),
             ]

@@ -1,10 +1,10 @@
-"""Generates one function for a statement that changes one row by a unique key, or inserts a few rows.
+"""Generates one function for a statement that inserts a few rows, or changes a few through an index.
 
-    write(plan, parameters, session_values)    commits the row
-    buffer(plan, parameters, transaction)      adds the row to a transaction that `is_plain`
+    write(plan, parameters, session_values)    commits the rows
+    buffer(plan, parameters, transaction)      adds the rows to a transaction that `is_plain`
 
-Both bind the parameters, find and compute the row, prove its constraints and only then write it. They return what the
-general form returns. If a proof fails, they return None with no effect, and the general form runs.
+Both bind the parameters, compute the rows, prove their constraints and only then write them. They return what the
+general form returns. If a proof fails or an index range is long, they return None with no effect.
 
 `write` reads the newest rows under the commit lock, so it needs no snapshot, buffer or conflict check. Neither function
 can be cancelled, so only brief expressions are accepted.
@@ -13,35 +13,30 @@ can be cancelled, so only brief expressions are accepted.
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
-from functools import partial
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.query.codegen.brief_expressions import BriefExpressions, reads_context
+from exdbsql.engine.query.codegen.brief_reads import BriefScanCompiler, reads_few_rows, with_reads
 from exdbsql.engine.query.codegen.changes import ChangeCompiler, is_one_row
 from exdbsql.engine.query.codegen.fast_path_eligibility import is_brief
 from exdbsql.engine.query.codegen.inline_binding import Binding, Signature
-from exdbsql.engine.query.codegen.module import Frame, Module, indented
+from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, Module, indented, nested_loops
 from exdbsql.engine.query.codegen.rows import RowsCompiler
+from exdbsql.engine.query.codegen.short_scans import NotShort
 from exdbsql.engine.query.functions.reals import with_shortest_reals
 from exdbsql.engine.query.ir.expressions import Expr
-from exdbsql.engine.query.ir.plan import PointAccess, Scan, SeekAccess, Values
+from exdbsql.engine.query.ir.plan import Aggregate, Plan, PointAccess, Project, Scan, SeekAccess, Values, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Insert, OnConflict, Update
 from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.engine.txn.row_proof import RowProof
-from exdbsql.engine.txn.sequences import NONE_READY
 from exdbsql.engine.txn.state import EngineState
-from exdbsql.schema.model.access import SUPERUSER, ObjectKey
 from exdbsql.schema.model.table import REPLICATED
 
 WriteFastPath = Callable[[Binding, Any, Any], Any]
 
 _MOST_ROWS: Final = 16
-
-
-class _Ineligible(Exception):
-    """The statement has only its general form."""
 
 
 def compile_write(
@@ -56,7 +51,7 @@ def compile_write(
         return None
     try:
         function = _Compiler(Module(catalog), change, signature, database, in_transaction).function()
-    except _Ineligible:
+    except NotShort:
         return None
     return with_shortest_reals(function, [column.type for column in bound.columns])
 
@@ -75,7 +70,8 @@ class _Compiler(ChangeCompiler):
         super().__init__(module, RowsCompiler(module))
         self.change = change
         self.in_transaction = in_transaction
-        self.in_context = False
+        self.in_context = self.has_reads = False
+        self.rows.streams.scans = BriefScanCompiler(module, self.rows.streams)
         self.store = module.database.table(change.row.table.name)
         self.table = module.store(self.store.name)
         self.database = module.bind("database", database)
@@ -88,87 +84,129 @@ class _Compiler(ChangeCompiler):
     def function(self) -> WriteFastPath:
         change, module = self.change, self.module
         self._require_brief(change.row.checks, change.row.generated, change.returning and change.returning.exprs)
-        if isinstance(change, Insert) and not is_one_row(change.source):
-            lines, writes, count = self._insertions(change), "writes", "len(writes)"
-            result = self._result(change.row, change.returning, "writes.values()")
-            buffering = [f"txn.end_with_rows({self.table}, writes)"]
-        else:
-            lines = self._insertion(change) if isinstance(change, Insert) else self._change_by_key(change)
+        lines = self._insertion(change) if isinstance(change, Insert) else self._change_by_key(change)
+        if lines:
             writes, count, buffering = "{key: row}", "1", self._buffering()
             result = self._row_result(change, "old" if isinstance(change, Delete) else "row")
+        else:
+            lines = self._insertions(change) if isinstance(change, Insert) else self._changes(change)
+            lines = ["writes = {}", *lines, "if not writes:", f"    {self.unchanged}"]
+            writes = "dict.fromkeys(writes)" if isinstance(change, Delete) else "writes"
+            count, buffering = "len(writes)", [f"txn.end_with_rows({self.table}, {writes})"]
+            result = self._result(change.row, change.returning, "writes.values()")
         if change.returning:  # it may fail, so it precedes the write
             lines.append(f"result = {result}")
+        lines = module.root.lines + lines
+        if self.has_reads:
+            lines = with_reads(lines, module, self.proof.give_up, in_transaction=self.in_transaction)
+        if self.brief.drawn:
+            lines = ["session = txn.given_values"] * self.in_transaction + ["drawn = ()"] * self.has_reads + lines
         lines = ["own = txn.by_table", *lines, *buffering] if self.in_transaction else self._committing(lines, writes)
-        body = [*self._clocks(), *module.root.lines, *lines, f"return {'result' if change.returning else count}"]
+        body = [*self._clocks(), *lines, f"return {'result' if change.returning else count}"]
         name, last = ("buffer", "txn") if self.in_transaction else ("write", "session")
         return self.signature.define(module, name, last, body, in_context=self.in_context or module.numeric)
 
     def _require_brief(self, *parts: Any) -> None:
-        if not is_brief(parts):
-            raise _Ineligible
-        self.in_context |= reads_context(parts)
+        if not (is_brief(parts) and reads_few_rows(parts)):
+            raise NotShort
+        self.has_reads |= any(isinstance(part, Plan) for part in walk(parts))
+        self.in_context |= reads_context(parts) or any(isinstance(part, Aggregate) for part in walk(parts))
 
     def _clocks(self) -> list[str]:
         now = f"{self.module.bind('now', datetime.now)}({self.module.bind('UTC', UTC)})"
         sources = {"transaction_start": "txn.now()" if self.in_transaction else now, "statement_start": now}
         return [f"{clock} = {source}" for clock, source in sources.items() if clock in self.module.clocks]
 
-    # These methods return lines that assign and check ``key`` and ``row``. A row of None is a deletion.
-
-    def _insertion(self, change: Insert) -> list[str]:
-        (values,) = self._inserted(change)
-        lines = [*self._drawing(), *self._new_row(change.row, values, self.frame)]
-        if change.conflict is not None:
-            return lines + self._upsert(change.conflict)
-        return lines + self._new_key() + self.proof.of_insert()
+    # Several rows: the lines put checked rows into ``writes``. For a DELETE, these are the old rows.
 
     def _insertions(self, change: Insert) -> list[str]:
-        """Lines that put several checked rows into ``writes``."""
-        if change.conflict is not None or change.row.generated:
-            raise _Ineligible
-        rows = self._inserted(change)
-        lines = [*self._drawing(), "writes = {}"]
-        body = self.row_tests(
-            change.row, [any(value.nullable for value in column) for column in zip(*rows, strict=True)]
-        )
+        source = change.source
+        if change.conflict is not None:
+            raise NotShort
+        if isinstance(source, Project):
+            values, clauses = self._inserted(source.exprs), self._stream(source.child)
+            lines, body = [], [*self._drawing(), *self._new_row(change.row, values, self.frame)]
+        elif isinstance(source, Values) and 1 < len(source.rows) <= _MOST_ROWS and not change.row.generated:
+            rows = list(map(self._inserted, source.rows))
+            clauses = [f"for row in ({', '.join(self.rows.tuple_of(values, self.frame) for values in rows)})"]
+            nullable = [any(value.nullable for value in column) for column in zip(*rows, strict=True)]
+            lines, body = self._drawing(), self.row_tests(change.row, nullable)
+        else:
+            raise NotShort
         body += [*self._new_key(), *self.proof.unless("key in writes"), *self.proof.of_insert()]
-        for index in self.store.unique_indexes:
-            claimed = self.frame.assign("claimed", "{}")
-            body += self.proof.if_comparable(index, self.proof.unless(f"{claimed}.setdefault(value, key) != key"))
-        tuples = ", ".join(self.rows.tuple_of(values, self.frame) for values in rows)
-        return [*lines, f"for row in ({tuples}):", *indented([*body, "writes[key] = row"])]
+        return lines + nested_loops(clauses, [*body, *self._distinct(self.store.unique_indexes), "writes[key] = row"])
 
-    def _inserted(self, change: Insert) -> list[tuple[Expr, ...]]:
-        if not (isinstance(change.source, Values) and 0 < len(change.source.rows) <= _MOST_ROWS):
-            raise _Ineligible
-        rows = [self.brief.rewritten(values, may_draw=self.may_draw) for values in change.source.rows]
-        self._require_brief(*rows)
-        return rows
+    def _changes(self, change: Update | Delete) -> list[str]:
+        if not isinstance(change.source, Scan):
+            raise NotShort
+        clauses = self._stream(change.source)
+        body = [f"old = {self.frame.env[change.target_rel]}", f"key = {self._key(change.key)}"]
+        if isinstance(change, Delete):
+            return nested_loops(clauses, [*body, *self.proof.of_delete("old"), "writes[key] = old"])
+        assigned = self._assigned(change.row, change.new_row, change.target_rel)
+        changed = [one for one in self.store.unique_indexes if one.is_computed or assigned & set(one.positions)]
+        body += self._replacement(change.new_row, change.target_rel, self.frame)
+        return nested_loops(clauses, [*body, *self._distinct(changed), "writes[key] = row"])
+
+    def _stream(self, source: Plan) -> list[str]:
+        self._require_brief(source)
+        clauses = self.rows.streams.stream(source, self.frame)
+        if len(clauses) > MOST_LOOPS:
+            raise NotShort
+        return clauses
+
+    def _distinct(self, indexes: Sequence[Index]) -> list[str]:
+        """Lines that compare the unique values of ``row`` with those of the statement's earlier rows."""
+        lines = []
+        for index in indexes:
+            claimed = self.frame.assign("claimed", "{}")
+            lines += self.proof.if_comparable(index, self.proof.unless(f"{claimed}.setdefault(value, key) != key"))
+        return lines
+
+    # One row: the lines assign and check ``key`` and ``row``, which is None for a DELETE. The first two methods return
+    # no lines for a statement that may change several rows.
+
+    def _insertion(self, change: Insert) -> list[str]:
+        if not (isinstance(change.source, Values) and is_one_row(change.source)):
+            return []
+        values, conflict = self._inserted(change.source.rows[0]), change.conflict
+        self.has_reads |= any(
+            isinstance(part, Plan) for part in walk(conflict and (conflict.new_row, conflict.condition))
+        )
+        lines = [*self._drawing(), *self._new_row(change.row, values, self.frame)]
+        return lines + (self._new_key() + self.proof.of_insert() if conflict is None else self._upsert(conflict))
+
+    def _change_by_key(self, change: Update | Delete) -> list[str]:
+        scan = change.source
+        if not isinstance(scan, Scan) or scan.keyed or not isinstance(scan.access, (PointAccess, SeekAccess)):
+            return []
+        self._require_brief(scan.access.key)
+        if isinstance(scan.access, PointAccess):
+            lines = self._find(self._key(scan.access.key))
+        elif (index := self.store.indexes[scan.access.index]).unique:
+            has_null = "value is None" if index.width == 1 else "None in value"
+            lines = [f"value = {self._key(scan.access.key)}", *self.proof.unless(has_null), *self._seek(index)]
+        else:
+            return []
+        self.module.scanned[scan.rel], self.frame.env[scan.rel] = scan.table, "old"
+        lines += ["if old is None:", f"    {self.unchanged}", *self._filtering(scan.filters, self.frame)]
+        lines.append(f"key = {self._key(change.key)}")  # an equal parameter may be of another type
+        if isinstance(change, Update):
+            return lines + self._replacement(change.new_row, scan.rel, self.frame)
+        return [*lines, "row = None", *self.proof.of_delete("old")]
+
+    def _inserted(self, values: tuple[Expr, ...]) -> tuple[Expr, ...]:
+        values = self.brief.rewritten(values, may_draw=self.may_draw)
+        self._require_brief(values)
+        return values
 
     def _drawing(self) -> list[str]:
         """Lines that call nextval. If a later proof fails, the general form reuses the values."""
-        if not self.brief.drawn:
-            return []
-        module, none_ready = self.module, self.module.bind("none_ready", NONE_READY)
-        lines = ["session = txn.given_values"] if self.in_transaction else []
-        for variable, sequence, needs_privilege in self.brief.drawn:
-            if needs_privilege:
-                require = module.bind("require", partial(_require_usage, module.database, sequence.name))
-                lines += [
-                    f"if session.current_user != {module.constant(SUPERUSER)}:",
-                    f"    {require}(session.current_user)",
-                ]
-            ready = f"{self.database}.sequences.ready.get({module.bind('definition', id(sequence))}, {none_ready})"
-            lines += [
-                f"{variable} = next({ready}, None)",
-                f"if {variable} is None:",
-                f"    {variable} = {self.database}.sequences.next({module.bind('sequence', sequence)})",
-                f"session.by_id[{sequence.id}] = {variable}",  # `SessionValues.note`, inlined
-                f"session.last = {sequence.id}",
-                "session.last_copy = None",
-            ]
-        drawn = ", ".join(f"({sequence.id}, {variable})" for variable, sequence, _ in self.brief.drawn)
-        self.proof = replace(self.proof, give_up=f"return session.repeat({drawn})")
+        lines = self.brief.drawing(self.database)
+        if drawn := "".join(f"({sequence.id}, {variable}), " for variable, sequence, _ in self.brief.drawn):
+            if self.has_reads:  # the lines may run any number of times
+                lines.append(f"drawn += ({drawn})")
+            self.proof = replace(self.proof, give_up=f"return session.repeat({'*drawn' if self.has_reads else drawn})")
         return lines
 
     def _new_key(self) -> list[str]:
@@ -197,32 +235,12 @@ class _Compiler(ChangeCompiler):
             update = body.lines + update
         return [*lines, "if old is None:", *indented(insert or ["pass"]), "else:", *indented(update)]
 
-    def _change_by_key(self, change: Update | Delete) -> list[str]:
-        scan = change.source
-        if not isinstance(scan, Scan) or scan.keyed or not isinstance(scan.access, (PointAccess, SeekAccess)):
-            raise _Ineligible
-        self._require_brief(scan.access.key)
-        key = self._key(scan.access.key)
-        if isinstance(scan.access, PointAccess):
-            lines = self._find(key)
-        elif (index := self.store.indexes[scan.access.index]).unique:
-            has_null = "value is None" if index.width == 1 else "None in value"
-            lines = [f"value = {key}", *self.proof.unless(has_null), *self._seek(index)]
-        else:
-            raise _Ineligible
-        self.module.scanned[scan.rel], self.frame.env[scan.rel] = scan.table, "old"
-        lines += ["if old is None:", f"    {self.unchanged}", *self._filtering(scan.filters, self.frame)]
-        lines.append(f"key = {self._key(change.key)}")  # an equal parameter may be of another type
-        if isinstance(change, Update):
-            return lines + self._replacement(change.new_row, scan.rel, self.frame)
-        return [*lines, "row = None", *self.proof.of_delete("old")]
-
     def _replacement(self, values: Sequence[Expr], old_rel: int, frame: Frame) -> list[str]:
         row, values = self.change.row, self.brief.rewritten(tuple(values))
         self._require_brief(values)
         assigned = self._assigned(row, values, old_rel)
         if not assigned.isdisjoint(row.table.key_positions):
-            raise _Ineligible
+            raise NotShort
         return self._new_row(row, values, frame, assigned) + self.proof.of_update("old", assigned)
 
     def _filtering(self, tests: Sequence[Expr], frame: Frame) -> list[str]:
@@ -277,7 +295,3 @@ class _Compiler(ChangeCompiler):
             f"    if {database}.prune_wanted:",
             f"        {database}.prune()",
         ]
-
-
-def _require_usage(catalog: Catalog, sequence: str, role: str) -> None:
-    catalog.dictionary.access.require_use(role, ObjectKey("sequence", sequence), "USAGE", "UPDATE")

@@ -1,4 +1,4 @@
-"""The fast paths of single-row changes give the same answers, errors and rows as the general form."""
+"""The fast paths of short changes give the same answers, errors and rows as the general form."""
 
 import re
 from contextlib import ExitStack
@@ -59,6 +59,18 @@ STATEMENTS = [
     ("INSERT INTO visit VALUES (?, ?) ON CONFLICT (n) DO UPDATE SET login = excluded.login", "tk"),
     ("SELECT id FROM post WHERE author = ? ORDER BY id", "k"),
     ("SELECT credit FROM account WHERE id = ?", "k"),
+    ("UPDATE post SET views = views + 1 WHERE author = ? RETURNING id", "k"),
+    ("UPDATE post SET slug = ? WHERE author = ?", "tk"),
+    ("UPDATE post SET author = ? WHERE id = (SELECT id FROM post WHERE id > ? ORDER BY id LIMIT 1)", "kk"),
+    ("UPDATE account SET login = ? WHERE id IN (?, ?)", "tkk"),
+    ("UPDATE account a SET credit = (SELECT credit FROM account WHERE id = a.boss) + 1 WHERE id >= ?", "k"),
+    ("UPDATE account SET score = (SELECT count(*) FROM post WHERE author = ?) WHERE id = ?", "kk"),
+    ("DELETE FROM post WHERE author = ? AND views > 0 RETURNING id, slug", "k"),
+    ("DELETE FROM account WHERE boss = ?", "k"),
+    ("INSERT INTO post (author, slug) SELECT boss, login FROM account WHERE id <= ? RETURNING id", "k"),
+    ("INSERT INTO tag (name) SELECT ? WHERE NOT EXISTS (SELECT FROM account WHERE id = ?)", "tk"),
+    ("INSERT INTO tag (name) VALUES (?), ((SELECT login FROM account WHERE id = ?))", "tk"),
+    ("INSERT INTO account (id, login, boss) VALUES (?, ?, ?), (?, ?, NULL)", "ktkkt"),
     ("SELECT lastval()", ""),
     *[(sql, "") for sql in ("BEGIN", "BEGIN", "BEGIN", "COMMIT", "COMMIT", "SAVEPOINT s", "ROLLBACK TO s")],
 ]
@@ -66,7 +78,7 @@ STATEMENTS = [
 
 def outcome(connection, sql, values=()):
     try:
-        cursor = connection.execute(sql, values)
+        cursor = (connection.executemany if type(values) is list else connection.execute)(sql, values)
     except InternalError:
         raise
     except Error as error:
@@ -88,6 +100,8 @@ def history(seed, steps):
             session = sessions[random.random() < 0.25]
             sql, kinds = random.choice(STATEMENTS)
             values = tuple(random.choice(VALUES[kind]) for kind in kinds)
+            if sql.startswith(("UPDATE", "DELETE")) and "RETURNING" not in sql and random.random() < 0.2:
+                values = [values, tuple(random.choice(VALUES[kind]) for kind in kinds)]
             yield step, sql, repr(values), outcome(session, sql, values)
             if step % 10 == 0:
                 yield [outcome(session, f"SELECT * FROM {table}") for table in TABLES]
