@@ -282,7 +282,7 @@ class ExchangeCoordinator:
                 self._guarded(operation, partial(operation.lost, node_id))
         begun = [key for key in self._incoming if key[0] == node_id]
         for key in begun:
-            del self._incoming[key]
+            self._discard(*key)
         self._told = {key: vectors for key, vectors in self._told.items() if key[0] != node_id}
         served = [name for name, origin in self._serving.items() if origin == node_id]
         for name in served:
@@ -355,6 +355,11 @@ class ExchangeCoordinator:
         else:
             self.peers.has_news = True
             self._answers.send(origin, name, frames.frame(frames.FINISHED, name, commit))
+
+    def _discard(self, origin: int, name: str) -> None:
+        reader = self._incoming.pop((origin, name), None)
+        if reader is not None:
+            self.tasks.start(reader.discard())
 
     def _abort(self, name: str) -> None:
         """Drop another node's operation that cannot commit."""
@@ -468,7 +473,10 @@ class ExchangeCoordinator:
         self, origin: int, name: str, reader: frames.ShipmentReader, told: Mapping[str, Vector], fields: Sequence[Any]
     ) -> Steps[None]:
         keep = frames.keep_from_wire(fields)
-        (taken,) = yield from prepare_complete(self._store, name, told, [(origin, reader.shipments())], keep)
+        try:
+            (taken,) = yield from prepare_complete(self._store, name, told, [(origin, reader.shipments())], keep)
+        finally:
+            self.tasks.start(reader.discard())
         prepared = self._prepared[name] = Prepared(origin, taken)
         yield from self._keep(name, prepared, taken)
 
@@ -483,7 +491,7 @@ class ExchangeCoordinator:
             self._answers.send(prepared.origin, name, frames.frame(frames.PREPARED, name, frames.counts_to_wire(taken)))
 
     def _cancelled(self, sender: int, name: str, fields: Sequence[Any]) -> None:
-        self._incoming.pop((sender, name), None)
+        self._discard(sender, name)
         self._told.pop((sender, name), None)
         prepared = self._prepared.get(name)
         if sender == (self._serving.get(name) if prepared is None else prepared.origin):

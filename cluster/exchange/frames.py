@@ -20,8 +20,8 @@ PROGRESS     anyone  phase, rows done, total
 ============ ======= ===========================================================================================
 
 A node of feature level 1 appends true to VECTORS, WANT and SHIPPED, which older nodes ignore. Only such a node receives
-PROGRESS, and changes by column: keys, rows, origins (one if all are equal) and counters. Such a SHIPMENT frame ends with
-the number of its changes.
+PROGRESS, and changes by column: keys, rows, origins (only the first if all are equal) and counters (only the first if
+they are consecutive). Such a SHIPMENT frame also ends with true.
 """
 
 import struct
@@ -30,13 +30,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from operator import itemgetter
 from typing import Any, Final
 
-import msgpack
-
 from exdbsql.cluster.transport.frames import EXCHANGE
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema import errors
 from exdbsql.schema.base.shipment import ChangeColumns, Phase, Progress, TableShipment, columns_of
-from exdbsql.schema.base.steps import BYTES_PER_ROW
+from exdbsql.schema.base.steps import BYTES_PER_ROW, Steps
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.types.codec import pack_rows, unpack_rows
 
@@ -78,7 +76,9 @@ def shipment_frame(operation: str, piece: TableShipment, by_column: bool) -> tup
     if by_column and count:
         changes = columns_of(piece.changes)
         origins = changes.origins[:1] if changes.origins.count(changes.origins[0]) == count else changes.origins
-        packed, end = pack_rows([changes.keys, changes.rows, origins, changes.counters]), [count]
+        first = changes.counters[0]
+        counters = [first] if changes.counters == list(range(first, first + count)) else changes.counters
+        packed, end = pack_rows([changes.keys, changes.rows, origins, counters]), [True]
     else:
         packed, end = pack_rows(piece.changes), []
     made = frame(SHIPMENT, operation, piece.table, vector_to_wire(piece.vector), packed, piece.more, piece.form, *end)
@@ -204,7 +204,7 @@ def _on_node(error: errors.Error, node_id: int) -> errors.Error:
 
 
 class ShipmentReader:
-    """Collects the SHIPMENT frames of one source. The rows stay encoded until they are merged.
+    """Decodes the SHIPMENT frames of one source as they arrive, and holds the pieces until they are merged.
 
     Attributes:
         count: how many changes have come.
@@ -214,39 +214,35 @@ class ShipmentReader:
     def __init__(self) -> None:
         self.count = 0
         self.vectors: dict[str, dict[int, int]] = {}
-        self._pieces: dict[str, deque[tuple[bytes, bool]]] = {}
+        self._pieces: dict[str, deque[ChangeColumns]] = {}
         self._forms: dict[str, str] = {}
 
     def take(self, fields: Sequence[Any]) -> None:
         """One SHIPMENT frame's fields after the operation. Raises ProtocolError."""
-        by_column = len(fields) == 6 and type(fields[5]) is int
+        by_column = len(fields) == 6 and fields[5] is True
         if not (len(fields) == 5 or by_column) or type(fields[2]) is not bytes:
             raise ProtocolError("a shipment is malformed")
         table, vector, form = text(fields[0]), vector_from_wire(fields[1]), text(fields[4])
-        self.count += fields[5] if by_column else _length_of(fields[2])
+        changes = _changes(fields[2], by_column)
+        self.count += len(changes)
         self.vectors[table], self._forms[table] = vector, form
-        self._pieces.setdefault(table, deque()).append((fields[2], by_column))
+        self._pieces.setdefault(table, deque()).append(changes)
 
     def shipments(self) -> Iterator[TableShipment]:
-        """Decode and release the pieces, table by table. Raises ProtocolError."""
+        """Yield and release the pieces, table by table."""
         for table, pieces in self._pieces.items():
             while pieces:
-                changes = _changes(*pieces.popleft())
+                changes = pieces.popleft()
                 yield TableShipment(table, self.vectors[table], changes, self._forms[table], bool(pieces))
 
     def peek(self, table: str) -> Iterator[ChangeColumns]:
-        """Decode the pieces of one table without releasing them. Raises ProtocolError."""
-        return (_changes(*piece) for piece in self._pieces[table])
+        """The pieces of one table, without releasing them."""
+        return iter(self._pieces[table])
 
-
-def _length_of(packed: bytes) -> int:
-    """The length of an encoded list, from its header."""
-    header = msgpack.Unpacker(read_size=8)
-    header.feed(packed[:5])
-    try:
-        return int(header.read_array_header())
-    except (ValueError, msgpack.UnpackException) as error:
-        raise ProtocolError("a shipment is malformed") from error
+    def discard(self) -> Steps[None]:
+        """Free the remaining pieces. Doing so in one call would hold the GIL for long."""
+        for piece in self.shipments():
+            yield len(piece.changes)
 
 
 def _changes(packed: bytes, by_column: bool) -> ChangeColumns:
@@ -260,9 +256,14 @@ def _changes(packed: bytes, by_column: bool) -> ChangeColumns:
     keys, rows, origins, counters = parts
     if len(rows) != len(keys) or set(map(type, rows)) - {tuple, type(None)}:
         raise ProtocolError("a change is malformed")
-    if len(counters) != len(keys) or len(origins) not in (1, len(keys)) or set(map(type, origins + counters)) - {int}:
+    if {len(origins), len(counters)} - {1, len(keys)} or set(map(type, origins + counters)) - {int}:
         raise ProtocolError("a change has no dot")
-    return ChangeColumns(keys, rows, origins * len(keys) if len(origins) == 1 else origins, counters)
+    return ChangeColumns(
+        keys,
+        rows,
+        origins * len(keys) if len(origins) == 1 else origins,
+        range(counters[0], counters[0] + len(keys)) if len(counters) == 1 else counters,
+    )
 
 
 def _list(value: object) -> list[Any]:

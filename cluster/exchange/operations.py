@@ -432,6 +432,8 @@ class Gather(Operation):
 
     def _discard(self) -> None:
         self._tasks.cancel(self.name)
+        for reader in (self._reader, *dict(self._shipped).values()):
+            self._tasks.start(reader.discard())
         if self._prepared:
             self._prepared = False
             self._tasks.start(self._store.finish(self.name, False))

@@ -19,11 +19,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.ddl.definitions import adopt
 from exdbsql.engine.durability.table_reader import row_chunks
-from exdbsql.engine.mvcc.gc_tuning import untrack_each
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.version_vectors import Block
-from exdbsql.engine.mvcc.versions import Key
-from exdbsql.engine.replication.replicated_state import table_chunks
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import key_from_wire
 from exdbsql.schema.errors import OperationalError
@@ -55,12 +52,10 @@ def image(database: "Database", kinds: Collection[TableKind] = ALL) -> Generator
         for store in stores
         if (dots := store.distributed) is not None
     ]
-    keys = {store: list(store.rows) for store, *_ in numbered}
-    untrack_each(keys.values())
     definitions = dictionary_to_wire(database.dictionary) if kinds == ALL else None
     head = pack(["head", FORMAT, transaction.position, definitions])
     sequences = database.sequences.as_kept() if kinds == ALL else []
-    chunks = _chunks(transaction, head, stores, keys, numbered, sequences)
+    chunks = _chunks(transaction, head, stores, numbered, sequences)
     next(chunks)  # starts the generator, so that dropping it in whatever state ends the transaction
     return chunks
 
@@ -69,7 +64,6 @@ def _chunks(
     transaction: Transaction,
     head: bytes,
     stores: Iterable[TableStore],
-    keys: dict[TableStore, list[Key]],
     numbered: Iterable[_Numbered],
     sequences: list[tuple[int, int]],
 ) -> Generator[bytes, None, None]:
@@ -78,10 +72,6 @@ def _chunks(
         yield head
         sent = 0
         for store in stores:
-            if store in keys:
-                sent += len(keys[store])
-                yield from _listed_rows(transaction, store, keys.pop(store))
-                continue
             for chunk, rows in row_chunks(transaction, store, ROWS, BYTES):
                 sent += rows
                 yield chunk
@@ -96,14 +86,6 @@ def _chunks(
         yield pack(["end", sent])
     finally:
         transaction.end()
-
-
-def _listed_rows(transaction: Transaction, store: TableStore, keys: list[Key]) -> Iterable[bytes]:
-    """Encode a DISTRIBUTED table. `row_chunks` would sort all keys that an exchange changes meanwhile in one step."""
-    for start in range(0, len(keys), ROWS):
-        part = keys[start : start + ROWS]
-        rows: dict[Key, Any] = dict(zip(part, transaction.get_each(store, part), strict=True))
-        yield from table_chunks(store, rows, ROWS, BYTES)
 
 
 def load(database: "Database", chunks: Iterable[bytes]) -> None:

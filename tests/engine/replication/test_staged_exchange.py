@@ -239,3 +239,14 @@ def test_wide_rows_travel_in_smaller_pieces(pair):
     source, _ = pair
     source.con.execute("INSERT INTO note SELECT repeat('x', 1000) FROM generate_series(1, 4)")
     assert [len(piece.changes) for piece in source.exchange.read_changes({"note": {}})] == [1] * 4
+
+
+def test_ddl_between_the_checks_aborts_the_exchange(pair):
+    source, target = pair
+    change_much(source)
+    steps = target.pull(source)
+    next(_ for _ in steps if target.exchange.progress("op").phase is Phase.CHECKING)
+    target.con.execute("ALTER TABLE parent ADD COLUMN more int")
+    with pytest.raises(exdbsql.ConflictError, match="being altered"):
+        run_steps(steps)
+    target.assert_clean()

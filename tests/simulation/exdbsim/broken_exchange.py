@@ -14,7 +14,7 @@ class DecidesForItself(ExchangeCoordinator):
         for name in list(self._orphans):
             self._orphans.discard(name)
             if self._prepared.pop(name, None) is not None:
-                self._store.finish(name, False)
+                self.tasks.start(self._store.finish(name, False))
         super().settle_orphans()
 
 

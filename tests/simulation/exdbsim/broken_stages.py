@@ -5,7 +5,7 @@ from unittest.mock import patch
 from exdbsql.cluster.exchange.tasks import Tasks
 from exdbsql.engine.ddl import definitions
 from exdbsql.engine.log.redo import Redo
-from exdbsql.engine.replication import distributed, installation
+from exdbsql.engine.replication import installation
 from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.engine.replication.installation import Installation
 from exdbsql.engine.replication.row_merge import RowMerge
@@ -42,7 +42,6 @@ BUGS = {
         Reads, "get_each", lambda _, store, keys: [*map(store.rows.get, keys)]
     ),
     "ddl-ignores-the-installation": lambda: patch.object(definitions, "_complete_installation", _nothing),
-    "checks-ignore-ddl": lambda: patch.object(distributed, "_check_tables", _nothing),
     "tasks-are-not-cancelled": lambda: patch.object(Tasks, "cancel", _nothing),
     "pieces-are-not-logged": lambda: patch.object(Redo, "staged", _nothing),
     "commit-is-not-logged": lambda: patch.object(Redo, "installed", _nothing),
