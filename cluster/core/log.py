@@ -17,21 +17,18 @@ ENTRY_OVERHEAD: Final = 120
 class Log:
     """A list of entries with its base index, terms and size."""
 
-    __slots__ = ("_batch", "_entries", "base_index", "base_term", "size")
+    __slots__ = ("_batch", "_entries", "base_index", "base_term", "last_index", "size")
 
     def __init__(self, base_index: int = 0, base_term: int = 0, entries: Iterable[Entry] = ()) -> None:
         self.base_index = base_index
         self.base_term = base_term
         self._entries: list[Entry] = list(entries)
+        self.last_index = base_index + len(self._entries)
         self.size = sum(len(e.data) + ENTRY_OVERHEAD for e in self._entries)
         self._batch: tuple[tuple[int, int, int, int], tuple[Entry, ...]] = ((0, 0, 0, 0), ())
 
     def __len__(self) -> int:
         return len(self._entries)
-
-    @property
-    def last_index(self) -> int:
-        return self.base_index + len(self._entries)
 
     @property
     def last_term(self) -> int:
@@ -54,6 +51,7 @@ class Log:
     def append(self, entry: Entry) -> None:
         untrack(entry)  # hundreds of thousands stay here, each of plain values
         self._entries.append(entry)
+        self.last_index += 1
         self.size += len(entry.data) + ENTRY_OVERHEAD
 
     def truncate_from(self, index: int) -> None:
@@ -62,6 +60,7 @@ class Log:
         place = index - self.base_index - 1
         self.size -= sum(len(e.data) + ENTRY_OVERHEAD for e in self._entries[place:])
         del self._entries[place:]
+        self.last_index = self.base_index + len(self._entries)
         self._forget_batch()
 
     def compact_to(self, index: int) -> None:
@@ -78,6 +77,7 @@ class Log:
         """Begin again behind a snapshot."""
         self._entries.clear()
         self.base_index, self.base_term, self.size = index, term, 0
+        self.last_index = index
         self._forget_batch()
 
     def batch(self, first: int, max_entries: int, max_bytes: int) -> tuple[Entry, ...]:

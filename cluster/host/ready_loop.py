@@ -252,7 +252,7 @@ class ReadyLoop:
                 self._disk.save(ready.save)
             if ready.remove_marker:
                 self._disk.erase()
-        if any(isinstance(event, core_ready.Left) for event in ready.events):
+        if ready.events and any(isinstance(event, core_ready.Left) for event in ready.events):
             self._marker_file.leave()
         elif ready.remove_marker:
             self._marker_file.remove()

@@ -272,6 +272,10 @@ class Fibers:
         self._wake_all()
         self.look_later()
 
+    def readers(self) -> dict[int, Callable[[], None]]:
+        """The readers that the pool has added to its loop, by descriptor."""
+        return {} if self._self_pipe is None else {self._self_pipe.fileno(): self._heard}
+
     def descriptors(self) -> list[int]:
         """The pool's open file descriptors."""
         return [] if self._self_pipe is None else self._self_pipe.descriptors()

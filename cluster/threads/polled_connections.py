@@ -110,7 +110,7 @@ class PolledConnections:
                 self.handler.work(events)
             else:
                 self.hear(events)
-        return any(descriptor == self._asyncio for descriptor, _ in events)
+        return (self._asyncio, READABLE) in events
 
     def hear(self, events: Events) -> None:
         """Read the polled connections that these events are about."""

@@ -42,7 +42,7 @@ def _python_send(descriptor: int, data: bytes) -> int | None:
 def _find() -> tuple[Any, Any, int] | None:
     try:
         library = ctypes.PyDLL(None, use_errno=True)
-        recv, send, flags = library.recv, library.send, socket.MSG_DONTWAIT | socket.MSG_NOSIGNAL
+        recv, send, flags = library.recv, library.send, int(socket.MSG_DONTWAIT | socket.MSG_NOSIGNAL)
     except (OSError, AttributeError, TypeError):
         return None
     recv.argtypes = (ctypes.c_int, ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int)

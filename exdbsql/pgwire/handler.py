@@ -10,6 +10,7 @@ The statements before a Sync form an implicit transaction. A single statement ru
 from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Any, Final
 
 from exdbsql.commands.control import parse_control
@@ -25,7 +26,14 @@ from exdbsql.pgwire import backend, frontend
 from exdbsql.pgwire.frontend import BIND, DESCRIBE, EXECUTE, PARSE, QUERY, SYNC, Message
 from exdbsql.pgwire.results import CHUNK_BYTES, RowFormat
 from exdbsql.pgwire.settings import reported
-from exdbsql.pgwire.statements import DESCRIBED_LATE, NamedStatement, ParsedStatement, Statement, from_sql, split
+from exdbsql.pgwire.statements import (
+    DESCRIBED_LATE,
+    NamedStatement,
+    ParsedStatement,
+    Statement,
+    from_sql,
+    statements_of,
+)
 from exdbsql.replication import commit_ids
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.encodings import python_encoding
@@ -41,6 +49,7 @@ Request = deque[Message]
 
 _RUN, _SEND_ROWS, _SEND_RECORDS, _CANCEL = range(4)
 _SYNC: Final = (SYNC,)
+_RUNS_STATEMENT: Final = frozenset({EXECUTE, _RUN})
 _CACHED: Final = 128
 _BUFFERED_BYTES: Final = 8192
 _ENDS_TRANSACTION: Final = frozenset({"COMMIT", "END", "ROLLBACK", "ABORT"})
@@ -117,7 +126,7 @@ class MessageHandler:
         while request:
             message = request[0]
             kind = message[0]
-            if kind in (EXECUTE, _RUN):
+            if kind in _RUNS_STATEMENT:
                 portal = self._portals.get(message[1]) if kind == EXECUTE else message[1]
                 if portal is None or portal.answer is not None or len(request) > 2:
                     return "pool"
@@ -227,11 +236,11 @@ class MessageHandler:
     # --- messages ----------------------------------------------------------------------------------------------------
 
     def _query(self, message: Message) -> None:
-        parts = split(decode_text(message[1], self.encoding)) or [("", 0)]
+        statements = statements_of(decode_text(message[1], self.encoding))
         self._unnamed = None
         self._portals.pop(b"", None)
-        for text, offset in parts:
-            self._request.append((_RUN, Portal(Statement(text, offset))))
+        for statement in statements:
+            self._request.append((_RUN, Portal(statement)))
         self._request.append(_SYNC)
 
     def _parse(self, message: Message) -> None:
@@ -390,7 +399,7 @@ class MessageHandler:
         shape, rows, count, _ = portal.answer = answer
         self._send_notices()
         if rows is None:
-            self._out += backend.command_complete(shape.tag(count))
+            self._out += _completion(shape, count)
             if statement.word in _ENDS_TRANSACTION and not session.block.has_savepoints:
                 self._portals.clear()
             return
@@ -437,7 +446,7 @@ class MessageHandler:
         elif is_suspended:
             self._out += backend.PORTAL_SUSPENDED
         else:
-            self._out += backend.command_complete(shape.tag(count - first))
+            self._out += _completion(shape, count - first)
 
     def _send_notices(self) -> None:
         for notice in self.session.take_notices():
@@ -536,6 +545,11 @@ _STEPS: Final[dict[int, Callable[[MessageHandler, Message], None]]] = {
     _SEND_ROWS: MessageHandler._send_rows,
     _SEND_RECORDS: MessageHandler._send_records,
 }
+
+
+@lru_cache(maxsize=1024)
+def _completion(shape: Shape, count: int) -> bytes:
+    return backend.command_complete(shape.tag(count))
 
 
 def _opens_block(statement: Statement) -> bool:

@@ -39,14 +39,8 @@ _AFTER_SELECT_LIST: Final = ("from", "where", "group", "order", "limit", "union"
 _NO_ROWS: Final = Shape("")
 
 
-def split(sql: str) -> Sequence[tuple[str, int]]:
-    """The statements of a text, with their offsets. A single statement is usually not tokenized."""
-    text = sql.rstrip("; \t\r\n")
-    return [(text, 0)] if ";" not in text and _FIRST_WORD.match(text) else split_statements(sql)
-
-
 def first_word(text: str) -> str:
-    """The first keyword of a statement from `split`, in upper case."""
+    """The first keyword of a statement, in upper case."""
     match = _FIRST_WORD.match(text)
     return match[1].upper() if match else ""
 
@@ -61,9 +55,9 @@ class Statement:
 
     plan: PlannedStatement | None = None
 
-    def __init__(self, text: str, offset: int) -> None:
+    def __init__(self, text: str, offset: int, word: str = "") -> None:
         self.text = text
-        self.word = first_word(text)
+        self.word = word or first_word(text)
         self._shifts = [(0, offset)]
 
     def locate(self, error: Error) -> None:
@@ -91,6 +85,14 @@ class Statement:
         return _NO_ROWS
 
 
+def statements_of(sql: str) -> Sequence[Statement]:
+    """The statements of a Query message. An empty query has one empty statement."""
+    text = sql.rstrip("; \t\r\n")
+    if ";" not in text and (match := _FIRST_WORD.match(text)):
+        return (Statement(text, 0, match[1].upper()),)
+    return [Statement(*part) for part in split_statements(sql) or [("", 0)]]
+
+
 DESCRIBED_LATE: Final = frozenset({"SHOW", "DESCRIBE", "FETCH", "EXECUTE", "SCATTER", "GATHER"})
 """Utility statements that return rows."""
 
@@ -105,12 +107,12 @@ class ParsedStatement(Statement):
     """
 
     def __init__(self, session: Session, sql: str, oids: Sequence[int]) -> None:
-        parts = split(sql)
+        parts = statements_of(sql)
         if len(parts) > 1:
             raise ProgrammingError(
                 "cannot insert multiple commands into a prepared statement", sqlstate=states.SYNTAX_ERROR
             )
-        super().__init__(*(parts[0] if parts else ("", 0)))
+        super().__init__(parts[0].text, parts[0]._shifts[0][1])
         self.takes_literals = False
         declared = {n: _declared_type(oid, session) for n, oid in enumerate(oids) if oid not in _UNSPECIFIED}
         try:

@@ -29,7 +29,7 @@ The node caches prepared statements by text, so there is no prepare operation.
 """
 
 import struct
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any, Final
@@ -123,12 +123,18 @@ class FrameReader:
         self.buffer = bytearray()
         self.length = 0
 
-    def feed(self, data: bytes) -> Iterator[list[Any]]:
+    def feed(self, data: bytes) -> Iterable[list[Any]]:
         """Add what was received; yields the messages that are complete.
 
         Raises:
             ProtocolError: a frame that is too long, not msgpack, or not a list. The stream is lost then.
         """
+        length = self.length = len(data) - 4
+        if 0 < length <= self.limit and LENGTH.unpack_from(data)[0] == length and not self.buffer:
+            return (decode(data[4:]),)
+        return self._split(data)
+
+    def _split(self, data: bytes) -> Iterator[list[Any]]:
         buffer = self.buffer
         buffer += data
         while len(buffer) >= 4:

@@ -7,12 +7,12 @@ The switch to a pool thread and back costs more than a small statement. These th
 - index reads that took less than `QUICK_S` when they last ran.
 
 An index read can be slow for other parameters. It then delays the loop by one pass over the matching rows, and returns
-to the pool for `PROBATION_RUNS` runs.
+to the pool for up to `PROBATION_RUNS` runs.
 """
 
 import re
 from collections.abc import Callable
-from time import thread_time
+from time import perf_counter, thread_time
 from typing import Final, Literal
 
 from exdbsql.common.result import Answer, Parameters
@@ -80,9 +80,14 @@ class ExecutorPolicy:
         probation, key = self._probation, self._measured
         if len(probation) > KEPT_STATEMENTS:
             probation.clear()
-        needed, probation[key] = probation.get(key, 0), PROBATION_RUNS
-        start = thread_time()
+        needed, probation[key] = probation.get(key, 1), PROBATION_RUNS
+        # CPU time needs system calls. Wall time includes other threads, so a slight excess has a short probation.
+        clock = thread_time if needed else perf_counter
+        start = clock()
         answer = self._session.run(sql, parameters)
-        if thread_time() - start < QUICK_S:
+        seconds = clock() - start
+        if seconds < QUICK_S:
             probation[key] = needed and needed - 1
+        elif not needed:
+            probation[key] = min(PROBATION_RUNS, int(seconds / QUICK_S) * 4)
         return answer

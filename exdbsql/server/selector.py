@@ -28,11 +28,13 @@ class ServiceSelector(selectors.DefaultSelector):
 
     Attributes:
         readers: by descriptor, the receiver of its data and its transport. Remove an entry before its socket closes.
+        callbacks: readers of the event loop that are called directly, by descriptor. They must not raise.
     """
 
     def __init__(self) -> None:
         super().__init__()
         self.readers: dict[int, Reader] = {}
+        self.callbacks: dict[int, Callable[[], None]] = {}
         self._has_asyncio_work = False
         self._epoll = select.epoll.fromfd(os.dup(self.fileno())) if hasattr(select, "epoll") else None
 
@@ -49,7 +51,10 @@ class ServiceSelector(selectors.DefaultSelector):
         while True:
             for descriptor, event in poll(timeout, _MAX_EVENTS):
                 if event != _READABLE or descriptor not in readers:
-                    has_events = True
+                    if descriptor in self.callbacks:
+                        self.callbacks[descriptor]()
+                    else:
+                        has_events = True
                     continue
                 receive, transport = readers[descriptor]
                 try:

@@ -108,6 +108,7 @@ class SqlService:
 
     async def _listen(self) -> asyncio.Server:
         self.fibers = Fibers(self._loop)
+        self.selector.callbacks = self.fibers.readers()
         if isinstance(self.address, SharedName):
             return await self._loop.create_unix_server(
                 lambda: Login(self), sock=listen_as(self.address), backlog=BACKLOG

@@ -31,6 +31,7 @@ def runner(session):
 @pytest.fixture
 def run(database, monkeypatch):
     monkeypatch.setattr(executors, "thread_time", float)
+    monkeypatch.setattr(executors, "perf_counter", float)
     return runner(database.open_session())
 
 
@@ -68,9 +69,9 @@ def test_choosing_for_an_invalid_text_leaves_the_transaction_open(database):
 
 def test_a_slow_index_read_returns_to_the_pool(run, monkeypatch):
     run(RANGE, 3)
-    monkeypatch.setattr(executors, "thread_time", itertools.count().__next__)
+    monkeypatch.setattr(executors, "perf_counter", itertools.count().__next__)
     assert run(RANGE) == "loop"
-    monkeypatch.setattr(executors, "thread_time", float)
+    monkeypatch.setattr(executors, "perf_counter", float)
     assert run(RANGE, PROBATION_RUNS) == "pool"
     assert run(RANGE) == "loop"
 
