@@ -130,31 +130,53 @@ class GroupedEntries(Mapping[Any, Any]):
 
     def batch(self, near: Bound, far: Bound, reverse: bool, size: int, copy: bool = False) -> list[Any]:
         """Like `SortedBlocks.batch`, for whole entries."""
-        prefixes, suffixes, _ = self._read(near, far, reverse, size, copy)
-        return list(map(self._joined, prefixes, suffixes))
+        found: list[Any] = []
+        for prefixes, inner_near, inner_far in self._runs(near, far, reverse, size, copy):
+            for prefix in prefixes:
+                suffixes = self.group_batch(prefix, inner_near, inner_far, reverse, size - len(found), copy)[1]
+                found += self._joined(prefix, suffixes)
+                if len(found) >= size:
+                    return found
+        return found
 
     def bucket_batch(self, near: Bound, far: Bound, reverse: bool, size: int) -> tuple[list[Any], Any]:
-        """Return the buckets of `batch`, and its last entry."""
-        prefixes, suffixes, buckets = self._read(near, far, reverse, size, False)
-        return buckets, self._joined(prefixes[-1], suffixes[-1]) if buckets else None
+        """Return the buckets of `batch`, and its last entry if there are `size` of them."""
+        found: list[Any] = []
+        groups, small = self.groups, self._small
+        for prefixes, inner_near, inner_far in self._runs(near, far, reverse, size, False):
+            missing = 0 if inner_near or inner_far else size - len(found)
+            for prefix in prefixes:
+                group = groups.get(prefix) or {}
+                if type(group) is tuple and missing > 1:
+                    found.append(group[1])
+                    missing -= 1
+                elif len(group) < missing and len(group) <= small:
+                    suffixes = sorted(group)
+                    for suffix in reversed(suffixes) if reverse else suffixes:
+                        found.append(group.get(suffix))
+                    missing -= len(suffixes)
+                else:
+                    group, suffixes = self.group_batch(
+                        prefix, inner_near, inner_far, reverse, max(size - len(found), 1)
+                    )
+                    found += map(group.get, suffixes)
+                    missing = size - len(found)
+                    if missing <= 0 and suffixes:
+                        return found, self._joined(prefix, suffixes[-1:])[0]
+        return found, None
 
     def buckets_between(self, start: Bound, stop: Bound) -> list[Any]:
         """Return all buckets of a range, in any order."""
-        start, inner_start = self._split(start, False)
-        stop, inner_stop = self._split(stop, True)
-        if start and stop and start[0] == stop[0] and start[1] < stop[1]:
-            return self._buckets_of(start[0], inner_start, inner_stop)
-        prefixes = self.prefixes.batch(start, stop, False, maxsize)
         found = []
-        if start and inner_start and prefixes and prefixes[0] == start[0]:
-            found += self._buckets_of(prefixes.pop(0), inner_start, None)
-        if stop and inner_stop and prefixes and prefixes[-1] == stop[0]:
-            found += self._buckets_of(prefixes.pop(), None, inner_stop)
-        for group in map(self.groups.get, prefixes):
-            if type(group) is tuple:
-                found.append(group[1])
-            elif group:
-                found += group.values()
+        for prefixes, inner_start, inner_stop in self._runs(start, stop, False, maxsize // 2, False):
+            if inner_start or inner_stop:
+                found += self._buckets_of(prefixes[0], inner_start, inner_stop)
+                continue
+            for group in map(self.groups.get, prefixes):
+                if type(group) is tuple:
+                    found.append(group[1])
+                elif group:
+                    found += group.values()
         return found
 
     def count(self, start: Bound, stop: Bound) -> int:
@@ -175,14 +197,12 @@ class GroupedEntries(Mapping[Any, Any]):
         return ordered.count(start, stop) if ordered else len(self.group_batch(prefix, start, stop, False, maxsize)[1])
 
     def _buckets_of(self, prefix: Any, start: Bound, stop: Bound) -> list[Any]:
-        group = self.groups.get(prefix)
-        if type(group) is dict and not (start or stop):
-            return list(group.values())
         group, suffixes = self.group_batch(prefix, start, stop, False, maxsize)
         return list(map(group.get, suffixes))
 
-    def _joined(self, prefix: Any, suffix: Any) -> Any:
-        return (prefix if self.head else (prefix,)) + (suffix if self._is_wide else (suffix,))
+    def _joined(self, prefix: Any, suffixes: list[Any]) -> list[Any]:
+        first = prefix if self.head else (prefix,)
+        return list(map(first.__add__, suffixes if self._is_wide else zip(suffixes)))
 
     def _split(self, bound: Bound, is_stop: bool) -> tuple[Bound, Bound]:
         """Return the bound of the prefixes, which includes a group that it divides, and the bound within that group."""
@@ -193,42 +213,33 @@ class GroupedEntries(Mapping[Any, Any]):
             return (probe[self.head], len(probe) > split), None
         return (probe[self.head], is_stop), (probe[self.tail], bound[1] or len(probe) > self._order.width)
 
-    def _read(
+    def _runs(
         self, near: Bound, far: Bound, reverse: bool, size: int, copy: bool
-    ) -> tuple[list[Any], list[Any], list[Any]]:
-        """Return the prefix, the suffix and the bucket of each entry of a batch."""
+    ) -> Iterator[tuple[list[Any], Bound, Bound]]:
+        """Divide a range into runs of prefixes with about `size` entries, each with the bounds within its groups.
+
+        A run with such a bound has one prefix.
+        """
         near, inner_near = self._split(near, reverse)
         far, inner_far = self._split(far, not reverse)
-        prefixes: list[Any] = []
-        suffixes: list[Any] = []
-        buckets: list[Any] = []
-        while len(buckets) < size:
-            missing = size - len(buckets)
-            if near and inner_near:
-                count = 1
-                part = [near[0]] if (within(near[0], far, None) if reverse else within(near[0], None, far)) else []
-            else:
-                count = min(missing, missing * len(self.groups) // (self._size or 1) + 2)
-                part = self.prefixes.batch(near, far, reverse, count, copy)
-            for prefix, group in zip(part, map(self.groups.get, part), strict=True):
-                end = inner_far if inner_far and far and prefix == far[0] else None
-                if type(group) is tuple and not (inner_near or end):
-                    prefixes.append(prefix)
-                    suffixes.append(group[0])
-                    buckets.append(group[1])
-                    missing -= 1
-                else:
-                    group, found = self.group_batch(prefix, inner_near, end, reverse, missing, copy)
-                    prefixes += [prefix] * len(found)
-                    suffixes += found
-                    buckets += map(group.get, found)
-                    missing -= len(found)
-                if not missing:
-                    break
-            if len(part) < count:
-                break
-            near, inner_near = (part[-1], not reverse), None
-        return prefixes, suffixes, buckets
+        if near and far and near[0] == far[0]:
+            if near[1] is reverse and far[1] is not reverse:
+                yield [near[0]], inner_near, inner_far
+            return
+        if near and inner_near:
+            if within(near[0], far, None) if reverse else within(near[0], None, far):
+                yield [near[0]], inner_near, None
+            near = (near[0], not reverse)
+        count = min(size, size * len(self.groups) // (self._size or 1)) + 2
+        while prefixes := self.prefixes.batch(near, far, reverse, count, copy):
+            if far and inner_far and prefixes[-1] == far[0]:
+                yield prefixes[:-1], None, None
+                yield prefixes[-1:], None, inner_far
+                return
+            yield prefixes, None, None
+            if len(prefixes) < count:
+                return
+            near = (prefixes[-1], not reverse)
 
     # Changes
 

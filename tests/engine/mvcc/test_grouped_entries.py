@@ -60,3 +60,6 @@ def test_entries_follow_a_model(nulls_first, rng):
             assert entries.count(start, stop) == len(inside)
             prefixes = [one[entries.head] for one in model.values()]
             assert entries.count_in_group(probe[entries.head], None, None) == prefixes.count(probe[entries.head])
+            buckets, last = entries.bucket_batch(stop, start, True, size)
+            assert buckets == [entries[one] for one in inside[::-1][:size]]
+            assert last == (inside[-size] if len(inside) >= size else None)
