@@ -18,8 +18,8 @@ them.
 import hashlib
 import weakref
 from collections.abc import Callable, Iterable, Mapping
-from itertools import compress, islice, pairwise
-from operator import itemgetter, not_
+from itertools import compress, islice, pairwise, repeat
+from operator import is_not, itemgetter, not_
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.apply_code import Apply, compile_and_apply
@@ -230,15 +230,15 @@ class TableStore:
         rows = self.rows
         self.has_gone = True
         growth = 0
-        if not all(writes.values()):  # a row is true, whatever its values
-            deleted = self._delete_many(version, list(compress(writes, map(not_, writes.values()))))
-            writes = dict(compress(writes.items(), writes.values())) if len(deleted) < len(writes) else {}
+        if not all(writes.values()):  # a deletion, or a row without columns
+            deleted = self._delete_many(version, [key for key, row in writes.items() if row is None])
+            writes = {key: row for key, row in writes.items() if row is not None} if len(deleted) < len(writes) else {}
             growth -= self._size(deleted)
         if len(writes) < MANY:
             untrack_each(writes.values())
         inserted = writes
         if rows and not rows.keys().isdisjoint(writes):
-            growth -= self._size(filter(None, map(rows.get, writes)))
+            growth -= self._size(map(rows.__getitem__, filter(rows.__contains__, writes)))
             inserted = self._replace_many(version, writes, changes_indexes)
         if inserted:
             self._lengthen_chains(version, inserted, None)
@@ -262,7 +262,7 @@ class TableStore:
         for at in range(0, len(all_keys), CACHED_ROWS):
             keys = all_keys[at : at + CACHED_ROWS]
             former = self._rows_of(keys)
-            preimage = dict(compress(zip(keys, former, strict=True), former))
+            preimage = dict(compress(zip(keys, former, strict=True), map(is_not, former, repeat(None))))
             self._lengthen_chains(version, preimage, preimage)
             all_former.extend(map(rows.pop, preimage))
             deleted.extend(preimage)
@@ -282,11 +282,12 @@ class TableStore:
             new = list(islice(all_rows, CACHED_ROWS))
             former = self._rows_of(keys)
             if not all(former):
-                inserted.update(compress(zip(keys, new, strict=True), map(not_, former)))
+                exists = [row is not None for row in former]
+                inserted.update(compress(zip(keys, new, strict=True), map(not_, exists)))
                 keys, new, former = (
-                    list(compress(keys, former)),
-                    list(compress(new, former)),
-                    list(filter(None, former)),
+                    list(compress(keys, exists)),
+                    list(compress(new, exists)),
+                    list(compress(former, exists)),
                 )
             preimage = dict(zip(keys, former, strict=True))
             self._lengthen_chains(version, preimage, preimage)

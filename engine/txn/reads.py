@@ -6,7 +6,7 @@ remaining code handles tables that changed after the snapshot or have buffered w
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import chain, islice
-from operator import itemgetter
+from operator import countOf, itemgetter
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.mvcc.fixed_point import integers
@@ -144,7 +144,8 @@ class Reads:
         rows, overlay = store.rows, self.by_table.get(store)
         number = len(rows)
         if overlay is not None:
-            number += sum(map(bool, overlay.writes.values())) - sum(map(rows.__contains__, overlay.writes))
+            writes = overlay.writes
+            number += len(writes) - countOf(writes.values(), None) - sum(map(rows.__contains__, writes))
         return number if store.changed_at <= self.snapshot else len(self._merged(store))
 
     def _merged(self, store: TableStore) -> dict[Key, Row]:

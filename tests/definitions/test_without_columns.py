@@ -64,3 +64,14 @@ def test_some_clauses_need_a_column(db, sql):
 )
 def test_definitions_need_feature_level_1(sql, feature):
     assert new_feature(sql, load_schema("CREATE TABLE t (a integer);")) == feature
+
+
+def test_empty_rows_are_not_taken_for_deletions(db):
+    db.execute("INSERT INTO e SELECT FROM generate_series(1, 600)")
+    db.execute("BEGIN")
+    db.execute("INSERT INTO e DEFAULT VALUES")
+    assert db.execute("SELECT count(*) FROM e").fetchall() == [(603,)]
+    assert db.execute("SELECT 1 FROM e LIMIT 1000").fetchall() == [(1,)] * 603
+    db.execute("DELETE FROM e")
+    db.execute("COMMIT")
+    assert db.execute("SELECT count(*) FROM e").fetchall() == [(0,)]

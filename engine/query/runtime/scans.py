@@ -48,7 +48,7 @@ def _batches(txn: Reads, store: TableStore) -> Iterator[Iterable[Row]]:
             break
         if store.changed_at > txn.snapshot:
             break
-        rows = list(filter(None, map(writes.get, batch, batch.values()))) if writes else batch.values()
+        rows = [row for row in map(writes.get, batch, batch.values()) if row is not None] if writes else batch.values()
         yield rows
         seen |= batch
         given += len(rows)
