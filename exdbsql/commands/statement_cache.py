@@ -217,7 +217,8 @@ class PlannedStatement:
 
     def run_many(self, transaction: Transaction, rows: Sequence[Any]) -> int:
         """Run it for each row of parameters; how many rows changed."""
-        may_buffer = transaction.is_plain and type(rows) in (list, tuple)
+        # After an error, only a savepoint could let the transaction continue with a part of the rows.
+        may_buffer = transaction.is_plain and not transaction.has_savepoints and type(rows) in (list, tuple)
         bulk = None if may_buffer and len(rows) <= _SMALL_BATCH else self._lazy_bulk.get()
         count = None if bulk is None else bulk.run(transaction, self.literals, rows)
         if count is not None:
