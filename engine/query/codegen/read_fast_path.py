@@ -18,34 +18,25 @@ from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.query.codegen.brief_reads import reads_few_rows
 from exdbsql.engine.query.codegen.fast_path_eligibility import HARMLESS, is_harmless
 from exdbsql.engine.query.codegen.module import Frame, Module, indented
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.codegen.short_scans import NotShort, ShortScanCompiler
 from exdbsql.engine.query.ir.expressions import Call, Case, Coalesce, Column, Exists, Expr, Param, ScalarSubquery
 from exdbsql.engine.query.ir.plan import (
-    Aggregate,
-    AggregateCall,
-    Cut,
-    Derived,
-    Filter,
-    Join,
-    Limit,
-    OneRow,
     Plan,
     PointAccess,
     Project,
-    RangeAccess,
     Scan,
     SeekAccess,
-    Sort,
     walk,
 )
 from exdbsql.engine.query.parser.parse import Placeholders
 from exdbsql.engine.query.runtime.scans import ROW_ERRORS
 from exdbsql.engine.query.semantics.context import COMPARE, Slot
 
-_ACCEPTED: Final = (*HARMLESS, Case, Coalesce, Exists, ScalarSubquery, Project, Sort, Cut, Filter, Derived, OneRow)
+_ACCEPTED: Final = (*HARMLESS, Case, Coalesce, Exists, ScalarSubquery)
 
 ReadFastPath = Callable[[tuple[Any, ...], Any, int, Any], list[tuple[Any, ...]] | None]
 
@@ -63,7 +54,7 @@ def compile_read(
         database: the one that it reads.
     """
     tests = [guard_of(slot, f"p{literals + i}") for i, slot in enumerate(slots[literals:])]
-    if plan is None or None in tests or not all(map(_is_accepted, walk(plan))):
+    if plan is None or None in tests or not reads_few_rows(plan) or not all(map(_is_accepted, walk(plan))):
         return None
     if not any(isinstance(node, Scan) for node in walk(plan)):
         return None
@@ -79,20 +70,9 @@ def compile_read(
 
 
 def _is_accepted(part: Any) -> bool:
-    match part:
-        case Scan():
-            return isinstance(part.access, (PointAccess, SeekAccess, RangeAccess)) and not part.keyed
-        case Join():
-            return part.kind != "full" and isinstance(part.right, Scan) and isinstance(part.right.access, PointAccess)
-        case Limit():
-            return not part.locks
-        case Aggregate():
-            return not part.keys
-        case AggregateCall():
-            return part.name in ("count", "sum", "min", "max") and not part.template
-        case Call():
-            return part.template == "{0}" or (part.known_type.is_integer and is_harmless(part))
-    return isinstance(part, _ACCEPTED) or not isinstance(part, (Plan, Expr))
+    if isinstance(part, Call):
+        return part.template == "{0}" or (part.known_type.is_integer and is_harmless(part))
+    return isinstance(part, _ACCEPTED) or not isinstance(part, Expr)
 
 
 def _query_lines(plan: Plan, module: Module) -> list[str]:

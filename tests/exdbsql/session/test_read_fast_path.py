@@ -197,3 +197,33 @@ def test_ranges_of_keys_with_gaps(connection: Connection) -> None:
         for width in (0, 1, 5, 12, 600):
             expected = [i for i in left if low <= i <= low + width]
             assert [i for i, _ in rows(connection, RANGE, low, low + width)] == expected
+
+
+@pytest.mark.parametrize(
+    ("sql", "expected"),
+    [
+        ("SELECT count(*) FROM t WHERE grp = :n", [(300,)]),
+        ("SELECT sum(big), min(name) FROM t WHERE id BETWEEN 1 AND :n", [(6, "n1")]),
+        ("SELECT id * 2 FROM t WHERE id > :n ORDER BY id LIMIT 2 OFFSET 1", [(10,), (12,)]),
+        ("SELECT u.name FROM t JOIN t u ON u.id = t.big + 1 WHERE t.id = :n", [("n4",)]),
+        ("SELECT EXISTS (SELECT 1 FROM t WHERE grp = :n)", [(True,)]),
+    ],
+)
+def test_small_plans_need_no_transaction(database, connection, sql, expected):
+    assert connection.execute(sql, {"n": 3}).fetchall() == expected
+    planned, version = connection._session._planned[sql], database.engine.head[0]
+    assert planned.read(planned.literals, {"n": 3}, version, ()) == expected
+    assert planned.read(planned.literals, {"n": 3}, 0, ()) is None
+    assert planned.read(planned.literals, {"m": 3}, version, ()) is None
+
+
+def test_errors_of_expressions_and_limits_are_reported(connection):
+    connection.autocommit = True
+    sql = "SELECT id * ? FROM t WHERE id > 5 ORDER BY id LIMIT ?"
+    for _ in range(3):
+        assert rows(connection, sql, 2, 1) == [(12,)]
+    assert rows(connection, sql, 2, 0) == []
+    for values, sqlstate in (((2**30, 1), "22003"), ((2, -1), "2201W")):
+        with pytest.raises(Error) as caught:
+            rows(connection, sql, *values)
+        assert caught.value.sqlstate == sqlstate
