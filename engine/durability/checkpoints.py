@@ -20,6 +20,9 @@ SMALL_LOG: Final = 32 << 20
 SHARE: Final = 4
 """So many bytes of a checkpoint are written for each that a commit has added to the log."""
 
+BRIEF: Final = 512 << 10
+"""The bytes of a checkpoint that a brief call writes at most, apart from finishing a record."""
+
 Content = tuple[CheckpointFile, bytes, Generator[bytes, None, None]]
 """The file of a checkpoint, its first record, and the others, made one after the other."""
 
@@ -61,14 +64,19 @@ class Checkpoints:
                 self._abandon()
                 raise
 
-    def advance(self) -> None:
-        """Write the next part of the checkpoint, unless another thread is doing so."""
+    def advance(self, *, is_brief: bool = False) -> None:
+        """Write the next part of the checkpoint, unless another thread is doing so.
+
+        With `is_brief`, a large share is left to later calls, which the caller must make.
+        """
         if not self._writing.acquire(blocking=False):
             return
         try:
-            due = (self._log.end - self._written_for) * SHARE
-            self._written_for = self._log.end
-            self._write(due)
+            grown = self._log.end - self._written_for
+            if is_brief:
+                grown = min(grown, BRIEF // SHARE)
+            self._written_for += grown
+            self._write(grown * SHARE)
         except Error as error:
             self._give_up(error)
         except BaseException:  # an interrupt: what it hit is not known

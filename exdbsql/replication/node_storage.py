@@ -413,7 +413,7 @@ class NodeStorage:
         if self.is_alone and self._checkpoints.is_due:
             self._checkpoints.begin(self._without_log)
         if self._checkpoints.is_under_way:
-            self._checkpoints.advance()
+            self._checkpoints.advance(is_brief=not self.is_alone)
 
     def sync(self) -> None:
         """Return when the disk has what the engine has written; errors as of `settle`."""
@@ -499,7 +499,7 @@ class NodeStorage:
             self._log.sync()
         self._hard, self._next_index, self._keeps_log = hard, save.first_index + len(save.entries), True
         if self._checkpoints.is_under_way:
-            self._checkpoints.advance()
+            self._checkpoints.advance(is_brief=True)
 
     @property
     def wants_checkpoint(self) -> bool:
@@ -528,7 +528,7 @@ class NodeStorage:
     def work(self) -> None:
         """Write some of a checkpoint that is under way."""
         if self._checkpoints.is_under_way:
-            self._checkpoints.advance()
+            self._checkpoints.advance(is_brief=True)
 
     def erase(self) -> None:
         """Switch to detached storage after the node is removed from the member list."""

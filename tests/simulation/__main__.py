@@ -9,7 +9,8 @@ altered and refer to each other; "exchange" plays scatter and gather, "durable" 
 durable nodes only, which often die together; "scopes" random schedules of small clusters that change their members; "engine-disks" is the engine on
 durable nodes, "reads" has linearizable reads, "regrets" changes of ranks that are taken back, "cramped" and "paced" long snapshots. Soaking takes a
 hundredth of each between the plain ones. After "exchange" or "durable" a rule can be named that is to be broken, e.g.
-"4711 exchange dots-of-rows-given-up"; any other word there lists them.
+"4711 exchange dots-of-rows-given-up"; any other word there lists them. "staged" and "staged-durable" run exchanges in
+many steps, and also accept a rule.
 """
 
 import itertools
@@ -29,7 +30,7 @@ SOAK_EVERY = 100
 
 def main(arguments: list[str]) -> int:
     """Exit code 1 when a seed fails."""
-    broken = arguments.pop() if arguments[-2:-1] in (["exchange"], ["durable"]) else ""
+    broken = arguments.pop() if arguments[-2:-1] in (["exchange"], ["durable"], ["staged"], ["staged-durable"]) else ""
     if broken and broken not in BROKEN:
         print("rules of an exchange that can be broken:", *BROKEN, sep="\n")
         return 2

@@ -27,7 +27,7 @@ def test_nodes_come_back_with_what_they_had_promised() -> None:
 @pytest.mark.parametrize(
     ("broken", "first", "says"),
     [
-        ("prepared-before-it-is-synced", 0, "which it had said to be prepared"),
+        ("prepared-before-it-is-synced", 33, "which it had said to be prepared"),
         ("prepared-is-forgotten", 0, "which it had said to be prepared"),
         ("prepared-is-not-in-checkpoints", 13, "which it had said to be prepared"),
         ("prepared-is-left-alone", 9, "still set aside"),

@@ -1,7 +1,8 @@
 """Large exchanges, with readers and writers between their steps."""
 
 import random
-from contextlib import suppress
+import shutil
+from contextlib import closing, suppress
 
 import pytest
 
@@ -20,8 +21,8 @@ TABLES = ["child", "parent", "note"]
 
 
 class Node:
-    def __init__(self, origin):
-        self.con = exdbsql.connect()
+    def __init__(self, origin, *folder):
+        self.con = exdbsql.connect(*folder)
         self.con.autocommit = True
         for statement in SCHEMA.strip().splitlines():
             self.con.execute(statement)
@@ -250,3 +251,19 @@ def test_ddl_between_the_checks_aborts_the_exchange(pair):
     with pytest.raises(exdbsql.ConflictError, match="being altered"):
         run_steps(steps)
     target.assert_clean()
+
+
+def test_a_crash_leaves_all_rows_or_none_even_with_ddl_between_the_logged_pieces(pair, tmp_path):
+    source, target = pair[0], Node(3, str(tmp_path / "db"))
+    outcomes, is_altered = [], False
+    for step, _ in enumerate(target.pull(source)):
+        if target.exchange.progress("op").phase < Phase.LOGGING or step % 4:
+            continue
+        for node in () if is_altered else (source, target):
+            node.con.execute("ALTER TABLE child ADD COLUMN more int DEFAULT 7")
+        is_altered = True
+        with closing(exdbsql.connect(str(shutil.copytree(tmp_path / "db", tmp_path / str(step))))) as con:
+            found = [con.execute(f"SELECT * FROM {table} ORDER BY 1").fetchall() for table in TABLES]
+        outcomes.append([[[], [], []], source.content()].index(found))
+    target.con.close()
+    assert outcomes == sorted(outcomes) and set(outcomes) == {0, 1}

@@ -26,13 +26,6 @@ def _without_snapshot():
     return patch.object(Installation, "_apply", unprotected)
 
 
-def _log_state_without(position):
-    state = Exchange._log_state
-    return patch.object(
-        Exchange, "_log_state", lambda *given: [x for n, x in enumerate(state(*given)) if n != position]
-    )
-
-
 BUGS = {
     "no-version-gap": lambda: patch.object(installation, "VERSION_GAP", 1),
     "preimages-are-pruned": _without_snapshot,
@@ -45,6 +38,5 @@ BUGS = {
     "tasks-are-not-cancelled": lambda: patch.object(Tasks, "cancel", _nothing),
     "pieces-are-not-logged": lambda: patch.object(Redo, "staged", _nothing),
     "commit-is-not-logged": lambda: patch.object(Redo, "installed", _nothing),
-    "logging-ignores-checkpoints": lambda: _log_state_without(1),
-    "logging-ignores-ddl": lambda: _log_state_without(2),
+    "logging-ignores-checkpoints": lambda: patch.object(Exchange, "_log_state", _nothing),
 }

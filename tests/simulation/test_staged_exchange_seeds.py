@@ -1,0 +1,42 @@
+"""Exchanges in many steps stay atomic when the origin, a peer or the leader is killed in any phase."""
+
+import pytest
+
+from exdbsim.runs import first_broken, run_kind
+from exdbsim.staged_exchanges import KILLS, ROUND
+
+
+@pytest.mark.parametrize("kind", ["staged", "staged-durable"])
+def test_exchanges_in_steps_are_atomic(kind):
+    assert sum(run_kind(seed, kind).ended[True] for seed in (37, 2 * ROUND - 2)) > 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("kind", "command", "phase", "role"),
+    [*(("staged-durable", *kill) for kill in KILLS), *(("staged", *kill) for kill in KILLS if kill[1] != "logging")],
+)
+def test_a_node_is_killed(kind, command, phase, role):
+    kill = command, phase, role
+    seeds = range(3 * KILLS.index(kill) + 1, 40 * ROUND, 2 * ROUND)
+    assert any(kill in run_kind(seed, kind).kills for seed in seeds)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("bug", "first", "says"),
+    [
+        ("no-version-gap", 7, "shows a part of an exchange"),
+        ("preimages-are-pruned", 7, "shows a part of an exchange"),
+        ("dots-are-not-allocated", 3, "does not cover"),
+        ("keys-are-not-reserved", 2, "the change is not there"),
+        ("ships-the-newest-rows", 3, "which names"),
+        ("ddl-ignores-the-installation", 27, "KeyError"),
+        ("tasks-are-not-cancelled", 11, "which had ended"),
+        ("pieces-are-not-logged", 2, "the change is not there"),
+        ("commit-is-not-logged", 10, "that were on its disk"),
+        ("logging-ignores-checkpoints", 89, "the change is not there"),
+    ],
+)
+def test_a_bug_is_found(bug, first, says):
+    assert first_broken(range(first, first + ROUND), bug, says, "staged-durable") is not None
