@@ -19,6 +19,8 @@ SHORT_RANGE: Final = 128
 """Longer ranges are read in batches."""
 
 _READ_AHEAD: Final = 24
+_PROBED: Final = 32
+"""Looking up each integer of a narrower range is cheaper than searching for its bounds."""
 
 
 def read_short(
@@ -38,7 +40,16 @@ def read_short(
         if store in by_table:
             found = _with_writes(index, prefix, near, far, reverse, limit, version, by_table[store])
         elif prefix is ALL_GROUPS and index.is_primary and index.width == 1:
-            found = [*map(rows.get, index.sorted_part.batch(near, far, reverse, limit))]
+            if (
+                near
+                and far
+                and type(near[0]) is type(far[0]) is int
+                and far[0] - near[0] < _PROBED
+                and not (reverse or index.order.may_be_nan)
+            ):
+                found = [*filter(None, map(rows.get, range(near[0] + near[1], far[0] + far[1])))]
+            else:
+                found = [*map(rows.get, index.sorted_part.batch(near, far, reverse, limit))]
         else:
             if prefix is ALL_GROUPS:
                 group, entries = None, index.entries.bucket_batch(near, far, reverse, limit)[0]

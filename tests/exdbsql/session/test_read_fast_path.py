@@ -227,3 +227,12 @@ def test_errors_of_expressions_and_limits_are_reported(connection):
         with pytest.raises(Error) as caught:
             rows(connection, sql, *values)
         assert caught.value.sqlstate == sqlstate
+
+
+@pytest.mark.parametrize("kind", ["numeric", "float8"])
+def test_integer_bounds_include_fractional_keys(connection, kind):
+    connection.autocommit = True
+    connection.execute(f"CREATE TABLE f (k {kind} PRIMARY KEY)")
+    connection.execute("INSERT INTO f SELECT id / 2.0 FROM t")
+    for _ in range(3):
+        assert rows(connection, "SELECT k FROM f WHERE k BETWEEN 1 AND 2") == [(1,), (1.5,), (2,)]
