@@ -10,20 +10,18 @@ not counted. The comparisons need the Python packages psycopg and mariadb.
 import argparse
 import gc
 import multiprocessing
-import os
-import platform
 import time
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from datetime import datetime, timedelta
 from decimal import Decimal
-from functools import partial
 from pathlib import Path
 from random import randrange
 from statistics import median
 from typing import Any
 
 from cluster_servers import PATIENCE_S, until
+from network_report import report
 from network_servers import Connect, exdbsql_nodes, galera, postgres
 
 ACCOUNTS, TELLERS, BRANCHES, ORDERS = 20_000, 1000, 100, 10_000
@@ -203,18 +201,12 @@ def main() -> None:
     parser.add_argument("--seconds", type=float, default=0.7, help="length of one round")
     parser.add_argument("--output", type=Path, help="Markdown file for the results")
     options = parser.parse_args()
-    lines = [
-        "# Network clients\n",
-        f"`python benchmarks/network.py`: runs per second, medians of {options.rounds} rounds of {options.seconds} s.",
-        f"Clients and servers share {os.cpu_count()} {platform.machine()} cores. Python {platform.python_version()}.",
+    rounds, seconds = options.rounds, options.seconds
+    tables = [
+        compare_tls(rounds, seconds) if part == "tls" else compare(part, rounds, seconds) for part in options.parts
     ]
-    for part in options.parts:
-        table = compare_tls if part == "tls" else partial(compare, part)
-        for line in table(options.rounds, options.seconds):
-            print(line, flush=True)
-            lines.append(line)
-    if options.output:
-        options.output.write_text("\n".join(lines) + "\n")
+    method = f"`python benchmarks/network.py`: runs per second, medians of {rounds} rounds of {seconds} s."
+    report("Network clients", method, tables, options.output)
 
 
 if __name__ == "__main__":

@@ -1,8 +1,6 @@
 """Runs pgbench against exdbsql and PostgreSQL, and compares exdbsql's two client protocols."""
 
 import argparse
-import os
-import platform
 import re
 import subprocess
 import time
@@ -14,6 +12,7 @@ from typing import Any
 
 import psycopg
 from cluster_servers import free_port
+from network_report import report
 from network_servers import exdbsql_nodes
 from postgres_server import PostgresServer
 
@@ -101,17 +100,10 @@ def main() -> None:
     parser.add_argument("--scale", type=int, default=1, help="pgbench's scale factor")
     parser.add_argument("--output", type=Path, help="Markdown file for the results")
     options = parser.parse_args()
-    lines = [
-        "# PostgreSQL clients\n",
-        f"`python benchmarks/pgbench.py`: runs of {options.seconds} s.",
-        f"Clients and servers share {os.cpu_count()} {platform.machine()} cores. Python {platform.python_version()}.",
-    ]
-    for table in (compare_protocols(options.seconds), compare_servers(options.seconds, options.scale)):
-        for line in table:
-            print(line, flush=True)
-            lines.append(line)
-    if options.output:
-        options.output.write_text("\n".join(lines) + "\n")
+    tables = compare_protocols(options.seconds), compare_servers(options.seconds, options.scale)
+    report(
+        "PostgreSQL clients", f"`python benchmarks/pgbench.py`: runs of {options.seconds} s.", tables, options.output
+    )
 
 
 if __name__ == "__main__":

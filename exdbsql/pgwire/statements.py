@@ -90,7 +90,7 @@ def statements_of(sql: str) -> Sequence[Statement]:
     text = sql.rstrip("; \t\r\n")
     if ";" not in text and (match := _FIRST_WORD.match(text)):
         return (Statement(text, 0, match[1].upper()),)
-    return [Statement(*part) for part in split_statements(sql) or [("", 0)]]
+    return [Statement(*part) for part in split_statements(sql)] or [Statement("", 0)]
 
 
 DESCRIBED_LATE: Final = frozenset({"SHOW", "DESCRIBE", "FETCH", "EXECUTE", "SCATTER", "GATHER"})

@@ -45,7 +45,7 @@ class ExecutorPolicy:
         self._measured = 0
         self._controls: set[str] = set()
         self._run_directly: Callable[[str, Parameters], Answer] = session.run
-        self.run = self._run_directly
+        self.run: Callable[[str, Parameters], Answer] = session.run
         self.keeps_settings = False
 
     def for_statement(self, sql: str, parameters: Parameters, is_small: bool = True) -> Executor:

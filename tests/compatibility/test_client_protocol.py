@@ -1,0 +1,43 @@
+"""The released and the current client get the same results from a node of the other version."""
+
+import subprocess
+import sys
+
+import pytest
+import released
+
+from loopback import free_ports
+
+CLIENT = """
+import sys, exdbsql
+with exdbsql.connect(*sys.argv[1:]) as con:
+    con.autocommit = True
+    con.execute("CREATE TABLE sample (id integer PRIMARY KEY, name text, price numeric(8, 2), made timestamp)")
+    for ending in ("ROLLBACK", "ROLLBACK", "COMMIT"):
+        con.execute("BEGIN")
+        rows = "SELECT i, 'n' || i, i * 0.25, timestamp '2020-01-01' FROM generate_series(1, 7000) AS g(i)"
+        print(con.execute("INSERT INTO sample " + rows).rowcount, con.transaction_state)
+        con.execute(ending)
+    for last in (0, 1, 5, 7000):
+        cursor = con.execute("SELECT * FROM sample WHERE id <= ? ORDER BY id", [last])
+        print(cursor.description, cursor.fetchall())
+    con.execute("DROP TABLE sample")
+"""
+
+
+def run_current(*arguments):
+    return subprocess.run([sys.executable, "-c", CLIENT, *arguments], capture_output=True, text=True, check=True).stdout
+
+
+@pytest.mark.slow
+def test_clients_of_both_versions(tmp_path):
+    port, cluster = free_ports(6).start, released.MixedCluster(tmp_path)
+    cluster.initialize(port, "", is_disk=False)
+    cluster.upgraded = {0}
+    try:
+        cluster.start_all()
+        embedded = run_current()
+        assert released.run(CLIENT, f"exdb://127.0.0.1:{port}") == embedded
+        assert run_current(f"exdb://127.0.0.1:{port + 1}") == embedded
+    finally:
+        cluster.stop()
