@@ -40,6 +40,7 @@ from exdbsql.replication.logged_sequences import LoggedSequences
 from exdbsql.replication.node_interface import Node
 from exdbsql.replication.node_local_writes import with_local_writes
 from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.replication.sql_addresses import SqlAddresses
 from exdbsql.replication.state_machine import (
     ReplicatedStateMachine,
     closing_command,
@@ -104,6 +105,7 @@ class Replication:
         self._recovery = InDoubtRecovery(engine, self._kept, self._prepared, storage)
         self.log = ReplicatedStateMachine(engine, node_id, self._prepared, self._kept, storage)
         self.log.bound_chunks(max_rows, max_bytes)
+        self.sql_addresses = SqlAddresses(self.log.backup_marks)
         engine.sequence_log = LoggedSequences(self._ask)
         engine.enter_cluster(node_id, secrets.randbits(32))
         if storage is not None:

@@ -124,6 +124,8 @@ class SqlService:
                 hint="stop the process that uses the address, or change sql.listen",
             ) from error
         self.address = Address(host, server.sockets[0].getsockname()[1])
+        if self.database.replication is not None:
+            self.database.replication.sql_addresses.own = str(self.address)
         return server
 
     def _run(self) -> None:
