@@ -41,6 +41,9 @@ class KeyValueMachine:
         self.values = {key: value for key, value, _ in rows}
         self.changed_at = {key: index for key, _, index in rows}
 
+    def use_level(self, level: int) -> None:
+        """No command depends on the feature level."""
+
     def dictionary_text(self) -> str:
         return self.dictionary
 
