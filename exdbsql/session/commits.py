@@ -7,9 +7,10 @@ from exdbsql.cluster.threads import callbacks
 from exdbsql.commands.settings import Settings
 from exdbsql.common.cancellation import BUSY
 from exdbsql.common.notifications import Notification
+from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.errors import ConflictError, Error, OperationalError
+from exdbsql.schema.errors import ConflictError, Error, IntegrityError, OperationalError
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.consistency import Consistency
@@ -150,10 +151,15 @@ class SessionCommits(ConcurrencyGuard):
         """Every transaction of a session commits through this method. If it raises, the caller must roll back."""
         locks = self.coordination
         try:
-            if not transaction.is_plain or locks.guarded or locks.active or self._commits_wait or transaction.arbiters:
+            if not transaction.is_plain or locks.guarded or locks.active or self._commits_wait:
                 self._commit_with_hooks(transaction)
             elif transaction.by_table:
-                self._engine.commit_locally(transaction)
+                try:
+                    self._engine.commit_locally(transaction)
+                except IntegrityError as error:
+                    if was_looked_for(error, transaction.arbiters):  # as in `Database.commit`
+                        raise unique_conflict(error) from error
+                    raise
             else:
                 transaction.end()
         except ConflictError as conflict:

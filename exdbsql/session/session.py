@@ -6,7 +6,7 @@
 3. As in PostgreSQL, an error marks an open transaction as failed. Statements then raise 25P02 until ROLLBACK or
    ROLLBACK TO SAVEPOINT.
 
-The base classes are in :mod:`.concurrency_guard`, :mod:`.commits` and :mod:`.definitions`.
+The base classes are in :mod:`.concurrency_guard`, :mod:`.commits`, :mod:`.definitions` and :mod:`.execution`.
 """
 
 import itertools
@@ -14,7 +14,6 @@ from _thread import start_new_thread
 from collections.abc import Callable, Sequence
 from contextvars import Context
 from functools import partial
-from threading import get_ident
 from time import monotonic, perf_counter, sleep
 from typing import Any, Final, TypeVar
 
@@ -44,7 +43,6 @@ from exdbsql.common.result import Answer, Parameters, Result, Shape, result_of
 from exdbsql.common.statement_arguments import check_text
 from exdbsql.engine.ddl.ddl_commits import definitions_conflict
 from exdbsql.engine.query.codegen.function import with_exact_numerics
-from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.transaction import REPEATABLE_READ, Transaction
 from exdbsql.monitoring.statements import FAST_S
 from exdbsql.schema import sqlstate as states
@@ -58,9 +56,9 @@ from exdbsql.schema.types.value_size import room_behind
 from exdbsql.schema.values.date_style import DEFAULT
 from exdbsql.schema.values.date_style import current as current_date_style
 from exdbsql.session.activity import Activity
-from exdbsql.session.definitions import SessionDefinitions
+from exdbsql.session.execution import SessionExecution
 from exdbsql.session.owner import SessionOwner
-from exdbsql.session.read_committed import STALE, kept_rows
+from exdbsql.session.read_committed import STALE
 from exdbsql.session.setting_functions import SettingFunctions
 from exdbsql.session.statement_timer import StatementTimer
 from exdbsql.session.watchdog import Limits, default_work_memory
@@ -84,7 +82,7 @@ _TRANSACTION_CONTROL: Final = (Begin, Commit, Rollback, SetSavepoint, Release, R
 _MOST_CONTROLS: Final = 64
 
 
-class Session(SessionDefinitions):
+class Session(SessionExecution):
     """The :class:`~exdbsql.common.interface.SessionInterface` of a database in this process.
 
     Attributes:
@@ -110,8 +108,6 @@ class Session(SessionDefinitions):
         self._writes_directly = (
             database.replication is None and database.storage is None and database.engine.memory_limit is None
         )
-        self._functions = database.statements.user_functions
-        self._in_own_context: Callable[..., Any] = with_exact_numerics(Context()).run
         super().__init__(database)
         self.timer = StatementTimer(self, database.statistics)
         self.settings.changed = self._apply_settings
@@ -450,125 +446,6 @@ class Session(SessionDefinitions):
                     return False
         return True
 
-    def _run_planned(self, planned: PlannedStatement, parameters: Parameters) -> Answer | None:
-        """Bind and execute a plan. Return None, with no effect, if DDL came between the plan and the snapshot."""
-        block, functions = self.block, self._functions
-        # Only user-defined functions need the caller's context variables.
-        call = self._in_callers_context if functions.functions or functions.aggregates else self._in_own_context
-        if planned.with_floats:
-            planned = planned.for_floats(parameters)
-        bind = planned.bind
-        try:
-            values = bind(parameters, call)
-        except NeedsTypedPlan:
-            values = None
-        if values is None:
-            self._running.thread = get_ident()
-            planned = call(planned.typed_for, parameters)
-            self._running.shield()
-            values = planned.bind(parameters, call)
-        if not block.modes.is_plain:
-            outcome = self._run_with_hooks(call, planned, values)
-        elif block.autocommitting:
-            outcome = self._run_autocommit(call, planned, values)
-        else:
-            transaction = block.transaction
-            if transaction is None:
-                transaction = block.transaction = block.start()
-                if planned.dictionary is not self._catalog.dictionary:
-                    return None
-            self._running.thread = get_ident()
-            if transaction.snapshot < self.engine.rebuilt_at:
-                if planned.dictionary is not self._catalog.dictionary:
-                    return None
-                transaction.check_tables(planned.tables)
-            outcome = call(planned.run, transaction, values)
-        if outcome is STALE:
-            return None
-        if planned.gives_rows:
-            return planned.shape, outcome, len(outcome), None
-        return planned.shape, None, outcome, None
-
-    def _run_with_hooks(self, call: Callable[..., Any], planned: PlannedStatement, values: tuple[Any, ...]) -> Any:
-        """Execute a plan with the steps that a cluster, waiting locks and non-default modes add."""
-        block = self.block
-        self._before_statement(planned)
-        if block.autocommitting:
-            return self._run_autocommit(call, planned, values)
-        transaction = block.transaction or block.enter()
-        if planned.dictionary is not self._catalog.dictionary:
-            return STALE
-        self._running.thread = get_ident()
-        if block.log is None:
-            if transaction.snapshot < self.engine.rebuilt_at:
-                transaction.check_tables(planned.tables)
-            if block.locks.waits and planned.writes:
-                outcome = call(block.locks.run, transaction, planned.run, values, False)
-            else:
-                outcome = call(planned.run, transaction, values)
-        else:
-            outcome = call(block.log.run, planned, planned.run, values)
-        if block.early is not None and planned.writes:
-            block.early.after_statement(block.enter())  # which may be another one by now: see `replace`
-        return outcome
-
-    def _before_statement(self, planned: PlannedStatement) -> None:
-        """Run the hooks that precede a snapshot, or note that the session needs no hooks."""
-        block = self.block
-        if block.failed or block.modes.read_only or self._in_cluster:
-            self.check_may_run(planned)
-            if self.consistency.linearizable:
-                self.consistency.before_statement(block, uses_replicated=planned.uses_replicated)
-        elif block.log is None and block.modes.isolation != READ_COMMITTED and not block.locks.waits:
-            block.skip_hooks()
-
-    def _run_autocommit(
-        self, call: Callable[..., Any], planned: PlannedStatement, values: tuple[Any, ...], attempt: int = 1
-    ) -> Any:
-        """One statement as a transaction of its own; again where another commit came first."""
-        locks, running = self.block.locks, self._running
-        transaction = self.block.start()
-        try:
-            if planned.dictionary is not self._catalog.dictionary:
-                return STALE
-            running.thread = get_ident()
-            if locks.waits and planned.writes:
-                outcome = call(locks.run, transaction, planned.run, values, True)
-            else:
-                outcome = call(planned.run, transaction, values)
-            running.thread = BUSY
-            if running.requested:
-                running.settle()
-            if planned.writes or self.notifications.pending:
-                self._commit_transaction(transaction)
-            elif self._database.storage is not None:
-                self.consistency.after_query()
-            if self.settings.before is not None:  # the statement called set_config
-                self.settings.end_transaction(undo=False)
-            return outcome
-        except ConflictError as conflict:
-            running.shield()
-            if not (planned.writes and locks.retries(conflict, attempt)):
-                raise
-        finally:
-            running.thread = BUSY
-            if running.requested:
-                try:
-                    running.settle()
-                except StatementCancelled:
-                    running.settle()
-            if transaction.is_open:
-                try:
-                    transaction.rollback()
-                except (KeyboardInterrupt, SystemExit):  # before it began: a snapshot must not stay open
-                    transaction.rollback()
-                    raise
-            if self.settings.before is not None:
-                self.settings.end_transaction(undo=True)
-            if locks.active:
-                locks.end()
-        return self._run_autocommit(call, planned, values, attempt + 1)
-
     def run_many(self, sql: str, rows: Sequence[Any]) -> Answer:
         """Run one statement for each row of parameters, as one statement: all or nothing."""
         self.last_query, self.timer.started = sql, perf_counter()
@@ -618,42 +495,6 @@ class Session(SessionDefinitions):
         except BaseException:
             self.block.fail()
             raise
-
-    def _run_planned_many(
-        self, planned: PlannedStatement, rows: Sequence[Any], run_many: Callable[..., int]
-    ) -> int | object:
-        """How many rows changed; or STALE if DDL came between the plan and the snapshot."""
-        block = self.block
-        if not block.modes.is_plain:
-            self._before_statement(planned)
-        transaction, log = block.enter(), block.log
-        if planned.dictionary is not self._catalog.dictionary:
-            return STALE
-        if log is None:
-            transaction.check_tables(planned.tables)
-        self._running.thread = get_ident()
-        count: int | object
-        if log is not None:
-            count = log.run(planned, run_many, kept_rows(rows))
-        elif block.locks.waits:
-            count = block.locks.run(transaction, run_many, rows, block.autocommitting)
-        else:
-            count = run_many(transaction, rows)
-        self._running.shield()
-        if block.autocommitting:
-            self._commit_block()
-        elif block.early is not None:
-            block.early.after_statement(block.enter())  # which may be another one by now: see `replace`
-        return count
-
-    def check_may_run(self, planned: PlannedStatement) -> None:
-        """Refuse a statement that the transaction or the cluster does not allow now; 25P02, 25006, NoQuorumError."""
-        self.block.check_not_failed()
-        if planned.writes:
-            if not planned.writes_temporary:
-                self.block.check_writable(planned.shape.kind)
-            if planned.writes_replicated:
-                self._database.require_quorum()
 
     # --- the session's own statements --------------------------------------------------------------------------------
 

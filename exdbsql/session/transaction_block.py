@@ -250,13 +250,13 @@ class TransactionBlock:
             self.early.drop(self.early.take(transaction))
 
     def require_hooks(self) -> None:
-        """Send the next statement through `Session._run_with_hooks`, which decides anew what it needs."""
+        """Send the next statement through `_run_with_hooks`, which decides anew what it needs."""
         self.modes.is_plain = self.modes.starts_plain = False
         if self.transaction is not None:
             self.transaction.is_plain = False
 
     def skip_hooks(self) -> None:
-        """Note that statements need none of the steps of `Session._run_with_hooks`."""
+        """Note that statements need none of the steps of `_run_with_hooks`."""
         modes, transaction = self.modes, self.transaction
         modes.is_plain = True
         modes.starts_plain = modes.isolation == REPEATABLE_READ and self._engine.memory_limit is None

@@ -21,7 +21,7 @@ class TransactionModes:
         isolation_name: the level as requested. READ UNCOMMITTED behaves as READ COMMITTED.
         read_only: whether writes are rejected.
         chosen: the modes specified for this transaction only.
-        is_plain: statements need none of the steps in `Session._run_with_hooks`. That method sets the flag, and any
+        is_plain: statements need none of the steps in `_run_with_hooks`. That method sets the flag, and any
             error or change of modes or settings clears it.
         starts_plain: `is_plain`, and the modes allow `Transaction.is_plain`.
     """

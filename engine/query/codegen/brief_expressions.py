@@ -87,6 +87,10 @@ class BriefExpressions:
         limits = call.known_type.integer_range
         if limits is None or limits[1] < SMALL:
             return call
+        if call.template == "{0}" and isinstance(operand := call.args[0], Call):
+            for variable, sequence, _ in self.drawn:
+                if operand.template == variable and limits[0] <= sequence.minimum and sequence.maximum <= limits[1]:
+                    return replace(call, checked=False)
         name = self._module.temporary()
         fits = f"({name} := {call.template}) < {SMALL} and {name} > -{SMALL} or {limits[0]} <= {name} <= {limits[1]}"
         error = f"out_of_range({self._module.constant(call.known_type.name)})"
