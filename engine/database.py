@@ -17,6 +17,7 @@ from exdbsql.engine.txn import commits, constraints
 from exdbsql.engine.txn.certification import certify, proven_changes, resolve
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.engine.txn.serializable import (
+    SERIALIZABLE,
     SerializableTransaction,
     check_pending,
     check_reads,
@@ -86,7 +87,11 @@ class Database(EngineState):
         with self.commit_lock:
             version, position = self.head
             # If nothing was committed since the snapshot, the checks of the statements still hold.
-            is_valid = version == transaction.snapshot and transaction.is_plain and not self.code.has_deferrable
+            is_valid = (
+                version == transaction.snapshot
+                and (transaction.is_plain or self._has_only_statement_checks(transaction))
+                and not self.code.has_deferrable
+            )
             for store in by_table:
                 writes = by_table[store].writes
                 if not writes or store.dropped or store.kind is not REPLICATED:
@@ -102,6 +107,16 @@ class Database(EngineState):
         transaction.is_open = False  # `publish` has released the snapshot
         if self.prune_wanted:
             self.prune()
+
+    def _has_only_statement_checks(self, transaction: Transaction) -> bool:
+        """Whether validation on the transaction's snapshot would only repeat the checks of its statements."""
+        return (
+            transaction.has_one_snapshot
+            and transaction.isolation != SERIALIZABLE
+            and transaction.temporary is None
+            and self.memory_limit is None
+            and not self.in_cluster
+        )
 
     def _validate(self, transaction: Transaction, changes: Changes) -> None:
         if self.in_cluster and any(store.kind is TableKind.REPLICATED for store, _ in changes):

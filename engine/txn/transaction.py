@@ -73,6 +73,7 @@ class Transaction(Reads):
         is_plain: set by a session for a writable REPEATABLE READ transaction of a standalone database, without a memory
             limit, temporary tables or waiting locks. DDL, an error, or a change of modes or settings clears it.
         began_during_ddl: whether its snapshot may have constraints that its plans do not know.
+        has_one_snapshot: whether `refresh` has never moved the snapshot.
         has_savepoints: whether completed statements may be undone. Otherwise a fast path need not log its write.
     """
 
@@ -84,6 +85,7 @@ class Transaction(Reads):
     arbiters: frozenset[tuple[str, tuple[str, ...]]] = frozenset()
     deferral = AS_DEFINED
     bytes_bound = 0
+    has_one_snapshot = True
     began_during_ddl = False
     _moves: list[tuple[TableStore, Key, Row]] | None = None
     _moved: dict[tuple[TableStore, Key], Key] | None = None
@@ -557,6 +559,7 @@ class Transaction(Reads):
 
     def _move_snapshot(self) -> None:
         holders = self._database.snapshots.holders
+        self.has_one_snapshot = self.is_plain = False
         del holders[self]
         self.open_snapshot()
 

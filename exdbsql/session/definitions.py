@@ -363,6 +363,7 @@ class SessionDefinitions(SessionCommits):
 
     def _choose_catalog(self) -> None:
         """Plan the next statements against what the transaction sees."""
+        self.block.require_hooks()
         transaction = self.block.transaction
         private = None if transaction is None else transaction.catalog
         temporary = self.block.temporary.catalog if transaction is None else transaction.temporary

@@ -247,7 +247,8 @@ class Session(SessionExecution):
                 ):
                     outcome = read(planned.literals, parameters, transaction.snapshot, transaction.by_table)
             elif not block.autocommitting:
-                outcome = self._run_first(planned, parameters)
+                if block.modes.starts_plain:
+                    outcome = self._run_first(planned, parameters)
             elif (read := planned.read) is not None:
                 if not self.consistency.linearizable:
                     outcome = read(planned.literals, parameters, self.engine.head[0], ())
@@ -306,7 +307,7 @@ class Session(SessionExecution):
     def _run_first(self, planned: PlannedStatement, parameters: Parameters) -> Any:
         """Begin the block's transaction with a fast path. Return None, with no effect, if that is not possible."""
         block, buffer = self.block, planned.buffer
-        if not block.modes.starts_plain or block.locks.active or (buffer is None and planned.read is None):
+        if block.locks.active or (buffer is None and planned.read is None):
             return None
         outcome = None
         transaction = block.transaction = block.start()

@@ -259,11 +259,13 @@ class TransactionBlock:
         """Note that statements need none of the steps of `_run_with_hooks`."""
         modes, transaction = self.modes, self.transaction
         modes.is_plain = True
-        modes.starts_plain = modes.isolation == REPEATABLE_READ and self._engine.memory_limit is None
+        modes.starts_plain = (
+            modes.isolation == REPEATABLE_READ and self._engine.memory_limit is None and self.temporary.catalog is None
+        )
         if transaction is not None and modes.starts_plain and transaction.isolation == REPEATABLE_READ:
             transaction.has_savepoints = self.has_savepoints
-            catalogs = transaction.catalog, transaction.temporary, self.temporary.catalog
-            transaction.is_plain = catalogs == (None, None, None) and not transaction.began_during_ddl
+            has_definitions = transaction.catalog is not None or transaction.temporary is not None
+            transaction.is_plain = not (has_definitions or transaction.began_during_ddl)
 
     def fail(self) -> None:
         """A statement failed: refuse the next ones, where there is a block; undo it, where it was alone."""

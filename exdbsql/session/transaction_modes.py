@@ -23,7 +23,7 @@ class TransactionModes:
         chosen: the modes specified for this transaction only.
         is_plain: statements need none of the steps in `_run_with_hooks`. That method sets the flag, and any
             error or change of modes or settings clears it.
-        starts_plain: `is_plain`, and the modes allow `Transaction.is_plain`.
+        starts_plain: `is_plain`, and a new transaction is plain (`Transaction.is_plain`).
     """
 
     __slots__ = ("_settings", "chosen", "is_plain", "isolation", "isolation_name", "read_only", "starts_plain")

@@ -224,3 +224,11 @@ def test_canonical_timestamps_are_read_like_others(day):
     ):
         for kind in (TIMESTAMP, TIMESTAMPTZ):
             assert converted(kind.coerce, day + time) == converted(kind.coerce, f" {day}{time}")
+
+
+def test_a_savepoint_undoes_buffered_rows_in_a_cluster(nodes):
+    with connect(nodes[0]) as con:
+        con.execute("CREATE TABLE s (id integer PRIMARY KEY)")
+        for sql in ("BEGIN", "SAVEPOINT a", 1, 2, "ROLLBACK TO a", 3, "SAVEPOINT b", 4, "ROLLBACK TO b", 5, "COMMIT"):
+            con.execute(f"INSERT INTO s VALUES ({sql})" if isinstance(sql, int) else sql)
+        assert con.execute("SELECT id FROM s ORDER BY id").fetchall() == [(3,), (5,)]
