@@ -329,6 +329,11 @@ class ClusterNode:
         self._listener.put(request)
         return request
 
+    @property
+    def feature_level(self) -> int:
+        """The feature level that the applied log has activated."""
+        return self._runtime.replica.feature_level
+
     def supports_level(self, level: int) -> bool:
         """Whether every member is known to support a feature level. Does not wait."""
         runtime = self._runtime

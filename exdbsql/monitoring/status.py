@@ -173,6 +173,7 @@ def _cluster(node: ClusterNode) -> ClusterStatus:
         leader=state.leader,
         commit=state.commit,
         applied=state.applied,
+        feature_level=node.feature_level,
         quorum=QuorumStatus(
             report.has_quorum, report.present_rank, report.total_rank // 2 + 1, report.total_rank, report.reason
         ),

@@ -54,6 +54,7 @@ class ClusterStatus:
     leader: int | None
     commit: int
     applied: int
+    feature_level: int
     quorum: QuorumStatus
     members: tuple[MemberStatus, ...]
     remote_commits: int

@@ -36,6 +36,7 @@ def _summary(status: Document, previous: Document | None) -> Iterator[tuple[str,
         yield "Role", f"{status['role']} (node {cluster['node_id']}, term {cluster['term']}), {cluster['state']}"
         reason = cluster["quorum"]["reason"].removeprefix("no quorum: ").removeprefix("quorum: ")
         yield "Quorum", f"{'yes' if cluster['quorum']['has_quorum'] else 'NO'}, {reason}"
+        yield "Features", f"level {cluster['feature_level']} is active"
         if cluster["waits_for"]:
             yield "Waits for", cluster["waits_for"]
     if not status["ready"]:
