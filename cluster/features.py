@@ -23,6 +23,9 @@ EXTENDED_DDL: Final = 1
 NOTIFICATIONS: Final = 1
 """Log entries that carry notifications."""
 
+CURRENT_RULES: Final = 1
+"""Log entries whose expressions are evaluated under the current :mod:`exdbsql.schema.base.coercion_rules`."""
+
 SUPPORTED_LEVEL: Final = EXTENDED_DDL
 """The highest level of this version. A level includes all lower ones."""
 

@@ -44,6 +44,10 @@ class StateMachine(Protocol):
         """
         ...
 
+    def use_level(self, level: int) -> None:
+        """Set the feature level (:mod:`exdbsql.cluster.features`) that is active for the following commands."""
+        ...
+
     def snapshot(self) -> Iterator[bytes]:
         """The state at the last applied index as chunks of bounded size; later applies do not disturb the iteration."""
         ...

@@ -2,17 +2,20 @@
 
 import atexit
 import functools
+import json
 import os
 import shutil
 import subprocess
 import sys
 import tempfile
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 
 import forked
-from local_cluster import LocalCluster
+import loopback
+from local_cluster import EXDBSQL, LocalCluster
 
 COMMIT = "e820670"
 ROOT = Path(__file__).parent.parent
@@ -80,6 +83,36 @@ class MixedCluster(LocalCluster):
         self.upgraded |= {node}
         self.start(node)
         self.wait_ready(node)
+
+    def connect_consistent(self, node):
+        """A connection that sees all earlier commits, and whose commits wait for all active nodes."""
+        connection = self.connect(node)
+        connection.execute("SET read_consistency = linearizable")
+        connection.execute("SET synchronous_commit = all")
+        return connection
+
+    def cli(self, *arguments, code=0):
+        """Run the current `exdbsql` command in the cluster's folder and return its output."""
+        pipes = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+        with forked.Popen([EXDBSQL, *arguments], cwd=self.folder, text=True, **pipes) as process:
+            output, _ = process.communicate()
+        assert process.returncode == code, output
+        return output
+
+    def status(self, node):
+        return json.loads(self.cli("status", self.address(node), "--json"))
+
+
+@contextmanager
+def running(folder, schema, *, is_disk=False, upgraded=()):
+    cluster = MixedCluster(folder)
+    cluster.initialize(loopback.free_ports(6).start, schema, is_disk)
+    cluster.upgraded = frozenset(upgraded)
+    try:
+        cluster.start_all()
+        yield cluster
+    finally:
+        cluster.stop()
 
 
 CLI = "from exdbsql.shell.cli import main; main()"

@@ -33,6 +33,7 @@ class CountedMachine:
         self._before_replacing: Callable[[], None] = lambda: None
         self._synchronised = synchronised
         self._first_command = first_command
+        self.use_level = machine.use_level
         self.dictionary_text = machine.dictionary_text
         self.dictionary_difference = machine.dictionary_difference
 

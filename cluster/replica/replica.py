@@ -69,6 +69,8 @@ class Replica:
     def __init__(self, config: ReplicaConfig, state_machine: StateMachine) -> None:
         self.config = config
         self._machine = state_machine
+        self._machine_level = -1
+        """The feature level that the state machine was last given."""
         self._duplicates = Deduplicator()
         self._agreements = Agreements()
         self._outbox = Outbox()
@@ -472,6 +474,9 @@ class Replica:
         if self._detached:
             self._missed = True
             return
+        if self._machine_level != self._agreements.feature_level:
+            self._machine_level = self._agreements.feature_level
+            self._machine.use_level(self._machine_level)
         origin = _of_fields(Origin, (entry.node_id, entry.incarnation, entry.number))
         result = self._machine.apply(index, origin, entry.data)
         self._duplicates.record(entry, result is None or not isinstance(result, Exception))

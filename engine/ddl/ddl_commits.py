@@ -34,6 +34,7 @@ from exdbsql.engine.txn.serializable import SerializableTransaction, check_pendi
 from exdbsql.engine.txn.serialized_read_set import SerializedReads, certify_reads, serialize_reads
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import WriteSet, write_set_of
+from exdbsql.schema.base.coercion_rules import old_rules
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ConflictError, Error
 from exdbsql.schema.model.ddl_statements import DdlStatement
@@ -276,7 +277,8 @@ def apply_with_ddl(
             changes = changes + _placed(prepared.local_changes, schema_change)
     if prepared is not None:
         database.close_prepared(prepared)
-    database.publish(changes, position)
+    with old_rules(False):  # indexes hold current values, whichever rules the statements have
+        database.publish(changes, position)
     return outcome
 
 
@@ -303,7 +305,8 @@ def _outcome(
         lambda store: any(changed_at > rows.snapshot_position for changed_at, _ in store.touched.values()),
     )
     prepared_tables = _PreparedTables(schema_change.stores, database.certification, links)
-    return certify(prepared_tables, position, rows), schema_change
+    with old_rules(False):
+        return certify(prepared_tables, position, rows), schema_change
 
 
 def _certify_read_set(

@@ -10,14 +10,15 @@ must not fail, so `value_of` returns `OUTSIDE` instead. This affects only row ve
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from exdbsql.engine.mvcc.definition_compiler import compiler
 from exdbsql.engine.mvcc.expression_errors import with_known_errors
 from exdbsql.engine.mvcc.index import OUTSIDE, Index
-from exdbsql.engine.mvcc.keys import KeyPart
+from exdbsql.engine.mvcc.keys import KeyPart, same
 from exdbsql.engine.mvcc.versions import Row
-from exdbsql.schema.base.coercion_rules import old_rules
+from exdbsql.schema.base.coercion_rules import old_rules, under_old_rules
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import IndexColumn, IndexDef, UniqueKey
@@ -44,15 +45,15 @@ class ComputedIndex(Index):
 
     Attributes:
         bound: its expressions as the planner compares them with those of statements; None before it has asked for them.
-        is_corrected: it is unique, and the old coercion rules gave it other values. Stored rows may then share a value.
-        old_value_of: `value_of` under the old rules.
+        old_verify: `verify` under the old coercion rules (:mod:`exdbsql.engine.txn.old_index_rules`).
+        old_values: the result of `build_old_values` while commits maintain it, otherwise None.
     """
 
-    __slots__ = ("bound", "is_corrected", "old_value_of")
+    __slots__ = ("_old", "bound", "old_values", "old_verify")
 
     is_computed: ClassVar[bool] = True
 
-    def __init__(self, store: "TableStore", definition: IndexDef, function: IndexFunction) -> None:
+    def __init__(self, store: "TableStore", definition: IndexDef, function: IndexFunction, old: IndexFunction) -> None:
         self._fill(
             store,
             definition.name,
@@ -67,8 +68,23 @@ class ComputedIndex(Index):
         self.where = definition.where
         self.bound: Any = None
         self.finds_all = False
-        self.is_corrected = False
-        self.old_value_of = self.value_of
+        self.old_verify = with_known_errors(f"the expression of index {definition.name}", old.value_of)
+        self.old_values: ComputedIndex | None = None
+        self._old = old
+
+    def build_old_values(self) -> "ComputedIndex":
+        """Index the rows whose value differs under the old rules, by their old value."""
+        old_value_of, value_of = self._old.value_of, self.value_of
+
+        def if_different(row: Row) -> Any:
+            old = old_value_of(row)
+            return OUTSIDE if same(old, value_of(row)) else old
+
+        function = IndexFunction(if_different, self._old.parts)
+        index = ComputedIndex(self.store, IndexDef(self.name, self.store.name, self.definition), function, function)
+        with old_rules(False):
+            index.add_many(self.store.rows)
+        return index
 
     def is_null(self, value: Any) -> bool:
         """Whether the value contains NULL or is `OUTSIDE`, and so equals no other value."""
@@ -98,14 +114,11 @@ def make_index(store: "TableStore", definition: IndexDef, dictionary: Dictionary
     if definition.is_plain:
         nulls_equal = definition.nulls_not_distinct
         return Index(store, definition.name, definition.columns, definition.unique, nulls_equal=nulls_equal)
-    index = ComputedIndex(store, definition, compiler().index_function(store.definition, definition, dictionary))
-    if definition.unique and compiler().is_corrected(store.definition, definition, dictionary):
-        index.is_corrected = True
-        with old_rules(True), suppress(Error):  # another part of the key may bind under the current rules only
-            index.old_value_of = _without_errors(
-                compiler().index_function(store.definition, definition, dictionary).value_of
-            )
-    return index
+    old = function = compiler().index_function(store.definition, definition, dictionary)
+    with old_rules(True), suppress(Error):  # no node of the old rules can have an index that they reject
+        old = compiler().index_function(store.definition, definition, dictionary)
+        old = IndexFunction(partial(under_old_rules, old.value_of), old.parts)
+    return ComputedIndex(store, definition, function, old)
 
 
 def make_unique_index(store: "TableStore", key: UniqueKey) -> Index:

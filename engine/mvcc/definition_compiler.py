@@ -40,7 +40,6 @@ class DefinitionCompiler:
     default_function: Callable[[Table, Catalog, int], Callable[[Any], Any]]
     change_function: Callable[..., Callable[..., Row]]
     index_function: Callable[[Table, IndexDef, Dictionary], IndexFunction]
-    is_corrected: Callable[[Table, IndexDef, Dictionary], bool]
     check_is_volatile: Callable[[Dictionary, Table, Check], bool]
     change_is_volatile: Callable[[Dictionary, Table, str], bool]
     default_is_volatile: Callable[[Dictionary, Table, int], bool]

@@ -11,7 +11,7 @@ transaction is aborted if:
 6. It is SERIALIZABLE, and the log changed data that it read (:mod:`exdbsql.engine.txn.serialized_read_set`). This rule
    precedes 4 and 5, so a phantom row causes a retry instead of a constraint violation.
 
-The only inputs are the entry, the replicated tables and the history, all of which derive from the log. Open
+The only inputs are the entry, the replicated tables, the history and the feature level, which derive from the log. Open
 transactions, LOCAL and DISTRIBUTED tables, clocks and node-specific iteration orders must not affect the outcome.
 
 The method follows "The Database State Machine Approach" (Pedone, Guerraoui, Schiper, 2003). Below SERIALIZABLE,
@@ -30,6 +30,7 @@ from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_key_checks import reference_violation
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
+from exdbsql.engine.txn.old_index_rules import old_violation
 from exdbsql.engine.txn.serialized_read_set import certify_reads
 from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.engine.txn.write_set import WriteSet
@@ -69,9 +70,11 @@ class CertificationHistory:
     changes.
     """
 
-    __slots__ = ("_held", "_kept", "_place", "entries")
+    __slots__ = ("_held", "_kept", "_place", "entries", "has_old_rules")
 
-    def __init__(self) -> None:
+    def __init__(self, *, has_old_rules: bool = False) -> None:
+        self.has_old_rules = has_old_rules
+        """Whether entries are certified by :mod:`exdbsql.engine.txn.old_index_rules` at this log position."""
         self.entries: deque[Remembered] = deque()
         self._held = 0
         """Keys of large entries."""
@@ -184,7 +187,8 @@ def certify(database: CertifiedTables, position: int, write_set: WriteSet) -> Er
             conflict = _lost_against(store, table.rows, write_set.snapshot_position)
         if conflict is not None:
             return conflict
-        violation = constraints.newest_violation(store, table.rows, write_set.snapshot_position)
+        check = old_violation if database.certification.has_old_rules else constraints.newest_violation
+        violation = check(store, table.rows)
         if violation is not None:
             return violation
     if database.links:
@@ -207,6 +211,9 @@ def proven_changes(
             return None
         if _lost_against(store, table.rows, write_set.snapshot_position) is not None:
             return None
+        for index in store.checked_indexes:
+            if index.is_computed and database.certification.has_old_rules:
+                return None
         changes.append((store, table.rows))
     return changes if code.proves(changes) else None
 

@@ -10,7 +10,6 @@ Three checks preserve constraint integrity (R1) under any interleaving:
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any, Final
 
-from exdbsql.engine.mvcc.computed_index import ComputedIndex
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.keys import same
 from exdbsql.engine.mvcc.table import TableStore
@@ -198,24 +197,15 @@ def _seen_elsewhere(overlay: Overlay, index: Index, value: Any, key: Key, snapsh
     return False
 
 
-def newest_violation(
-    store: TableStore, writes: Mapping[Key, Row | None], read_position: int | None = None
-) -> Error | None:
+def newest_violation(store: TableStore, writes: Mapping[Key, Row | None]) -> Error | None:
     """The first unique constraint that `writes` would break among the newest rows, or what the expression of an index
     raises.
 
-    The primary key is not asked. `read_position` is the snapshot of a write set from the replicated log.
+    The primary key is not asked.
     """
     try:
         for index in store.checked_indexes:
-            violation = _violation_of(store, index, writes)
-            if (
-                violation is not None
-                and read_position is not None
-                and isinstance(index, ComputedIndex)
-                and index.is_corrected
-            ):
-                violation = _concurrent_violation(store, index, writes, read_position)
+            violation = index_violation(store, index, writes)
             if violation is not None:
                 return violation
     except Error as error:
@@ -223,28 +213,8 @@ def newest_violation(
     return None
 
 
-def _concurrent_violation(
-    store: TableStore, index: ComputedIndex, writes: Mapping[Key, Row | None], read_position: int
-) -> IntegrityError | None:
-    """A violation against a row that was changed after `read_position`, or one that the old rules also find.
-
-    The node that sent the writes checked them against all older rows, possibly under the old coercion rules. Its commit
-    may have been acknowledged long ago, so the current rules must not undo it.
-    """
-    claimed: set[Any] = set()
-    for row in writes.values():
-        if row is not None and not index.is_null(value := index.value_of(row)):
-            others = [key for key in index.keys(value) if key not in writes]
-            if any(store.touched.get(key, (0, 0))[0] > read_position for key in others):
-                return unique_violation(store, index, value)
-            if not index.is_null(old := index.old_value_of(row)):
-                if old in claimed or old in [index.old_value_of(store.rows[key]) for key in others]:
-                    return unique_violation(store, index, value)
-                claimed.add(old)
-    return None
-
-
-def _violation_of(store: TableStore, index: Index, writes: Mapping[Key, Row | None]) -> IntegrityError | None:
+def index_violation(store: TableStore, index: Index, writes: Mapping[Key, Row | None]) -> IntegrityError | None:
+    """Like `newest_violation` for one index, but the error of an expression is raised."""
     if len(writes) >= _MANY and all(writes.values()):
         values = list(map(index.verify, writes.values()))  # type: ignore[arg-type]  # no None among them
         if not index.unique or _are_kept(store, index, writes, values) or _are_new(index, values):

@@ -4,7 +4,7 @@ While the log has no command, a node with seed data does not become ready and pr
 Several nodes may do so, each with its own values for now() and random(). The transaction creates and drops a sequence,
 which uses up an object id and so changes the fingerprint of the dictionary. Every later proposal carries the original
 fingerprint and fails certification. The entry is an ordinary transaction with DDL, so it needs no feature level
-unless the schema defines roles or privileges.
+unless the schema defines roles or privileges, or an index accepts the rows only under the current coercion rules.
 """
 
 from typing import Final
@@ -15,6 +15,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.ddl_commits import fingerprint
 from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.txn.commits import DefinitionChange, PreparedCommit
+from exdbsql.engine.txn.old_index_rules import old_violation
 from exdbsql.engine.txn.write_set import write_set_of
 from exdbsql.replication import commit_ids
 from exdbsql.replication.state_machine import transaction_command
@@ -64,7 +65,10 @@ class ClusterSeed:
         has_access = self.data.access != INITIAL_ACCESS
         texts = _use_up_an_id(dictionary) + ((restore_sql(self.data.access),) if has_access else ())
         definitions = DefinitionChange(fingerprint(dictionary), texts, self.data.sequences_by_id(engine), dictionary)
-        rows = write_set_of(self.data.changes(engine, {TableKind.REPLICATED}), 0)
+        changes = self.data.changes(engine, {TableKind.REPLICATED})
+        with engine.commit_lock:
+            needs_level = has_access or any(old_violation(store, writes) for store, writes in changes)
+        rows = write_set_of(changes, 0)
         command = transaction_command(_TOKEN, PreparedCommit(rows, definitions=definitions))
         if len(command) > COMMAND_LIMIT:
             raise OperationalError(
@@ -72,7 +76,7 @@ class ClusterSeed:
                 sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED,
                 hint="Start the cluster with the definitions only, and load the rows with exdbsql shell -f.",
             )
-        return ExtendedCommand(command) if has_access else command
+        return ExtendedCommand(command) if needs_level else command
 
 
 def _use_up_an_id(dictionary: Dictionary) -> tuple[str, ...]:

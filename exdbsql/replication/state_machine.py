@@ -23,6 +23,7 @@ from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Any, Final
 
+from exdbsql.cluster.features import CURRENT_RULES
 from exdbsql.cluster.state_machine import Origin, Part
 from exdbsql.common.notifications import NotificationBroker, Sent
 from exdbsql.engine.database import Database as Engine
@@ -30,6 +31,7 @@ from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.replication.replicated_state import position_of
 from exdbsql.engine.txn.commits import PreparedCommit
+from exdbsql.engine.txn.old_index_rules import drop_old_values
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.replication import commit_ids, early_data
 from exdbsql.replication.backup_marks import MARK, BackupMarks
@@ -97,6 +99,14 @@ class ReplicatedStateMachine:
         self._parts = early_data.Parts()
         self._local_write_tokens = LocalWriteTokens()
         self._max_rows, self._max_bytes = 0, 0
+        self.use_level(0)
+
+    def use_level(self, level: int) -> None:
+        """Set the active feature level, which selects the rules for index expressions in certification."""
+        with self._engine.commit_lock:
+            self._engine.certification.has_old_rules = level < CURRENT_RULES
+            for store in self._engine.tables.values():
+                drop_old_values(store)
 
     def bound_chunks(self, max_rows: int, max_bytes: int) -> None:
         """Set the size limits of a snapshot chunk. 0 bytes selects the default."""
@@ -267,12 +277,12 @@ class ReplicatedStateMachine:
             return [f"the other node's dictionary cannot be read: {error.message}"]
 
 
-def transaction_command(token: bytes, prepared: PreparedCommit) -> bytes:
-    """Encode a prepared commit. `token` identifies it on its origin."""
+def transaction_command(token: bytes, prepared: PreparedCommit, *, old_rules: bool = False) -> bytes:
+    """Encode a prepared commit. `token` identifies it on its origin. `old_rules` applies to its DDL."""
     definitions = prepared.definitions
     if definitions is None:
         return _TRANSACTION + token + prepared.to_bytes()
-    texts = list(map(marked, definitions.texts))
+    texts = [text if old_rules else marked(text) for text in definitions.texts]
     moved = sorted(definitions.sequences.items())
     return codec.pack([_DDL_AND_ROWS, token, definitions.base, texts, moved, prepared.to_bytes()])
 
@@ -294,9 +304,9 @@ def closing_command(name: commit_ids.BoundCommitId, over: Iterable[commit_ids.Is
     return codec.pack([CLOSE, name.name, name.node_id, name.incarnation, [[*issuer] for issuer in over]])
 
 
-def ddl_command(text: str, *, extended: bool = False) -> bytes:
+def ddl_command(text: str, *, extended: bool = False, old_rules: bool = False) -> bytes:
     """Encode a DDL statement that is its own transaction."""
-    return codec.pack([_EXTENDED_DDL if extended else _DDL, marked(text)])
+    return codec.pack([_EXTENDED_DDL if extended else _DDL, text if old_rules else marked(text)])
 
 
 def _read_definitions(texts: list[Any], moved: list[Any]) -> tuple[str, dict[int, int]]:

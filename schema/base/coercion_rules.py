@@ -2,14 +2,14 @@
 
 A log holds DDL as text. Replaying it validates constraints and computes column values again, and must reach the same
 result as the first time. Version 1 of the rules gave other results for negated patterns with ANY or ALL, for char(n),
-and for floats combined with exact numbers. DDL that is logged now ends with a comment that names version 2. DDL without
-that comment is replayed under version 1. All other statements use version 2. A stored definition that is
-valid only under version 1 keeps that version.
+and for floats combined with exact numbers. Logged DDL ends with a comment that names version 2, unless a member of the
+cluster may know only version 1. DDL without that comment is applied under version 1. All other statements use version 2.
+A stored definition that is valid only under version 1 keeps that version.
 """
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from contextvars import ContextVar
+from contextvars import ContextVar, copy_context
 from typing import Any, Final, TypeVar
 
 from exdbsql.schema.errors import Error
@@ -33,6 +33,13 @@ def old_rules(wanted: bool) -> Iterator[None]:
         yield
     finally:
         _version_1.reset(token)
+
+
+def under_old_rules(function: Callable[[Any], T], row: Any) -> T:
+    """Call a compiled expression under version 1. Some functions select their version at run time."""
+    context = copy_context()
+    context.run(_version_1.set, True)
+    return context.run(function, row)
 
 
 def bind_stored(bind: Callable[..., T], *arguments: Any, **options: Any) -> T:

@@ -27,6 +27,9 @@ class Ledger:
     def restore(self, chunks: Iterator[bytes]) -> None:
         self.lines = list(chunks)
 
+    def use_level(self, level: int) -> None:
+        """No command depends on the feature level."""
+
     def dictionary_text(self) -> str:
         return ""
 

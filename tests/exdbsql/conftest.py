@@ -144,8 +144,12 @@ class ModelNode:
     def ask(self, command: bytes) -> object:
         return self.submit(command)
 
+    def supports_level(self, level: int) -> bool:
+        return True
+
     def require_level(self, level: int, feature: str) -> None:
-        """All model nodes run this version."""
+        for node in self.log.nodes:
+            node.replication.log.use_level(level)
 
     def require_quorum(self) -> None:
         if self.stopped:

@@ -100,6 +100,9 @@ class ModelNode:
     def require_quorum(self) -> None:
         pass
 
+    def supports_level(self, level: int) -> bool:
+        return True
+
     def require_level(self, level: int, feature: str) -> None:
         pass
 

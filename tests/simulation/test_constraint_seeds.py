@@ -1,4 +1,4 @@
-"""Unique indexes on corrected expressions, NOT VALID constraints and "ddl1" entries, under crashes and partitions."""
+"""NOT VALID constraints and "ddl1" entries, under crashes and partitions."""
 
 from collections import Counter
 
@@ -9,27 +9,6 @@ from exdbsim.runs import first_failure, run_seed
 from exdbsql.engine.txn.foreign_keys import NO_LINKS
 from exdbsql.replication.state_machine import ddl_command
 from exdbsql.schema.ddl.parser import parse_ddl
-
-
-class Emails(EngineMachine):
-    """The spellings of an address are equal only under the current lower()."""
-
-    schema = (
-        SCHEMA + "CREATE TABLE person (id int PRIMARY KEY, email text); CREATE UNIQUE INDEX ON person (lower(email));"
-    )
-    ddl_share = 0
-
-    def _works(self):
-        return (self._register,)
-
-    def _register(self, transaction, rng):
-        number = len(self._rows(transaction, "SELECT id FROM person"))
-        self._run(transaction, f"INSERT INTO person VALUES ({rng.getrandbits(30)}, '{rng.choice('İi')}{number}')")
-
-    def _look(self):
-        super()._look()
-        numbers = [email[1:] for _, email in self.engine.tables["person"].rows.values()]
-        assert len(set(numbers)) == len(numbers), "an address is registered twice"
 
 
 class Orphans(EngineMachine):
@@ -87,23 +66,20 @@ class Orphans(EngineMachine):
         return result
 
 
-@pytest.mark.parametrize("machine", [Emails, Orphans])
 @pytest.mark.parametrize("seeds", [range(4), pytest.param(range(4, 20), marks=pytest.mark.soak)], ids=["few", "many"])
-def test_verdicts_are_equal_and_constraints_hold(machine, seeds):
+def test_verdicts_are_equal_and_constraints_hold(seeds):
     for seed in seeds:
-        run_seed(seed, machine=machine, disks=seed % 2 == 1)
+        run_seed(seed, machine=Orphans, disks=seed % 2 == 1)
 
 
 @pytest.mark.parametrize(
-    ("machine", "rule", "result", "says"),
+    ("rule", "result", "says"),
     [
-        (Emails, "engine.txn.constraints._concurrent_violation", None, "registered twice"),
-        (Emails, "engine.replication.replicated_state._install_history", None, "differ"),
-        (Orphans, "engine.txn.certification.reference_violation", None, "a new orphan"),
-        (Orphans, "engine.ddl.ddl_commits.links_to_recheck", NO_LINKS, "a new orphan"),
-        (Orphans, "engine.ddl.definitions.validate_rows", None, "validated key"),
+        ("engine.txn.certification.reference_violation", None, "a new orphan"),
+        ("engine.ddl.ddl_commits.links_to_recheck", NO_LINKS, "a new orphan"),
+        ("engine.ddl.definitions.validate_rows", None, "validated key"),
     ],
 )
-def test_a_broken_rule_is_found(monkeypatch, machine, rule, result, says):
+def test_a_broken_rule_is_found(monkeypatch, rule, result, says):
     monkeypatch.setattr(f"exdbsql.{rule}", lambda *arguments: result)
-    assert first_failure(range(30), lambda replica: None, machine, says=says) is not None
+    assert first_failure(range(30), lambda replica: None, Orphans, says=says) is not None

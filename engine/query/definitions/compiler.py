@@ -3,7 +3,7 @@
 from typing import Final
 
 from exdbsql.engine.mvcc.definition_compiler import DefinitionCompiler
-from exdbsql.engine.query.binder.definitions import check_view, is_corrected
+from exdbsql.engine.query.binder.definitions import check_view
 from exdbsql.engine.query.definitions.expression_checks import (
     change_is_volatile,
     check_definitions,
@@ -33,5 +33,4 @@ COMPILER: Final = DefinitionCompiler(
     check_definitions=check_definitions,
     check_views=check_views,
     check_view=check_view,
-    is_corrected=is_corrected,
 )

@@ -40,6 +40,9 @@ class SimulatedNode:
         self.proposed = command, unheard
         raise Proposed
 
+    def supports_level(self, level: int) -> bool:
+        return True
+
     def require_quorum(self) -> None:
         if not self.replica.has_quorum():
             raise NoQuorumError(self.replica.quorum_report().text)

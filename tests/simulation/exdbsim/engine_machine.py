@@ -230,6 +230,9 @@ class EngineMachine:
         self.position, self.effective, self.applied = position, effective, {Origin(*o) for o in applied}
         self._look()
 
+    def use_level(self, level: int) -> None:
+        self.replication.log.use_level(level)
+
     def dictionary_text(self) -> str:
         return self.replication.log.dictionary_text()
 

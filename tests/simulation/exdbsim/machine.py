@@ -41,6 +41,8 @@ class Machine(Protocol):
 
     def restore(self, chunks: Iterator[bytes]) -> None: ...
 
+    def use_level(self, level: int) -> None: ...
+
     def dictionary_text(self) -> str: ...
 
     def dictionary_difference(self, other: str, sides: Sides) -> list[str]: ...
@@ -87,6 +89,9 @@ class Model:
         assert position >= self.position, "a snapshot took the state back"
         self.rows, self.applied = rows, {Origin(*o) for o in applied}
         self._digest, self.position = digest, position
+
+    def use_level(self, level: int) -> None:
+        """No command depends on the feature level."""
 
     def dictionary_text(self) -> str:
         return ""

@@ -1,0 +1,95 @@
+"""Certification evaluates an index under the old rules before feature level 1, and under the current ones after it."""
+
+import pytest
+
+from exdbsim.engine_machine import SCHEMA, EngineMachine
+from exdbsim.runs import first_failure, run_seed
+from exdbsim.world import World
+from exdbsql.cluster.core.phases import IN_CLUSTER
+from exdbsql.engine.txn.certification import CertificationHistory
+from exdbsql.engine.txn.write_set import WriteSet
+from exdbsql.replication.commit_ids import NAME_BYTES
+from exdbsql.replication.state_machine import ddl_command
+from exdbsql.schema.errors import ConflictError
+
+INDEX = "CREATE UNIQUE INDEX address ON person (lower(email))"
+SPELLINGS = ("İ", "i", "İ".lower())
+"""The first equals the second under the current rules, and the third under the old ones."""
+
+
+class Emails(EngineMachine):
+    """Compares each verdict with a scan of all rows. At level 1, the index also comes and goes."""
+
+    schema = f"{SCHEMA} CREATE TABLE person (id int PRIMARY KEY, email text); {INDEX};"
+    ddl_share = 0
+    replica = None
+
+    def command(self, rng):
+        if self.replica and self.replica.feature_level and rng.random() < 0.1:
+            return ddl_command(rng.choice((INDEX, INDEX, "DROP INDEX address")), extended=True)
+        return super().command(rng)
+
+    def _works(self):
+        return (self._register,)
+
+    def _register(self, transaction, rng):
+        number = len(self._rows(transaction, "SELECT id FROM person")) // 2 + rng.randrange(2)
+        one, other = (f"'{spelling}{number}'" for spelling in rng.sample(SPELLINGS, 2))
+        if rng.random() < 0.3:
+            self._run(transaction, f"UPDATE person SET email = {one} WHERE email = {other}")
+        else:
+            self._run(transaction, f"INSERT INTO person VALUES ({rng.getrandbits(30)}, {one})")
+
+    def apply(self, index, origin, command):
+        if not (self.replica and command.startswith(b"T")):
+            return super().apply(index, origin, command)
+        is_duplicate = self._is_duplicate(WriteSet.from_bytes(command[1 + NAME_BYTES :]))
+        result = super().apply(index, origin, command)
+        assert isinstance(result, ConflictError) or is_duplicate == (result is not None), "wrong verdict"
+        return result
+
+    def _is_duplicate(self, write_set):
+        store = self.engine.tables["person"]
+        writes = next((table.rows for table in write_set.tables if table.table_id == store.definition.id), {})
+        values = [self._lower(email) for _, email in (store.rows | writes).values()]
+        return "address" in store.indexes and any(values.count(self._lower(email)) > 1 for _, email in writes.values())
+
+    def _lower(self, text):
+        return text.replace("İ", "i") if self.replica.feature_level else text.lower()
+
+
+class LateActivation(World):
+    def client(self):
+        for node in self.nodes:
+            if node.up:
+                node.machine.replica = node.replica
+        super().client()
+        node = self.rng.choice(self.nodes)
+        is_member = node.up and node.replica.core.phase in IN_CLUSTER and not node.replica.is_leaving
+        if self.faults and is_member and not node.replica.feature_level and self.rng.random() < 0.03:
+            node.replica.submit_feature_level(1)
+            self.turn(node)
+
+
+@pytest.mark.parametrize("seeds", [range(4), pytest.param(range(4, 60), marks=pytest.mark.soak)], ids=["few", "many"])
+def test_verdicts_follow_the_rules_of_the_active_level(seeds):
+    for seed in seeds:
+        run_seed(seed, machine=Emails, kind=LateActivation, disks=seed % 2 == 1)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("rule", "broken"),
+    [
+        ("replication.state_machine.CURRENT_RULES", 0),
+        ("replication.state_machine.CURRENT_RULES", 2),
+        ("engine.txn.old_index_rules._old_values", lambda index: index),
+        ("engine.txn.old_index_rules.same", lambda *values: True),
+        ("engine.replication.replicated_state._install_history", lambda *arguments: None),
+        ("engine.mvcc.table.TableStore.retired_indexes", lambda store: ()),
+        ("engine.replication.replicated_state.CertificationHistory", lambda **options: CertificationHistory()),
+    ],
+)
+def test_a_broken_rule_is_found(monkeypatch, rule, broken):
+    monkeypatch.setattr(f"exdbsql.{rule}", broken)
+    assert first_failure(range(60), lambda replica: None, Emails, kind=LateActivation, says="verdict") is not None
