@@ -21,7 +21,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.cluster.features import EXTENDED_DDL
+from exdbsql.cluster.features import CURRENT_RULES, EXTENDED_DDL
 from exdbsql.cluster.parameters import ClusterParams, ModeMask
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.cluster.state_machine import transaction_id as proposal_id
@@ -30,6 +30,7 @@ from exdbsql.common.forking import let_go
 from exdbsql.common.notifications import Sent
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.txn.commits import PreparedCommit
+from exdbsql.engine.txn.old_index_rules import depends_on_rules
 from exdbsql.engine.txn.serializable import SerializableTransaction
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.replication import commit_ids, early_data
@@ -313,11 +314,14 @@ class Replication:
         token = name or self._process + next(self._tokens).to_bytes(8, "big")
         try:
             self.require_quorum()
+            if self._engine.certification.has_old_rules and depends_on_rules(transaction):
+                self.prefer_current_rules()
             prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
             if ahead is not None and prepared.definitions is None and ahead.arrived():
                 command = codec.pack(ahead.command(token, prepared.write_set))
             else:
-                command = transaction_command(token, prepared)
+                old_rules = prepared.definitions is not None and not self.node.supports_level(CURRENT_RULES)
+                command = transaction_command(token, prepared, old_rules=old_rules)
                 if self.log.early is not None:
                     self.log.early.drop(ahead)
             if sent is not None:
@@ -338,6 +342,13 @@ class Replication:
             self._settle(token, committed=False)
             raise outcome
         self._settle(token, committed=True)
+
+    def prefer_current_rules(self) -> None:
+        """Activate CURRENT_RULES if all members support it. Otherwise all of them apply entries under the old rules."""
+        if self._detachment is None:
+            self.wait_member()
+            if self.node.supports_level(CURRENT_RULES):
+                self.node.require_level(CURRENT_RULES, "a corrected expression")
 
     def _allow_infinite_dates(self) -> None:
         self.wait_member()
@@ -431,7 +442,8 @@ class Replication:
         if self._detachment is not None:
             raise refuse_ddl()
         self.require_quorum()
-        outcome = self.node.submit(ddl_command(text, extended=extended))
+        old_rules = not self.node.supports_level(CURRENT_RULES)
+        outcome = self.node.submit(ddl_command(text, extended=extended, old_rules=old_rules))
         if isinstance(outcome, Error):
             raise outcome
 
