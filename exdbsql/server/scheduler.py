@@ -15,9 +15,10 @@ from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Final, Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Final, Generic, Protocol, TypeVar, cast
 
 from exdbsql.auth.tls_transport import TlsTransport
+from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.server.executors import Executor
@@ -128,7 +129,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
             self._transport.pause_reading()
 
     def _serve(self, share: int) -> None:
-        """Run at most `share` queued requests in this fiber, until one needs a thread."""
+        """Run at most `share` queued requests in this fiber."""
         queue = self._queue
         self._is_serving = True
         try:
@@ -142,12 +143,11 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
                 if self._idle_timeout.timer is not None:
                     self._idle_timeout.stop()
                 self._running, self._is_running, self._is_cancelled = request, True, False
-                if executor == "loop":
-                    self._finished(self._execute(request))
-                else:
-                    self._service.run_later(partial(self._execute_in_thread, request), may_wait=executor == "thread")
-        except Exception as error:  # noqa: BLE001 - it is raised again
-            self._drop(error)
+                self._finished(self._execute(request) if executor == "loop" else self._offload(request, executor))
+        except Exception:  # an internal error, which the fiber logs
+            self._transport.abort()
+            self._finished(b"")
+            raise
         self._is_serving = False
         if not self._may_read and len(queue) <= QUEUE_LIMIT // 2:
             self._may_read = True
@@ -157,17 +157,21 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
         self._is_serving = False
         self._run_next()
 
-    def _execute_in_thread(self, request: Request) -> None:
-        try:
-            reply = self._execute(request)
-        except Exception as error:  # noqa: BLE001 - the event loop logs it
-            self._service.in_loop(self._drop, error)
-        else:
-            self._service.in_loop(self._finished_in_thread, reply)
+    def _offload(self, request: Request, executor: Executor) -> bytes:
+        """Suspend this fiber while a thread executes the request."""
+        call = Call()
 
-    def _finished_in_thread(self, reply: bytes) -> None:
-        self._finished(reply)
-        self._run_next()
+        def execute() -> None:
+            try:
+                call.settle(self._execute(request))
+            except Exception as error:  # noqa: BLE001 - the fiber raises it
+                call.settle(error)
+
+        self._service.run_later(execute, may_wait=executor == "thread")
+        call.wait()
+        if isinstance(call.result, Exception):
+            raise call.result
+        return cast(bytes, call.result)
 
     def _execute(self, request: Request) -> bytes:
         """Return the reply. Runs in a fiber or a pool thread."""
@@ -193,12 +197,6 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
         self._idle_timeout.start(self._handler.session)
         if self._farewell is not None:
             self._say_goodbye(self._farewell)
-
-    def _drop(self, error: Exception) -> None:
-        """End the connection after an internal error, and raise the error for the log."""
-        self._transport.abort()
-        self._finished(b"")
-        raise error
 
     # --- cancellation ------------------------------------------------------------------------------------------------
 
