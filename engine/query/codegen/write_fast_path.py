@@ -32,6 +32,7 @@ from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Insert, O
 from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.engine.txn.row_proof import RowProof
 from exdbsql.engine.txn.state import EngineState
+from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.table import REPLICATED
 
 WriteFastPath = Callable[[Binding, Any, Any], Any]
@@ -51,7 +52,7 @@ def compile_write(
         return None
     try:
         function = _Compiler(Module(catalog), change, signature, database, in_transaction).function()
-    except NotShort:
+    except (NotShort, RecursionError, OperationalError):  # or the statement is nested too deeply
         return None
     return with_shortest_reals(function, [column.type for column in bound.columns])
 

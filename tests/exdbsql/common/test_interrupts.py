@@ -110,7 +110,7 @@ def test_statements_that_are_alone(database: Database, query: Query) -> None:
     con = database.connect()
     con.autocommit = True
     con.executemany("INSERT INTO t (id) VALUES (?)", [(n,) for n in range(50)])
-    for sql in ("SELECT id, name FROM t WHERE id + 1 > 40 ORDER BY id", "UPDATE t SET price = 2 WHERE id > 10"):
+    for sql in ("SELECT id, name FROM t WHERE id + 1 > 40 ORDER BY id", "UPDATE t SET price = 2 WHERE id + 1 > 11"):
         con.execute(sql)
         number, interrupted = 0, True
         while interrupted:
@@ -168,3 +168,24 @@ def test_a_connection_over_the_network_outlives_it(service: SqlService) -> None:
     finally:
         signal.signal(signal.SIGUSR1, before)
     con.close()
+
+
+def test_a_transaction_on_fast_paths(database: Database, query: Query) -> None:
+    con = database.connect()
+    con.execute("CREATE TABLE pair (id serial PRIMARY KEY, n integer)")
+    con.commit()
+
+    def work() -> None:
+        con.execute("INSERT INTO pair (n) VALUES (?)", (1,))
+        con.execute("INSERT INTO pair (n) VALUES (?)", (-1,))
+        con.execute("COMMIT")
+
+    number, interrupted = 0, True
+    while interrupted:
+        number += 1
+        work()
+        interrupted = interrupted_at(number, work)
+        con.rollback()
+        assert len(database.engine.snapshots) == 0, number
+        assert query(con, "SELECT sum(n) FROM pair") == [(0,)], number
+    assert number > 15

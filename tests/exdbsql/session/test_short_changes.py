@@ -232,3 +232,9 @@ def test_a_savepoint_undoes_buffered_rows_in_a_cluster(nodes):
         for sql in ("BEGIN", "SAVEPOINT a", 1, 2, "ROLLBACK TO a", 3, "SAVEPOINT b", 4, "ROLLBACK TO b", 5, "COMMIT"):
             con.execute(f"INSERT INTO s VALUES ({sql})" if isinstance(sql, int) else sql)
         assert con.execute("SELECT id FROM s ORDER BY id").fetchall() == [(3,), (5,)]
+
+
+@pytest.mark.parametrize("depth", [30, 400])
+def test_a_deep_expression_can_be_repeated(con, depth):
+    sql = f"UPDATE t SET n = {'abs(1 + ' * depth}id{')' * depth} WHERE id = ? RETURNING n"
+    assert [con.execute(sql, (key,)).fetchone()[0] for key in (1, 2, 3)] == [depth + 1, depth + 2, depth + 3]
