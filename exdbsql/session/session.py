@@ -310,7 +310,7 @@ class Session(SessionExecution):
         if block.locks.active or (buffer is None and planned.read is None):
             return None
         outcome = None
-        transaction = block.transaction = block.start()
+        transaction = block.transaction = block.start_plain()
         if transaction.is_plain and planned.dictionary is self._catalog.dictionary:
             if buffer is not None:
                 outcome = buffer(planned, parameters, transaction)

@@ -133,17 +133,21 @@ class TransactionBlock:
         if self.locks.active:
             self.locks.before_snapshot()
         if self.modes.starts_plain and self.temporary.catalog is None:
-            transaction = Transaction(self._engine, False, REPEATABLE_READ, self.given_values, True)
-            if self._savepoints:
-                transaction.has_savepoints = True
-            transaction.open_snapshot()
-            return transaction
+            return self.start_plain()
         transaction = self._engine.begin(self.modes.read_only, self.modes.isolation)
         transaction.given_values = self.given_values
         if self._savepoints:
             transaction.has_savepoints = True
         if self.temporary.catalog is not None:
             transaction.use_temporary(self.temporary.catalog)
+        return transaction
+
+    def start_plain(self) -> Transaction:
+        """Like `start`, if `TransactionModes.starts_plain` is set and the session has no locks."""
+        transaction = Transaction(self._engine, False, REPEATABLE_READ, self.given_values, True)
+        if self._savepoints:
+            transaction.has_savepoints = True
+        transaction.open_snapshot()
         return transaction
 
     def enter(self) -> Transaction:

@@ -21,20 +21,30 @@ _is_tracked: Final = getattr(gc, "is_tracked", None)
 """Not in other implementations of Python, where `untrack` does nothing."""
 
 
-def _find() -> Callable[[Any], None]:
+def _find(*, converts: bool) -> Callable[[Any], None]:
     if c_calls is not None:
         return cast(Callable[[Any], None], c_calls.untrack)
     try:
         found = ctypes.pythonapi["PyObject_GC_UnTrack"]
     except AttributeError:  # another implementation of Python, with another collector
         return lambda container: None
-    found.argtypes = (ctypes.py_object,)
+    if converts:
+        found.argtypes = (ctypes.py_object,)
     found.restype = None
     return found
 
 
-untrack: Final = _find()
+untrack: Final = _find(converts=True)
 """Take one container away from the collector's sight; nothing happens where it is not in it."""
+
+
+def untrack_source(variable: str, scope: dict[str, Any]) -> str:
+    """Source that untracks a variable of generated code with the globals `scope`, for one thread at a time.
+
+    It reuses one ctypes argument, which is faster than a conversion and keeps the last container alive.
+    """
+    scope.update(untrack=_find(converts=False), untracked=ctypes.py_object())
+    return f"untrack({variable})" if IS_QUICK else f"untracked.value = {variable}; untrack(untracked)"
 
 
 def _one_by_one(containers: Iterable[Any]) -> None:
