@@ -7,11 +7,11 @@ each index whose columns keep their values.
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.engine.mvcc.gc_tuning import untrack
 from exdbsql.engine.mvcc.generated_code import define_cached, indented
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.scan_cache import note_changes
 from exdbsql.engine.mvcc.versions import Key, Row, wants_thinning
+from exdbsql.schema.base.gc_untracking import untrack_source
 
 if TYPE_CHECKING:
     from exdbsql.engine.mvcc.table import TableStore
@@ -89,7 +89,7 @@ def _index_lines(index: Index, name: str) -> tuple[list[str], list[str], list[st
 
 def compile_and_apply(store: "TableStore", version: int, writes: Mapping[Key, Row | None]) -> int:
     """Generate the function for the table's current indexes, and call it. The caller holds the commit lock."""
-    scope: dict[str, Any] = {"note_changes": note_changes, "untrack": untrack, "wants_thinning": wants_thinning}
+    scope: dict[str, Any] = {"note_changes": note_changes, "wants_thinning": wants_thinning}
     scope["changes_indexes"] = _compile_changes_indexes(store)
     body: list[str] = []
     inserts, deletions, updates = cases = [list[str]() for _ in range(3)]
@@ -105,7 +105,7 @@ def compile_and_apply(store: "TableStore", version: int, writes: Mapping[Key, Ro
         ]
     if store.size_of is not None:
         body.append("growth += (0 if row is None else store.size_of(row)) - (0 if old is None else store.size_of(old))")
-    keep = ["untrack(row)", "rows[key] = row"]
+    keep = [untrack_source("row", scope), "rows[key] = row"]
     body += ["if row is None:", *indented([*deletions, "del rows[key]"])]
     body += ["elif old is None:", *indented(inserts + keep), "else:", *indented(updates + keep)]
     # An exchange installs rows under a future version, while other commits continue.
