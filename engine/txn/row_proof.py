@@ -1,4 +1,4 @@
-"""Generates the unique and foreign key checks for a statement that changes one row.
+"""Generates the unique and foreign key checks for each row of a short change.
 
 The lines run before the row is written. Like those of :mod:`.table_code`, they can only prove that the constraints hold.
 They are specific to a statement, so they omit the columns that it does not assign.
@@ -6,13 +6,15 @@ They are specific to a statement, so they omit the columns that it does not assi
 
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Final
 
 from exdbsql.engine.mvcc.generated_code import indented
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference
-from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.model.table import REPLICATED, ReferentialAction
+
+_MOST_CASCADED: Final = 32
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,18 +56,28 @@ class RowProof:
             lines += if_changed(reference.child_positions, self._has_parent(reference))
         return lines
 
-    def of_delete(self, old: str) -> list[str]:
-        """The checks that no row references `old`."""
+    def of_delete(self, old: str, deleted_from: Callable[[TableStore], str]) -> list[str]:
+        """The checks that no row references `old`, except for a few rows that ON DELETE CASCADE removes with it.
+
+        Their keys go into the dictionary that `deleted_from` names for their table.
+        """
         lines = []
         for reference in self.links.incoming.get(self.store, ()):
             lookup, child = reference.children, self.bind("child", reference.child)
             if lookup is None or lookup.reorder is not None or reference.child.kind is not REPLICATED:
                 return [self.give_up]
-            value = f"{self.bind('referenced', reference.parent_value)}({old})"
-            found = f"{self.bind('index', lookup.index)}.buckets.get({value}) is not None"
+            index, if_found = self.bind("index", lookup.index), [self.give_up]
+            if reference.key.on_delete is ReferentialAction.CASCADE and reference.child not in self.links.incoming:
+                is_null = "value is None" if reference.width == 1 else "None in value"
+                if_found = self.unless(f"{is_null} or type(found) is dict and len(found) > {_MOST_CASCADED}")
+                if_found.append(f"{deleted_from(reference.child)} |= dict.fromkeys({index}.keys(value))")
+            lines += [
+                f"value = {self.bind('referenced', reference.parent_value)}({old})",
+                f"if (found := {index}.buckets.get(value)) is not None:",
+                *indented(if_found),
+            ]
             if self.in_transaction:
-                found += f" or {child} in own or {child}.changed_at > txn.snapshot"
-            lines += self.unless(found)
+                lines += self.unless(f"{child} in own or {child}.changed_at > txn.snapshot")
         return lines
 
     def unless(self, doubt: str) -> list[str]:

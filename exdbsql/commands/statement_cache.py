@@ -57,7 +57,7 @@ _TYPE_ERRORS: Final = frozenset(
 )
 _IDLE_PATHS: Final = 256
 """Search paths whose plans are kept while no session uses them."""
-_SMALL_BATCH: Final = 8
+SMALL_BATCH: Final = 8
 _TYPED_PLANS: Final = 64
 """Typed plans that are kept for one text."""
 
@@ -82,6 +82,7 @@ class PlannedStatement:
         tables: names of the tables that it touches.
         uses_replicated: whether it touches a replicated table.
         writes_replicated: whether it changes one.
+        may_run_singly: whether a batch equals separate statements, because no row can reference a later one.
         writes_temporary: whether it changes a temporary table.
     """
 
@@ -99,6 +100,7 @@ class PlannedStatement:
         "dictionary",
         "gives_rows",
         "literals",
+        "may_run_singly",
         "read",
         "run",
         "shape",
@@ -145,6 +147,9 @@ class PlannedStatement:
         self.tables = frozenset(statement.tables)
         self.uses_replicated = TableKind.REPLICATED in statement.kinds
         written = statement.written_table
+        self.may_run_singly = written is not None and all(
+            key.parent != written for key in dictionary.tables[written].foreign_keys
+        )
         self.writes_temporary = written is not None and dictionary.tables[written].is_temporary
         self.writes_replicated = written is not None and dictionary.tables[written].kind is TableKind.REPLICATED
 
@@ -219,7 +224,7 @@ class PlannedStatement:
         """Run it for each row of parameters; how many rows changed."""
         # After an error, only a savepoint could let the transaction continue with a part of the rows.
         may_buffer = transaction.is_plain and not transaction.has_savepoints and type(rows) in (list, tuple)
-        bulk = None if may_buffer and len(rows) <= _SMALL_BATCH else self._lazy_bulk.get()
+        bulk = None if may_buffer and len(rows) <= SMALL_BATCH else self._lazy_bulk.get()
         count = None if bulk is None else bulk.run(transaction, self.literals, rows)
         if count is not None:
             return count

@@ -35,7 +35,7 @@ from exdbsql.commands.copy.copy_out import CopyOut
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.prepared import Prepare
 from exdbsql.commands.setting_definitions import kilobytes, milliseconds
-from exdbsql.commands.statement_cache import DdlText, PlannedStatement, StatementCache
+from exdbsql.commands.statement_cache import SMALL_BATCH, DdlText, PlannedStatement, StatementCache
 from exdbsql.commands.utility import run_utility
 from exdbsql.common.cancellation import BUSY, StatementCancelled
 from exdbsql.common.interface import DISCONNECTED, FAILED, IDLE, KEPT_NOTICES, OPEN
@@ -76,6 +76,8 @@ FEW_BYTES: Final = 256 * 1024
 
 _BEGUN: Final[Answer] = (Shape("BEGIN"), None, 0, None)
 _COMMITTED: Final[Answer] = (Shape("COMMIT"), None, 0, None)
+_SAVED: Final[Answer] = (Shape("SAVEPOINT"), None, 0, None)
+_RELEASED: Final[Answer] = (Shape("RELEASE"), None, 0, None)
 _PLAIN_BEGIN: Final = Begin(Modes())
 _PLAIN_COMMIT: Final = Commit()
 _TRANSACTION_CONTROL: Final = (Begin, Commit, Rollback, SetSavepoint, Release, RollbackTo)
@@ -455,6 +457,15 @@ class Session(SessionExecution):
             planned = self._prepare(sql, rows[0] if rows else None)
         if not isinstance(planned, PlannedStatement) or planned.gives_rows:
             raise InterfaceError("executemany requires a data-modifying statement that returns no rows")
+        if 0 < len(rows) <= SMALL_BATCH and planned.may_run_singly and self.block.modes.is_plain and self.block.is_open:
+            total = 0  # an error fails the block, so separate statements are atomic too
+            try:
+                for row in rows:
+                    total += self.run(sql, row)[2]
+            except (KeyboardInterrupt, SystemExit):
+                self.block.fail()
+                raise
+            return planned.shape, None, total, None
         for attempt in itertools.count(1):
             try:
                 count = self.run_guarded(partial(self._run_planned_many, planned), rows, planned.run_many)
@@ -506,6 +517,8 @@ class Session(SessionExecution):
             self._controls[sql] = self._run_begin
         elif statement == _PLAIN_COMMIT:
             self._controls[sql] = self._run_commit
+        elif isinstance(statement, (SetSavepoint, Release)):
+            self._controls[sql] = partial(self._run_savepoint, statement)
         else:
             self._controls[sql] = partial(self._run_control, statement)
 
@@ -516,6 +529,20 @@ class Session(SessionExecution):
             return self._run_utility(sql, statement, None)
         timer.started = started = perf_counter()
         return timer.finish_utility(sql, started, self._run_utility(sql, statement, None))
+
+    def _run_savepoint(self, statement: SetSavepoint | Release, sql: str) -> Answer:
+        block = self.block
+        if block.failed or self.timer.untimed_above:
+            return self._run_control(statement, sql)
+        try:
+            if isinstance(statement, Release):
+                block.release(statement.name)
+                return _RELEASED
+            block.set_savepoint(statement.name)
+        except BaseException:
+            block.fail()
+            raise
+        return _SAVED
 
     def _run_begin(self, sql: str) -> Answer:
         block = self.block

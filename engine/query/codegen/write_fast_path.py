@@ -17,6 +17,7 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.query.codegen.brief_expressions import BriefExpressions, reads_context
 from exdbsql.engine.query.codegen.brief_reads import BriefScanCompiler, reads_few_rows, with_reads
 from exdbsql.engine.query.codegen.changes import ChangeCompiler, is_one_row
@@ -80,6 +81,7 @@ class _Compiler(ChangeCompiler):
         self.signature = signature
         self.may_draw = database.sequence_log is None  # otherwise nextval may wait for the cluster
         self.proof = RowProof(self.store, database.links, module.bind, "return None", in_transaction)
+        self.cascaded: dict[str, str] = {}
         self.unchanged = "return []" if change.returning else "return 0"
 
     def function(self) -> WriteFastPath:
@@ -97,6 +99,8 @@ class _Compiler(ChangeCompiler):
             result = self._result(change.row, change.returning, "writes.values()")
         if change.returning:  # it may fail, so it precedes the write
             lines.append(f"result = {result}")
+        for child, deleted in self.cascaded.items():
+            buffering += [f"if {deleted}:", f"    txn.end_with_rows({child}, {deleted})"]
         lines = module.root.lines + lines
         if self.has_reads:
             lines = with_reads(lines, module, self.proof.give_up, in_transaction=self.in_transaction)
@@ -143,7 +147,7 @@ class _Compiler(ChangeCompiler):
         clauses = self._stream(change.source)
         body = [f"old = {self.frame.env[change.target_rel]}", f"key = {self._key(change.key)}"]
         if isinstance(change, Delete):
-            return nested_loops(clauses, [*body, *self.proof.of_delete("old"), "writes[key] = old"])
+            return nested_loops(clauses, [*body, *self.proof.of_delete("old", self._deleted_from), "writes[key] = old"])
         assigned = self._assigned(change.row, change.new_row, change.target_rel)
         changed = [one for one in self.store.unique_indexes if one.is_computed or assigned & set(one.positions)]
         body += self._replacement(change.new_row, change.target_rel, self.frame)
@@ -194,7 +198,7 @@ class _Compiler(ChangeCompiler):
         lines.append(f"key = {self._key(change.key)}")  # an equal parameter may be of another type
         if isinstance(change, Update):
             return lines + self._replacement(change.new_row, scan.rel, self.frame)
-        return [*lines, "row = None", *self.proof.of_delete("old")]
+        return [*lines, "row = None", *self.proof.of_delete("old", self._deleted_from)]
 
     def _inserted(self, values: tuple[Expr, ...]) -> tuple[Expr, ...]:
         values = self.brief.rewritten(values, may_draw=self.may_draw)
@@ -249,6 +253,12 @@ class _Compiler(ChangeCompiler):
         passes = " and ".join(f"({self.rows.streams.expressions(frame).true(test)})" for test in tests)
         return [f"if not ({passes}):", f"    {self.unchanged}"] if tests else []
 
+    def _deleted_from(self, child: TableStore) -> str:
+        table = self.module.bind("child", child)
+        if table not in self.cascaded:
+            self.cascaded[table] = self.frame.assign("cascaded", "{}")
+        return self.cascaded[table]
+
     def _find(self, key: str) -> list[str]:
         return [f"key = {key}", *self.proof.read(self.store, "key", "old")]
 
@@ -284,14 +294,16 @@ class _Compiler(ChangeCompiler):
         ]
 
     def _committing(self, lines: list[str], writes: str) -> list[str]:
-        database = self.database
+        database, changes = self.database, f"[({self.table}, {writes})]"
+        for child, deleted in self.cascaded.items():
+            changes += f" + ([({child}, {deleted})] if {deleted} else [])"
         return [
             "try:",
             f"    with {database}.commit_lock:",
             f"        if {database}.dictionary is not plan.dictionary:",
             "            return None",
             *indented(lines, 2),
-            f"        {database}.publish([({self.table}, {writes})], {database}.head[1], ())",
+            f"        {database}.publish({changes}, {database}.head[1], ())",
             "finally:",
             f"    if {database}.prune_wanted:",
             f"        {database}.prune()",

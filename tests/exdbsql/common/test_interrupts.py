@@ -112,6 +112,7 @@ def test_statements_that_are_alone(database: Database, query: Query) -> None:
     con.executemany("INSERT INTO t (id) VALUES (?)", [(n,) for n in range(50)])
     for sql in ("SELECT id, name FROM t WHERE id + 1 > 40 ORDER BY id", "UPDATE t SET price = 2 WHERE id + 1 > 11"):
         con.execute(sql)
+        con.execute(sql)  # the second run looks for a fast path
         number, interrupted = 0, True
         while interrupted:
             number += 1

@@ -238,3 +238,29 @@ def test_a_savepoint_undoes_buffered_rows_in_a_cluster(nodes):
 def test_a_deep_expression_can_be_repeated(con, depth):
     sql = f"UPDATE t SET n = {'abs(1 + ' * depth}id{')' * depth} WHERE id = ? RETURNING n"
     assert [con.execute(sql, (key,)).fetchone()[0] for key in (1, 2, 3)] == [depth + 1, depth + 2, depth + 3]
+
+
+def test_a_small_batch_in_a_transaction(con):
+    con.execute("CREATE TABLE tree (id integer PRIMARY KEY, parent integer REFERENCES tree)")
+    con.execute("BEGIN")
+    assert con.executemany("INSERT INTO child VALUES (?)", [(1,), (2,)]).rowcount == 2
+    assert con.executemany("INSERT INTO tree VALUES (?, ?)", [(1, 2), (2, 1)]).rowcount == 2
+    with pytest.raises(IntegrityError):
+        con.executemany("INSERT INTO child VALUES (?)", [(3,), (99,)])
+    assert con.transaction_state == "failed"
+
+
+@pytest.mark.parametrize("autocommit", [True, False])
+def test_a_delete_cascades_through_two_references(con, autocommit):
+    con.execute(
+        "CREATE TABLE edge (a integer REFERENCES plain ON DELETE CASCADE, b integer REFERENCES plain ON DELETE CASCADE)"
+    )
+    con.execute("CREATE INDEX ON edge (a)")
+    con.execute("CREATE INDEX ON edge (b)")
+    con.execute("INSERT INTO plain SELECT generate_series(1, 35)")
+    con.execute("INSERT INTO edge SELECT a.id, b.id FROM plain a, plain b")
+    con.autocommit = autocommit
+    for left in range(34, -1, -1):
+        assert con.execute("DELETE FROM plain WHERE id = ?", (left + 1,)).rowcount == 1
+        assert con.execute("SELECT count(*) FROM edge").fetchone() == (left * left,)
+        con.commit()

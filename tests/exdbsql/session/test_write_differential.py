@@ -72,7 +72,10 @@ STATEMENTS = [
     ("INSERT INTO tag (name) VALUES (?), ((SELECT login FROM account WHERE id = ?))", "tk"),
     ("INSERT INTO account (id, login, boss) VALUES (?, ?, ?), (?, ?, NULL)", "ktkkt"),
     ("SELECT lastval()", ""),
-    *[(sql, "") for sql in ("BEGIN", "BEGIN", "BEGIN", "COMMIT", "COMMIT", "SAVEPOINT s", "ROLLBACK TO s")],
+    *[
+        (sql, "")
+        for sql in ("BEGIN", "BEGIN", "BEGIN", "COMMIT", "COMMIT", "SAVEPOINT s", "RELEASE s", "ROLLBACK TO s")
+    ],
 ]
 
 
