@@ -83,7 +83,9 @@ class Fiber(greenlet):
         while True:
             try:
                 work(argument)
-            except Exception:
+            except GreenletExit:
+                raise
+            except BaseException:  # a late cancellation must not end the event loop
                 log.exception("internal error in a fiber")
             if len(idle) >= MAX_IDLE:
                 return

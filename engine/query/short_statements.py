@@ -74,7 +74,7 @@ _CALLS: Final = frozenset(
         *("lower", "upper", "length", "char_length", "concat", "left", "right", "substr", "md5"),
     )
 )
-"""Operators and functions, by their SQL names, that take microseconds whatever they are given, and belong to nobody else."""
+"""Operators and functions, by their SQL names, that take microseconds whatever they are given."""
 
 
 def is_short(bound: BoundStatement, dictionary: Dictionary) -> bool:
@@ -162,10 +162,12 @@ def _is_quick(parts: Any, sequences: Dictionary | None = None) -> bool:
     """Whether the expressions take little time. They may call nextval for the sequences of the given dictionary."""
     for part in walk(parts):
         if isinstance(part, Call):
+            if part.template.startswith("own_"):  # a user-defined function may overload a listed name
+                return False
             if part.name not in _CALLS and (sequences is None or _sequence_of(part, sequences) is None):
                 return False
         elif isinstance(part, AggregateCall):
-            if part.name not in _AGGREGATES:
+            if part.name not in _AGGREGATES or part.template:
                 return False
         elif isinstance(part, Expr) and not isinstance(part, _EXPRESSIONS):
             return False

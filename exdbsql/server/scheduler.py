@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Final, Generic, Protocol, TypeVar, cast
 
 from exdbsql.auth.tls_transport import TlsTransport
 from exdbsql.cluster.threads.request_queue import Call
+from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.server.executors import Executor
@@ -144,7 +145,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
                     self._idle_timeout.stop()
                 self._running, self._is_running, self._is_cancelled = request, True, False
                 self._finished(self._execute(request) if executor == "loop" else self._offload(request, executor))
-        except Exception:  # an internal error, which the fiber logs
+        except (Exception, StatementCancelled):  # an internal error, which the fiber logs
             self._transport.abort()
             self._finished(b"")
             raise

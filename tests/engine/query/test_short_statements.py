@@ -59,6 +59,7 @@ NOT_SHORT = (
     "SELECT v FROM p WHERE id = 1 AND v ~ '(a+)+b'",
     "SELECT * FROM generate_series(1, 10)",
     "SELECT nextval('c_id_seq')",
+    "SELECT md5(id) FROM p WHERE id = 1",
     "SELECT slow(id) FROM p WHERE id = 1",
     "INSERT INTO p SELECT * FROM p",
     "INSERT INTO p (id) VALUES (slow(1))",
@@ -83,6 +84,7 @@ NOT_SHORT = (
 def session() -> Session:
     con = exdb.connect()
     con.create_function("slow", ["integer"], "integer", lambda value: value)
+    con.create_function("md5", ["integer"], "integer", lambda value: value)
     for statement in SCHEMA:
         con.execute(statement)
     con.commit()

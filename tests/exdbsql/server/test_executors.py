@@ -4,13 +4,16 @@ import asyncio
 import itertools
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from unittest.mock import Mock
 
 import pytest
 
 import exdbsql
 from exdbsql.cluster.threads.fibers import Fibers, offload
+from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.server import executors
 from exdbsql.server.executors import PROBATION_RUNS, ExecutorPolicy
+from exdbsql.server.request_handler import RequestHandler
 from waiting import eventually
 
 RANGE = "SELECT name FROM t WHERE id > 5 ORDER BY name LIMIT 3"
@@ -135,3 +138,14 @@ def test_more_lock_waiters_than_workers_do_not_stop_the_holder(service, conditio
         holder.execute("COMMIT")
         list(waiters)
         assert holder.execute("SELECT price FROM t").fetchall() == [(7,)]
+
+
+@pytest.mark.parametrize(("sql", "error"), [("BEGIN", KeyError), ("BEGIN", StatementCancelled), ("TABLE t", KeyError)])
+def test_an_internal_error_ends_only_its_connection(service, monkeypatch, caplog, sql, error):
+    with exdbsql.connect(f"exdb://{service.address}") as other:
+        with monkeypatch.context() as patch, pytest.raises(exdbsql.OperationalError, match="lost"):
+            patch.setattr(RequestHandler, "reply", Mock(side_effect=error))
+            exdbsql.connect(f"exdb://{service.address}").execute(sql)
+        assert other.execute("SELECT 1").fetchall() == [(1,)]
+        eventually(lambda: len(service.links) == 1)
+    assert "internal error" in caplog.text
