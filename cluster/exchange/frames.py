@@ -30,6 +30,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from operator import itemgetter
 from typing import Any, Final
 
+from exdbsql.cluster.exchange.gc_tuning import untrack_nested
 from exdbsql.cluster.transport.frames import EXCHANGE
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema import errors
@@ -224,6 +225,8 @@ class ShipmentReader:
             raise ProtocolError("a shipment is malformed")
         table, vector, form = text(fields[0]), vector_from_wire(fields[1]), text(fields[4])
         changes = _changes(fields[2], by_column)
+        untrack_nested(changes.keys)  # a million UUID or jsonb values would cause long collections
+        untrack_nested(changes.rows)
         self.count += len(changes)
         self.vectors[table], self._forms[table] = vector, form
         self._pieces.setdefault(table, deque()).append(changes)

@@ -61,21 +61,28 @@ class Installation:
 
     def _run(self) -> Steps[None]:
         for one in self._tables:
-            distributed = one.store.distributed
-            assert distributed is not None
-            origin, first = self._first_dots[one.store.definition.id]
-            counters = itertools.count(first)
             for keys, rows in zip(pieces(one.writes), pieces(one.writes.values()), strict=True):
                 self._apply(one, dict(zip(keys, rows, strict=True)))
-                if one.vanished:
-                    distributed.forget(one.vanished.intersection(keys))
-                    keys = [key for key in keys if key not in one.vanished]
-                dots = list(map(one.dots.__getitem__, keys))
-                if one.settled:
-                    dots = [(origin, next(counters)) if dot == SETTLED_HERE else dot for dot in dots]
-                distributed.assign(keys, dots)
                 yield self._pending.advance(len(rows))
+            yield from self._assign_dots(one)
         self._publish()
+
+    def _assign_dots(self, one: Incoming) -> Steps[None]:
+        """Number the resolved conflicts in the order of the writes, which recovery reproduces."""
+        distributed = one.store.distributed
+        assert distributed is not None
+        origin, first = self._first_dots[one.store.definition.id]
+        counters = itertools.count(first)
+        for piece in pieces(one.writes):
+            keys = piece
+            if one.vanished:
+                distributed.forget(one.vanished.intersection(piece))
+                keys = [key for key in piece if key not in one.vanished]
+            dots = list(map(one.dots.__getitem__, keys))
+            if one.settled:
+                dots = [(origin, next(counters)) if dot == SETTLED_HERE else dot for dot in dots]
+            distributed.assign(keys, dots)
+            yield len(piece)
 
     def _apply(self, one: Incoming, writes: dict[Key, Row | None]) -> None:
         with self.garbage[one.store].collecting():

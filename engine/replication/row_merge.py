@@ -14,6 +14,7 @@ Other commits run between the pieces. A decision to take a row stays valid becau
 A decision to skip one stays valid because T's vector only grows.
 """
 
+from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import chain, repeat
 from typing import Final
@@ -54,6 +55,7 @@ class RowMerge:
         self._keep = keep
         self._conflicts = conflicts
         self._vector: Mapping[int, int] = {}
+        self._runs: deque[tuple[Sequence[Key], int, Sequence[int]]] = deque()
         self._count = 0
 
     def run(self, shipment: Iterable[TableShipment]) -> Steps[int]:
@@ -72,6 +74,7 @@ class RowMerge:
                 present.update((change[0], None) for change in changes)
             self._pending.advance(len(changes))
             yield self._merge(columns_of(changes)) if changes else 0
+        yield from self._add_dots()
         if present is not None:
             yield from self._remove_absent(present)
         incoming.vector = merged(incoming.vector, self._vector)
@@ -86,11 +89,9 @@ class RowMerge:
         known = merged(self._dots.vector, incoming.vector)
         origin = origins[0]
         if origins.count(origin) == len(origins) and min(counters) > known.get(origin, 0) and self._replaces(keys):
-            dots = list(zip(repeat(origin), counters))
             incoming.writes.update(zip(keys, rows, strict=True))
             untrack(incoming.writes)
-            incoming.dots.update(zip(keys, dots, strict=True))
-            untrack(incoming.dots)
+            self._runs.append((keys, origin, counters))
             self._count += len(keys)
         else:
             keys = self._merge_each(changes, known)
@@ -100,6 +101,15 @@ class RowMerge:
         cost = cost_of(rows)
         self._pending.cost += cost
         return cost
+
+    def _add_dots(self) -> Steps[None]:
+        """Add the dots of the pieces that were taken whole. In a single pass, all dicts would grow in the same step."""
+        while self._runs:
+            keys, origin, counters = self._runs.popleft()
+            dots = list(zip(repeat(origin), counters))  # no collection may run while the large dict is tracked
+            self._incoming.dots.update(zip(keys, dots, strict=True))
+            untrack(self._incoming.dots)
+            yield len(keys)
 
     def _replaces(self, keys: Sequence[Key]) -> bool:
         """Whether the source has seen every version that this node has of these rows."""

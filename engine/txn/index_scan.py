@@ -32,6 +32,9 @@ _ORDERED: Final = 256
 """A shorter range is always read in index order, so that ties and sums agree with those of `read_short`."""
 _NOTHING: Final[dict[Any, Any]] = {}
 
+_SORTED_AT_ONCE: Final = 50_000
+"""A sort holds the GIL, so a longer one would delay the commits of other threads."""
+
 
 class RemovedEntries:
     """One transaction's sorted copy of `Index.former_values`."""
@@ -54,8 +57,10 @@ class RemovedEntries:
         if not is_known or len(source) != count:
             values, self._entries = list(source), SortedBlocks()
             count = len(values)
-        if values:
-            self._entries.add_sorted(index.order.sorted_entries(values))
+        if index.is_primary and count > _SORTED_AT_ONCE:  # the snapshot does not see a key that was inserted after it
+            values = [key for key in values if (link := source[key])[1] is not None or link[2] or link[0] <= snapshot]
+        for start in range(0, len(values), _SORTED_AT_ONCE):
+            self._entries.add_sorted(index.order.sorted_entries(values[start : start + _SORTED_AT_ONCE]))
         self._count, self._snapshot, self._source = count, snapshot, source
         return self._entries
 

@@ -56,6 +56,7 @@ class Node:
 @pytest.fixture
 def pair(monkeypatch):
     monkeypatch.setattr(pieces, "PIECE_ROWS", 3)
+    monkeypatch.setattr("exdbsql.engine.txn.index_scan._SORTED_AT_ONCE", 4)
     source, target = Node(1), Node(2)
     source.con.execute("INSERT INTO parent SELECT g, g, g % 3 FROM generate_series(1, 30) g")
     source.con.execute("INSERT INTO child SELECT g, g FROM generate_series(1, 20) g")

@@ -1,5 +1,6 @@
 """SCATTER and GATHER through the public face: the worked example, conflicts and the way out of them, and what a reader sees."""
 
+import gc
 import signal
 import threading
 from concurrent.futures import Future, ThreadPoolExecutor
@@ -237,3 +238,13 @@ def test_deleted_rows_are_forgotten_when_every_member_knows(tmp_path: Path) -> N
         eventually(lambda: all(exchange.tombstones("x") == 0 for exchange in exchanges))
         assert a.gather().travelled == b.gather().travelled == {}
         assert rows(b, "SELECT * FROM x") == []
+
+
+def test_received_values_are_left_out_of_garbage_collections(tmp_path: Path) -> None:
+    with nodes(tmp_path, (1, 1), "CREATE DISTRIBUTED TABLE d (id uuid PRIMARY KEY, j jsonb, a int[])") as made:
+        a, b = made.connect(0), made.connect(1)
+        a.execute("INSERT INTO d VALUES (gen_random_uuid(), '[[1], 2]', '{3}')")
+        a.scatter()
+        (row,) = rows(b, "SELECT * FROM d")
+        assert [row] == rows(a, "SELECT * FROM d")
+        assert not any(map(gc.is_tracked, row))
