@@ -11,7 +11,7 @@ from exdbsql.engine.query.codegen.fast_path_eligibility import is_harmless
 from exdbsql.engine.query.codegen.function import compile_function
 from exdbsql.engine.query.codegen.module import Module
 from exdbsql.engine.query.codegen.rows import RowsCompiler
-from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
+from exdbsql.engine.query.ir.expressions import Call, Clock, Column, Const, Expr
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.txn.sequences import NONE_READY
 from exdbsql.engine.txn.session_sequences import plain_name
@@ -45,8 +45,10 @@ class BriefExpressions:
     def drawing(self, database: str) -> list[str]:
         """Lines that assign the variables in `drawn`, and note their values in ``session``."""
         module, lines = self._module, []
+        previous = None
         for variable, sequence, needs_privilege in self.drawn:
-            if needs_privilege:
+            is_repeated, previous = previous == (sequence, needs_privilege), (sequence, needs_privilege)
+            if needs_privilege and not is_repeated:
                 require = module.bind("require", partial(_require_usage, module.database, sequence.name))
                 is_restricted = f"session.current_user != {module.constant(SUPERUSER)}"
                 lines += [f"if {is_restricted}:", f"    {require}(session.current_user)"]
@@ -56,9 +58,9 @@ class BriefExpressions:
                 f"if {variable} is None:",
                 f"    {variable} = {database}.sequences.next({module.bind('sequence', sequence)})",
                 f"session.by_id[{sequence.id}] = {variable}",  # `SessionValues.note`, inlined
-                f"session.last = {sequence.id}",
-                "session.last_copy = None",
             ]
+            if not is_repeated:
+                lines += [f"session.last = {sequence.id}", "session.last_copy = None"]
         return lines
 
     def _call(self, call: Call, may_draw: bool) -> Expr:
@@ -78,6 +80,11 @@ class BriefExpressions:
             case (Const(type=source),) if call.name == "cast" and source and call.type:
                 if (source.is_numeric and call.type.is_numeric) or (source.is_text and call.type.is_text):
                     return self._folded(call)
+            case (Column(),) if call.template == "numeric_to_float({0})":
+                name = self._module.temporary()
+                return replace(
+                    call, template=f"({name} if -1e308 < ({name} := float({{0}})) < 1e308 else {call.template})"
+                )
             case (Call(template="float_to_numeric({0})", args=args),) if call.template.startswith("coerce_numeric"):
                 return replace(call, args=args)  # it converts a float in the same way
         return self._with_quick_check(call) if call.checked else call

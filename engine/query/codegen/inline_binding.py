@@ -51,7 +51,7 @@ class Signature:
         """
         variables = {f"p{self.literals + number}": slot for number, slot in enumerate(self.slots)}
         in_context |= self.style is not date_style.DEFAULT
-        in_context |= not all(_guard(slot, variable) for variable, slot in variables.items())
+        in_context |= not all(_guard(slot, variable) or _is_rounded(slot) for variable, slot in variables.items())
         body = [*_conversions(variables, in_context), *body]
         if any(slot < self.literals for slot in module.slots):
             body.insert(0, f"{''.join(f'p{slot}, ' for slot in range(self.literals))}= plan.literals")
@@ -95,6 +95,11 @@ def _guard(slot: Slot, variable: str) -> str | None:
     return slot.type.guard(variable)
 
 
+def _is_rounded(slot: Slot) -> bool:
+    """Whether it is assigned to a numeric with a precision. That conversion of a float needs no context variables."""
+    return slot.mode == ASSIGN and slot.type is not None and slot.type != NUMERIC == slot.type.unconstrained
+
+
 def _conversions(variables: dict[str, Slot], in_context: bool) -> list[str]:
     lines = []
     for number, (variable, slot) in enumerate(variables.items()):
@@ -104,7 +109,12 @@ def _conversions(variables: dict[str, Slot], in_context: bool) -> list[str]:
             f"if type({variable}) in NATIVE_CLASSES or ({variable} := adapt({variable})) is not None:",
             f"    {variable} = {call}",
         ]
-        if (slot.type == NUMERIC and slot.mode == OPERAND) or (slot.type == DOUBLE and slot.mode in (OPERAND, ASSIGN)):
+        if _is_rounded(slot):
+            is_usual = f"type({variable}) is float and -1e15 < {variable} < 1e15"
+            convert = [f"if {is_usual}:", f"    {variable} = {converter}({variable})", "else:", *indented(convert)]
+        elif (slot.type == NUMERIC and slot.mode == OPERAND) or (
+            slot.type == DOUBLE and slot.mode in (OPERAND, ASSIGN)
+        ):
             convert = [
                 f"if {INTEGER.guard(variable)}:",
                 f"    {variable} = {'float' if slot.type == DOUBLE else 'Decimal'}({variable})",

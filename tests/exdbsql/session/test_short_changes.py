@@ -3,7 +3,7 @@
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, suppress
 from datetime import UTC, timedelta
-from decimal import Decimal
+from decimal import Decimal, localcontext
 from random import Random
 
 import pytest
@@ -264,3 +264,12 @@ def test_a_delete_cascades_through_two_references(con, autocommit):
         assert con.execute("DELETE FROM plain WHERE id = ?", (left + 1,)).rowcount == 1
         assert con.execute("SELECT count(*) FROM edge").fetchone() == (left * left,)
         con.commit()
+
+
+def test_an_assigned_float_ignores_the_decimal_context_of_the_program(con):
+    sql = "UPDATE t SET price = ? WHERE id = 1 RETURNING price"
+    with localcontext(prec=1, Emax=1) as context:
+        context.traps = dict.fromkeys(context.traps, True)
+        found = [str(con.execute(sql, (value,)).fetchone()[0]) for value in (1.0, 1234.5, 1234.565, -0.005, -1e-300)]
+        assert state_of(con, sql, (1e9,)) == "22003"
+    assert found == ["1.00", "1234.50", "1234.57", "-0.01", "0.00"]
