@@ -67,6 +67,8 @@ def trimmed(chain: Chain, floor: int) -> Chain | None:
     """The chain without what no snapshot from `floor` on needs: changes that all of them already see."""
     if chain[0] <= floor:
         return None
+    if chain[2] is None:
+        return chain
     return _chain_of([link for link in links(chain) if link[0] > floor])
 
 

@@ -2,7 +2,7 @@
 
 One request runs at a time; only `cancel` may be called from another thread. Every reply carries the transaction state.
 Results are fetched by page, and an abandoned result is closed with the next request. A plain BEGIN
-outside a transaction fails only if all later requests fail too, so only the first one waits for its reply.
+outside a transaction fails only if all later requests fail too, so only the first one asks for a reply.
 
 The server rolls back when the connection is lost. The outcome is unknown (08007) only if a request that may commit was
 sent in full. In a cluster, the error carries a commit ID that another node can resolve
@@ -217,7 +217,7 @@ class RemoteSession:
                 check_text(sql)
                 parameters = sendable(parameters)
         if sql in _PLAIN_BEGIN and self._state == IDLE and not parameters and self.copying is None:
-            payload = self._ask("execute", sql, None, self._page_rows, only_begins=self._has_begun)
+            payload = self._ask("begin") if self._has_begun else self._ask("execute", sql, None, self._page_rows)
             self._has_begun = type(payload) is tuple
         else:
             payload = self._ask("execute", sql, parameters, self._page_rows)
@@ -340,10 +340,8 @@ class RemoteSession:
 
     # --- requests ----------------------------------------------------------------------------------------------------
 
-    def _ask(
-        self, operation: str, *arguments: Any, meanwhile: Callable[[], None] | None = None, only_begins: bool = False
-    ) -> Any:
-        """One request and its reply. `meanwhile` is called between the two. `only_begins` skips the reply of a BEGIN.
+    def _ask(self, operation: str, *arguments: Any, meanwhile: Callable[[], None] | None = None) -> Any:
+        """One request and its reply. `meanwhile` is called between the two.
 
         Raises:
             Error: the server's, or OperationalError where the connection is lost.
@@ -365,7 +363,7 @@ class RemoteSession:
                 while self._unwanted:
                     self._exchange("close", [self._unwanted.pop()])
                 reply = self._exchange_named(operation, arguments) if self._alone and self._state == IDLE else None
-                reply = reply or self._exchange(operation, arguments, meanwhile, only_begins)
+                reply = reply or self._exchange(operation, arguments, meanwhile)
                 return reply if isinstance(reply, tuple) else reply.value()
             finally:
                 self._under_way = 0
@@ -399,18 +397,17 @@ class RemoteSession:
         operation: str,
         arguments: Sequence[Any],
         meanwhile: Callable[[], None] | None = None,
-        only_begins: bool = False,
     ) -> Reply | Answer:
         request_id = next(self._request_ids)
         commits = may_commit(operation, arguments, self._autocommit and self._state == IDLE)
         was_sent = False
         try:
-            if commits or only_begins:
+            if commits or operation == "begin":
                 self._wire.check_open()
-            self._under_way = request_id
+            self._under_way = 0 if operation == "begin" else request_id  # its cancellation would go unnoticed
             self._wire.send([request_id, operation, *arguments])
             was_sent = True
-            if only_begins:
+            if operation == "begin":
                 self._take_state(OPEN)
                 return _BEGUN
             if meanwhile is not None:
@@ -456,11 +453,13 @@ class RemoteSession:
         """Ctrl-C stops the statement and still takes its reply, so that the stream stays in step; a second one gives up. It is not forgotten
         where the connection is lost meanwhile."""
         try:
-            if self._wire.finish(request_id):
+            if not self._wire.finish(request_id):
+                self._fail_unsent(operation)
+            elif operation == "begin":
+                self._take_state(OPEN)
+            else:
                 self.cancel()
                 self._read_reply(request_id)
-            else:
-                self._fail_unsent(operation)
         except OperationalError:
             self._disconnect()
         except BaseException:

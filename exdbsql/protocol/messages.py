@@ -21,7 +21,8 @@ A frame is a four-byte big-endian length followed by a msgpack list.
 5. The client requests results page by page, so a slow reader does not block other clients. If the welcome has
    ``columnar``, the client may negate the page size to accept columnar pages (:mod:`.pages`) and compact replies. A
    compact reply is ``[request id, packed shape, rows or count, state]``. It reports a successful ``execute`` with few
-   rows, no notices and no change of settings.
+   rows, no notices and no change of settings. A node that sends it also accepts ``begin``, which executes a plain BEGIN
+   and replies only if that fails.
 6. An error is sent with its class and all fields, and the client raises the same class.
 
 The node caches prepared statements by text, so there is no prepare operation.
@@ -74,6 +75,7 @@ OPERATIONS: Final[dict[str, tuple[type, ...]]] = {
     "copynext": (),
     "close": (int,),  # result id
     "autocommit": (bool,),
+    "begin": (),
     "commit": (),
     "rollback": (),
     "dictionary": (),

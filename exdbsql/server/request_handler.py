@@ -80,7 +80,7 @@ class RequestHandler:
                 return self._policy.for_statement(arguments[0], arguments[1], length <= FEW_BYTES)
             case "commit":
                 return self._policy.for_commit()
-            case "rollback" | "autocommit" | "close" | "fail":
+            case "begin" | "rollback" | "autocommit" | "close" | "fail":
                 return "loop"
             case "next" if arguments[0] == self._quick_result and abs(arguments[1]) <= messages.PAGE_ROWS:
                 return "loop"
@@ -111,6 +111,9 @@ class RequestHandler:
                 commit_ids.current.set(commit_ids.name_of(names, request_id))
             if operation == "execute":
                 return self._execute(request_id, arguments)
+            if operation == "begin":
+                self.session.run("BEGIN")
+                return b""
             return self._frame(request_id, OK, self._carry_out(operation, arguments))
         except Error as error:
             if self.ending is not None and error.sqlstate == states.QUERY_CANCELED:

@@ -1,9 +1,12 @@
-"""Compact replies, and the BEGIN whose reply the client skips."""
+"""Compact replies, and the BEGIN that has no reply."""
+
+from contextlib import suppress
 
 import pytest
 
 import exdbsql
 from exdbsql.protocol.messages import COMPACT, PAGE_ROWS
+from exdbsql.protocol.wire_socket import WireSocket
 from exdbsql.schema.types import codec
 from exdbsql.server.request_handler import RequestHandler
 from waiting import eventually
@@ -70,3 +73,23 @@ def test_an_unawaited_begin_starts_the_idle_timeout(remote, service):
     with pytest.raises(exdbsql.OperationalError) as caught:
         remote.execute("INSERT INTO t (id) VALUES (1)")
     assert caught.value.sqlstate == "25P03"
+
+
+@pytest.mark.parametrize("is_interrupted", [False, True])
+def test_a_begin_that_was_sent_cannot_be_cancelled(remote, monkeypatch, is_interrupted):
+    send = WireSocket.send
+
+    def send_and_stop(wire, message):
+        send(wire, message)
+        remote.cancel()
+        if is_interrupted:
+            raise KeyboardInterrupt
+
+    remote.execute("BEGIN").execute("COMMIT")
+    with monkeypatch.context() as patch, suppress(KeyboardInterrupt):
+        patch.setattr(WireSocket, "send", send_and_stop)
+        patch.setattr(WireSocket, "urge", lambda *_: pytest.fail("a cancellation was sent"))
+        remote.execute("BEGIN")
+    assert remote.transaction_state == "open"
+    remote.execute("INSERT INTO t (id) VALUES (1)").execute("ROLLBACK")
+    assert remote.execute("SELECT id FROM t").fetchall() == []
