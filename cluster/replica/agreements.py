@@ -25,7 +25,6 @@ KEPT_VERDICTS: Final = 10_000
 CHECKED: Final = frozenset({MEETING, VERDICT, FENCE})
 """Kinds of the cluster's own entries that any node proposes, and whose content must be readable."""
 BARRIER, BARRIER_EXIT, STOP, STOP_DONE = "barrier", "barrier exit", "stop", "stop done"
-FEATURE_LEVEL: Final = "feature level"
 
 Call = tuple[int, int, int]
 """(node, incarnation, number) of a proposal that somebody waits for."""
@@ -34,6 +33,18 @@ Call = tuple[int, int, int]
 def exit_of(number: int) -> bytes:
     """The entry data that withdraws the barrier call with this number."""
     return bytes(msgpack.packb([BARRIER_EXIT, number]))
+
+
+def activation_of(level: int) -> bytes:
+    """The entry data that activates a feature level.
+
+    A node of level 0 fails on a list of one element. It therefore stops here if it replays this log from a disk, instead
+    of skipping the entries that it cannot read and saving the wrong state in a checkpoint.
+    """
+    return bytes(msgpack.packb([f"feature level {level}"]))
+
+
+_ACTIVATIONS: Final = {activation_of(level): level for level in range(1, SUPPORTED_LEVEL + 1)}
 
 
 def left_by(data: bytes) -> int:
@@ -52,9 +63,8 @@ def is_sound(kind: int, data: bytes) -> bool:
     except Exception:  # noqa: BLE001  msgpack raises several kinds
         return False
     if kind == MEETING and isinstance(value, list):
-        if [type(v) for v in value] != [str, int] or value[1] <= 0:
-            return False
-        return bool(value[0] == BARRIER_EXIT or (value[0] == FEATURE_LEVEL and value[1] <= SUPPORTED_LEVEL))
+        is_exit = [type(v) for v in value] == [str, int] and value[0] == BARRIER_EXIT and value[1] > 0
+        return bool(is_exit or data in _ACTIVATIONS)
     if kind == MEETING:
         return value in (BARRIER, STOP, STOP_DONE)
     if kind == FENCE:
@@ -91,11 +101,9 @@ class Agreements:
 
     def activate(self, entry: Entry) -> bool:
         """Apply a MEETING entry if it activates a feature level, and return whether it does."""
-        what = msgpack.unpackb(entry.data)
-        if not isinstance(what, list) or what[0] != FEATURE_LEVEL:
-            return False
-        self.feature_level = max(self.feature_level, what[1])
-        return True
+        level = _ACTIVATIONS.get(entry.data, 0)
+        self.feature_level = max(self.feature_level, level)
+        return level > 0
 
     def enter(self, entry: Entry, members: frozenset[int]) -> list[Call]:
         """Apply a barrier or stop entry, and return the calls that it completes."""
@@ -157,22 +165,23 @@ class Agreements:
         return operation, self.verdicts[operation], first
 
     def to_wire(self) -> list[Any]:
-        """Encode the state for a snapshot."""
+        """Encode the state for a snapshot. An active level comes first, so that a node of level 0 refuses it."""
         return [
+            *([self.feature_level] if self.feature_level else []),
             [[*caller, numbers] for caller, numbers in sorted(self.inside.items())],
             [[i, *e] for i, e in sorted(self.asked_to_stop.items())],
             sorted(self.stopped.items()),
             [[operation, commit] for operation, commit in self.verdicts.items()],
-            *([self.feature_level] if self.feature_level else []),
         ]
 
     @classmethod
     def from_wire(cls, wire: list[Any]) -> "Agreements":
         """Decode the state from a snapshot."""
         made = cls()
+        if isinstance(wire[0], int):
+            made.feature_level, wire = wire[0], wire[1:]
         made.inside = {(i, inc): list(numbers) for i, inc, numbers in wire[0]}
         made.asked_to_stop = {i: (inc, number) for i, inc, number in wire[1]}
         made.stopped = dict(wire[2])
         made.verdicts = dict(wire[3])
-        made.feature_level = int(wire[4]) if len(wire) > 4 else 0
         return made

@@ -39,10 +39,10 @@ from exdbsql.cluster.core.settings import ReplicaConfig
 from exdbsql.cluster.replica.agreements import (
     BARRIER,
     CHECKED,
-    FEATURE_LEVEL,
     STOP,
     STOP_DONE,
     Agreements,
+    activation_of,
     check_entries,
     exit_of,
     is_sound,
@@ -233,7 +233,7 @@ class Replica:
 
     def submit_feature_level(self, level: int) -> int:
         """Activate a feature level that all members support. Outcome None."""
-        return self._submit(MEETING, msgpack.packb([FEATURE_LEVEL, level]))
+        return self._submit(MEETING, activation_of(level))
 
     def submit_read_mark(self) -> int:
         """Outcome None once this node has applied everything that was committed at this call: a linearizable read."""

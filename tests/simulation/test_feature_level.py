@@ -34,5 +34,5 @@ def test_an_activated_level_stays_active():
 
 def test_a_snapshot_without_the_level_is_found(monkeypatch):
     to_wire = Agreements.to_wire
-    monkeypatch.setattr(Agreements, "to_wire", lambda self: to_wire(self)[:4])
+    monkeypatch.setattr(Agreements, "to_wire", lambda self: to_wire(self)[-4:])
     assert first_failure(range(60), lambda replica: None, kind=Activations, says="lost the feature level") is not None
