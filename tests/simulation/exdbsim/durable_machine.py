@@ -81,6 +81,7 @@ class DurableMachine(ExchangeMachine):
         self.about_to_sync: Callable[[], None] = lambda: None
         below = SimpleNamespace(
             apply=super().apply,
+            use_level=super().use_level,
             snapshot=super().snapshot,
             restore=super().restore,
             dictionary_text=super().dictionary_text,
