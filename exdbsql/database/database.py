@@ -20,7 +20,7 @@ from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.mvcc.empty_stack import with_room
-from exdbsql.engine.query.definitions.corrected_definitions import corrected_feature
+from exdbsql.engine.query.definitions.corrected_definitions import corrected_feature, evaluates_stored_rows
 from exdbsql.engine.query.definitions.new_expressions import new_expression
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.transaction import Transaction
@@ -259,6 +259,8 @@ class Database:
         )
         if feature is not None:
             self.require_level(EXTENDED_DDL, feature)
+        elif with_room(lambda: evaluates_stored_rows(ddl.statement, dictionary)):
+            self.replication.prefer_current_rules()
         return feature is not None
 
     def execute_ddl(self, ddl: DdlText) -> None:
