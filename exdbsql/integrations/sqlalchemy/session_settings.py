@@ -2,7 +2,7 @@
 
 from exdbsql import Connection, NotSupportedError, ProgrammingError
 from exdbsql.pgwire.settings import CLIENT_DEFAULTS, parse_options
-from exdbsql.schema.sqlstate import UNDEFINED_COLUMN
+from exdbsql.schema.sqlstate import FEATURE_NOT_SUPPORTED, UNDEFINED_COLUMN
 
 
 def apply_settings(connection: Connection, options: str, application_name: str | None) -> None:
@@ -20,8 +20,8 @@ def apply_settings(connection: Connection, options: str, application_name: str |
 def _role_settings(connection: Connection) -> set[str]:
     try:
         rows = connection.execute("SELECT rolconfig FROM pg_catalog.pg_roles WHERE rolname = session_user")
-    except ProgrammingError as error:
-        if error.sqlstate == UNDEFINED_COLUMN:
+    except (NotSupportedError, ProgrammingError) as error:
+        if error.sqlstate in (FEATURE_NOT_SUPPORTED, UNDEFINED_COLUMN):
             raise NotSupportedError("the SQLAlchemy dialect needs a newer version of the server") from error
         raise
     return {entry.partition("=")[0] for (entries,) in rows for entry in entries or ()}
