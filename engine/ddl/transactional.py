@@ -19,6 +19,8 @@ def execute_in_transaction(database: EngineState, transaction: Transaction, stat
     if temporary is not None:
         transaction.temporary = execute_temporary(transaction, transaction.temporary, temporary, transaction.below)
         return
+    if database.before_ddl is not None:
+        database.before_ddl(text, statement, transaction.below)
     if catalog is None:
         with database.commit_lock:  # dictionary and tables that belong together
             _check_written_tables(transaction)

@@ -31,6 +31,7 @@ from exdbsql.schema.base.locks import new_reentrant_lock
 from exdbsql.schema.ddl.features import new_feature
 from exdbsql.schema.errors import IntegrityError, InterfaceError
 from exdbsql.schema.model.access import SUPERUSER
+from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import SearchPath
 from exdbsql.session.databases import end_sessions
@@ -78,6 +79,8 @@ class Database:
         self.backups = BackupSource(engine, replication)
         self._sessions: set[Session] = set()
         engine.on_database_removed = partial(end_sessions, self._sessions)
+        if replication is not None:
+            engine.before_ddl = self._require_ddl_level
         self._lock = new_reentrant_lock()  # a forgotten connection may be collected, and forgets its session, inside it
         self._closed = False
         close_in_children(self)
@@ -246,20 +249,19 @@ class Database:
         is_member = replication is None or replication.is_ready or replication.is_detached
         return is_member and not self.engine.commit_lock.locked()
 
-    def require_ddl_level(self, ddl: DdlText, dictionary: Dictionary) -> bool:
+    def _require_ddl_level(self, text: str, statement: DdlStatement, dictionary: Dictionary) -> bool:
         """Call `require_level` if a statement over `dictionary` needs EXTENDED_DDL, and return whether it does."""
-        if self.replication is None:
-            return False
+        assert self.replication is not None
         feature = with_room(
             lambda: (
-                new_feature(ddl.text, dictionary)
-                or corrected_feature(ddl.statement, dictionary)
-                or new_expression(ddl.statement, dictionary)
+                new_feature(text, dictionary)
+                or corrected_feature(statement, dictionary)
+                or new_expression(statement, dictionary)
             )
         )
         if feature is not None:
             self.require_level(EXTENDED_DDL, feature)
-        elif with_room(lambda: evaluates_stored_rows(ddl.statement, dictionary)):
+        elif with_room(lambda: evaluates_stored_rows(statement, dictionary)):
             self.replication.prefer_current_rules()
         return feature is not None
 
@@ -275,7 +277,8 @@ class Database:
             self.engine.execute_ddl(ddl.statement, ddl.text)
         else:
             self.engine.check_ddl_growth(ddl.statement)
-            self.replication.execute_ddl(ddl.text, extended=self.require_ddl_level(ddl, self.dictionary))
+            extended = self._require_ddl_level(ddl.text, ddl.statement, self.dictionary)
+            self.replication.execute_ddl(ddl.text, extended=extended)
         if self.storage is not None:
             self.storage.settle()
         self.statements.forget()

@@ -227,14 +227,12 @@ class SessionDefinitions(SessionCommits):
             authorize_ddl(self.dictionary, ddl.statement)  # before any row is read or anything is logged
         if block.autocommitting:
             if needs_transaction(ddl.statement, self.dictionary):
-                self._database.require_ddl_level(ddl, self.dictionary)
                 self.change_atomically(lambda transaction: transaction.execute_ddl(ddl.statement, ddl.text))
             else:
                 self._database.execute_ddl(ddl)
                 self.coordination.counters.commits += 1
             return
         self._database.require_quorum()
-        self._database.require_ddl_level(ddl, self.dictionary)
         self.enter_statement(replicated=True).execute_ddl(ddl.statement, ddl.text)
         if block.log is not None:
             block.log.give_up()

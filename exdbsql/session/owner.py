@@ -13,7 +13,6 @@ if TYPE_CHECKING:
     from exdbsql.engine.txn.transaction import Transaction
     from exdbsql.monitoring.statistics import Statistics
     from exdbsql.replication.node_storage import NodeStorage
-    from exdbsql.schema.model.dictionary import Dictionary
     from exdbsql.session.lock_manager import LockManager
     from exdbsql.session.session import Session
     from exdbsql.session.watchdog import Watchdog
@@ -52,9 +51,6 @@ class SessionOwner(CommandDatabase, Protocol):
 
     def require_level(self, level: int, feature: str) -> None:
         """Require a feature level on all members."""
-
-    def require_ddl_level(self, ddl: DdlText, dictionary: Dictionary) -> bool:
-        """Require the feature level that the DDL needs, and return whether it needs one."""
 
     def execute_ddl(self, ddl: DdlText) -> None:
         """Execute DDL in a separate transaction."""
