@@ -14,10 +14,10 @@ PIECE_ROWS: Final = 1000
 _SAMPLE_EVERY: Final = 61
 
 
-def pieces(items: Iterable[T]) -> Iterator[list[T]]:
-    """Split items into lists of PIECE_ROWS."""
+def pieces(items: Iterable[T], scale: int = 1) -> Iterator[list[T]]:
+    """Split items into lists of `scale` times PIECE_ROWS."""
     rest = iter(items)
-    while piece := list(islice(rest, PIECE_ROWS)):
+    while piece := list(islice(rest, scale * PIECE_ROWS)):
         yield piece
 
 

@@ -83,7 +83,7 @@ class StagedExchanges(ExchangeWorld):
         self._working.discard(coordinator)
         if self.coordinators.get(node.id) is not coordinator:
             return
-        if self.faults and node.machine.engine.exchange.is_installing and self.rng.random() < 0.2:
+        if self.faults and self.rng.random() < 0.1:
             node.machine.change(self.rng)
         self._check_hidden(node)
         try:
