@@ -28,9 +28,9 @@ if TYPE_CHECKING:
 VERSION_GAP: Final = 1 << 34
 """More commits than can run during an installation: two days at 100,000 a second."""
 
-_ROWS_PER_SCALE: Final = 1_500_000
+_ROWS_PER_SCALE: Final = 400_000
 """Each piece copies the block lists of the indexes. Pieces grow with the table, so that the cost per row stays level."""
-_MAX_SCALE: Final = 8
+_MAX_SCALE: Final = 30
 
 
 class Installation:
@@ -65,7 +65,8 @@ class Installation:
 
     def _run(self) -> Steps[None]:
         for one in self._tables:
-            scale = min(_MAX_SCALE, 1 + (len(one.store.rows) + len(one.writes)) // _ROWS_PER_SCALE)
+            scale = min(_MAX_SCALE, (len(one.store.rows) + len(one.writes)) // _ROWS_PER_SCALE)
+            scale = 1 + scale // (1 + 3 * len(one.store.indexes))  # an index entry costs about three rows
             for keys, rows in zip(pieces(one.writes, scale), pieces(one.writes.values(), scale), strict=True):
                 self._apply(one, dict(zip(keys, rows, strict=True)))
                 yield self._pending.advance(len(rows))

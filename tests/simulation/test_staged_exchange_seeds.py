@@ -26,16 +26,16 @@ def test_a_node_is_killed(kind, command, phase, role):
 @pytest.mark.parametrize(
     ("bug", "first", "says"),
     [
-        ("no-version-gap", 7, "shows a part of an exchange"),
-        ("preimages-are-pruned", 7, "shows a part of an exchange"),
-        ("dots-are-not-allocated", 3, "does not cover"),
-        ("keys-are-not-reserved", 2, "the change is not there"),
-        ("ships-the-newest-rows", 3, "which names"),
-        ("ddl-ignores-the-installation", 27, "KeyError"),
-        ("tasks-are-not-cancelled", 11, "which had ended"),
-        ("pieces-are-not-logged", 2, "the change is not there"),
-        ("commit-is-not-logged", 10, "that were on its disk"),
-        ("logging-ignores-checkpoints", 89, "the change is not there"),
+        ("no-version-gap", 6, "shows a part of an exchange"),
+        ("preimages-are-pruned", 6, "shows a part of an exchange"),
+        ("dots-are-not-allocated", 2, "does not cover"),
+        ("keys-are-not-reserved", 1, "the change is not there"),
+        ("ships-the-newest-rows", 38, "which names"),
+        ("ddl-ignores-the-installation", 44, "KeyError"),
+        ("tasks-are-not-cancelled", 8, "changed size"),
+        ("pieces-are-not-logged", 1, "the change is not there"),
+        ("commit-is-not-logged", 1, "that were on its disk"),
+        ("logging-ignores-checkpoints", 45, "covers"),
     ],
 )
 def test_a_bug_is_found(bug, first, says):
