@@ -31,13 +31,15 @@ def backup(target: str, file: Path, all_nodes: bool) -> None:
 
     if str(file) == "-":
         raise click.UsageError("a backup cannot be written to standard output")
-    place = or_exit(lambda: _locate(target), code=2)
+    place = or_exit(lambda: locate(target), code=2)
     with or_exit(lambda: exdbsql.connect(place), code=2) as connection:
-        info = _run("backup", lambda progress: connection.backup(file, all_nodes=all_nodes, progress=progress))
+        info = run_with_progress(
+            "backup", lambda progress: connection.backup(file, all_nodes=all_nodes, progress=progress)
+        )
     click.echo(f"wrote {file}: {_describe(info)}")
 
 
-def _locate(target: str) -> str:
+def locate(target: str) -> str:
     """The argument for `connect`, with a password if the user was asked for one."""
     from exdbsql.schema.errors import OperationalError
     from exdbsql.shell.connection.link import CannotConnectError
@@ -47,7 +49,7 @@ def _locate(target: str) -> str:
     try:
         if link.embedded:
             if not any(Path(target).expanduser().glob("*.checkpoint")):
-                hint = "To back up a cluster node, start it and give its address."
+                hint = "For a cluster node, start it and give its address."
                 raise OperationalError(f"{target} is not the directory of a standalone database", hint=hint)
             return target
         link.open()
@@ -90,15 +92,15 @@ def restore(file: Path, folder: Path | None, configs: tuple[Path, ...], token: s
             f"give the configurations of all {len(members)} nodes, or restore each with the same new token, "
             f"such as --token {chosen}"
         )
-    info = _run("restore", lambda progress: restore_backup(file, destinations, chosen, node, progress))
+    info = run_with_progress("restore", lambda progress: restore_backup(file, destinations, chosen, node, progress))
     click.echo(f"restored {file}: {_describe(info)}")
     for destination in destinations:
         click.echo(f"wrote {destination.folder}")
     for left_out in sorted(set(info.nodes) - (members or {info.node_id if node is None else node})):
-        _warn(f"the LOCAL and DISTRIBUTED rows of node {left_out} were not restored; see --node")
+        warn(f"the LOCAL and DISTRIBUTED rows of node {left_out} were not restored; see --node")
     for params in nodes:
         if params.nodeId not in info.nodes:
-            _warn(f"the backup has no LOCAL or DISTRIBUTED rows of node {params.nodeId}")
+            warn(f"the backup has no LOCAL or DISTRIBUTED rows of node {params.nodeId}")
 
 
 def _destination(path: Path) -> "Destination":
@@ -132,9 +134,11 @@ def verify(path: Path, digests: bool) -> None:
     if digests and path.is_dir():
         raise click.UsageError("--digests needs a backup file")
     unit = "B" if path.is_dir() else " rows"
-    result = _run("verify", lambda progress: exdbsql.verify(path, digests=digests, progress=progress), unit)
+    result = run_with_progress(
+        "verify", lambda progress: exdbsql.verify(path, digests=digests, progress=progress), unit
+    )
     for warning in result.warnings:
-        _warn(warning)
+        warn(warning)
     for checked in result.checked:
         click.echo(f"{checked} is intact" + (f": {_describe(result.backup)}" if result.backup else ""))
     for (table, node), digest in result.digests.items():
@@ -142,7 +146,7 @@ def verify(path: Path, digests: bool) -> None:
         click.echo(f"{name}\t{'replicated' if node is None else f'node {node}'}\t{digest}")
 
 
-def _run(label: str, work: "Callable[[Progress], T]", unit: str = " rows") -> T:
+def run_with_progress(label: str, work: "Callable[[Progress], T]", unit: str = " rows") -> T:
     """Show progress, and let SIGTERM remove unfinished files as Ctrl-C does."""
     from exdbsql.shell.render.progress import progress_bar
 
@@ -159,12 +163,13 @@ def _run(label: str, work: "Callable[[Progress], T]", unit: str = " rows") -> T:
 
 def _describe(info: "BackupInfo") -> str:
     if not info.is_current:
-        _warn(f"node {info.node_id} had no quorum, so the backup may lack recent commits")
+        warn(f"node {info.node_id} had no quorum, so the backup may lack recent commits")
     text = f"{info.rows:,} row{'s' * (info.rows != 1)} of {info.database} at {info.created_at:%Y-%m-%d %H:%M:%S} UTC"
     if info.cluster_id:
         text += f", from node{'s' * (len(info.nodes) > 1)} {', '.join(map(str, info.nodes))}"
     return text
 
 
-def _warn(text: str) -> None:
+def warn(text: str) -> None:
+    """Print a warning on standard error."""
     click.echo(f"warning: {text}", err=True)
