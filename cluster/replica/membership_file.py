@@ -21,7 +21,7 @@ from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.messages import Watermark
 from exdbsql.cluster.core.ready import Marker
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.disk_sync import sync_file, sync_folder
+from exdbsql.schema.base.disk_sync import make_folder, sync_file, sync_folder
 from exdbsql.schema.errors import ClusterError
 
 FORMAT: Final = 2
@@ -90,7 +90,8 @@ class MembershipFile:
         if marker.watermarks:
             content["watermarks"] = [mark._asdict() for mark in marker.watermarks]
         try:
-            self.path.parent.mkdir(parents=True, exist_ok=True)
+            if not self.path.exists():
+                make_folder(self.path.parent)
             with aside.open("w", encoding="utf-8") as file:
                 json.dump(content, file, indent=2)
                 file.write("\n")

@@ -22,6 +22,18 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.types.codec import pack, unpack
 
 
+def recover(engine: Database, log: WriteAheadLog) -> str:
+    """Load the checkpoint and the later records into an empty engine. Return the stored start-up schema."""
+    chunks = log.checkpoint()
+    (schema,) = unpack(next(chunks, b"\x91\xa0"))
+    load(engine, chunks)
+    replay = Replay(engine)
+    for record in log.records():
+        replay.play(read(record))
+    engine.row_ids.follow(engine.tables.values())
+    return str(schema)
+
+
 class Storage:
     """The persistent storage of a database, created by `open`. Thread-safe.
 
@@ -81,13 +93,7 @@ class Storage:
         self.write_checkpoint()
 
     def _restore(self, schema: Dictionary | None) -> None:
-        chunks = self._log.checkpoint()
-        (self.schema,) = unpack(next(chunks, b"\x91\xa0"))
-        load(self.engine, chunks)
-        replay = Replay(self.engine)
-        for record in self._log.records():
-            replay.play(read(record))
-        self.engine.row_ids.follow(self.engine.tables.values())
+        self.schema = recover(self.engine, self._log)
         if schema is not None:
             mismatch = schema_mismatch(self.schema, self.engine.dictionary, schema, self._log.folder)
             if mismatch is not None:

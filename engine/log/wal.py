@@ -19,7 +19,9 @@ Rules:
    that it still serves from its cache (Rebello et al., "Can Applications Recover from fsync Failures?", 2020). The log
    then truncates the unsynced part and rejects writes until it is reopened. It also rejects writes if its file was
    deleted.
-4. A checkpoint becomes valid when it is renamed, after it is complete and synced. Only then are older files deleted.
+4. A checkpoint becomes valid when it is renamed, after it is complete and synced. Only then are older files deleted. An
+   unfinished checkpoint is deleted if the log needs its space.
+5. A killed process leaves data and file names that were never synced. Recovery syncs both before it relies on them.
 
 :mod:`exdbsql.engine.log.redo` defines the contents of the records.
 """
@@ -37,15 +39,11 @@ from struct import Struct
 from time import monotonic
 from typing import Final
 
+from exdbsql.engine.log import lock_file
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.disk_sync import sync_data, sync_file, sync_folder
+from exdbsql.schema.base.disk_sync import make_folder, sync_data, sync_file, sync_folder
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.errors import OperationalError
-
-if sys.platform == "win32":
-    import msvcrt
-else:
-    import fcntl
 
 log = logging.getLogger("exdbsql.engine")
 
@@ -64,12 +62,14 @@ _CHECKSUM: Final = Struct(">I")
 _MARK: Final = b"\xd7rec"
 _AHEAD: Final = _FRAME.size + _CHECKSUM.size
 MAX_RECORD: Final = 2**32 - 1
+_CHECKPOINT_SYNC_BYTES: Final = 8 << 20
+"""A checkpoint is synced in parts of this size, so that its last sync does not delay commits."""
 _SEGMENT: Final = ".wal"
 _CHECKPOINT: Final = ".checkpoint"
 _UNFINISHED: Final = ".new"
 RESTORING: Final = "restore-in-progress"
 """A directory with a file of this name is incomplete."""
-_OPEN_FLAGS: Final = os.O_RDWR | os.O_CREAT | getattr(os, "O_BINARY", 0)
+_NO_SPACE: Final = (errno.ENOSPC, errno.EDQUOT)
 _sync_file: Final = sync_data
 
 
@@ -91,19 +91,62 @@ def framed(record: bytes, synced: int = 0) -> bytes:
 
 def io_error(path: Path, problem: OSError, hint: str | None = None) -> OperationalError:
     """Convert a file system error to SQLSTATE 53100 (disk full) or 58030."""
-    is_full = problem.errno in (errno.ENOSPC, errno.EDQUOT)
-    state = states.DISK_FULL if is_full else states.IO_ERROR
+    state = states.DISK_FULL if problem.errno in _NO_SPACE else states.IO_ERROR
     return OperationalError(f"{path}: {problem.strerror or problem}", sqlstate=state, hint=hint)
 
 
-class _LogFiles:
-    """Reads the files of a data directory."""
+class WriteAheadLog:
+    """The log of one database. The caller serializes appends. Any thread may sync.
 
-    def __init__(self, folder: Path, format_version: int) -> None:
+    Attributes:
+        folder: the data directory.
+        format_version: the record format.
+        end: the total bytes appended since the log was opened.
+        size: the bytes in the segments that recovery would read.
+        checkpoint_size: the bytes in the newest checkpoint.
+    """
+
+    def __init__(self, folder: Path, format_version: int = FORMAT, *, is_restoring: bool = False) -> None:
+        """Take possession of the folder, which is made where there is none; then `checkpoint` and `records` read it.
+
+        Args:
+            folder: of this database alone.
+            format_version: the format of its records; files of another one are refused.
+            is_restoring: the caller is writing a backup into the folder.
+
+        Raises:
+            OperationalError: 55006, another process has it; 58030, the file system refuses.
+        """
         self.folder = folder
         self.format_version = format_version
         self.size = self.checkpoint_size = 0
         self._number = self._number_read = 0
+        if not is_restoring:
+            refuse_unfinished_restore(folder)
+        self.end = 0
+        self._synced = 0
+        self._file = -1
+        self._length = 0
+        self._syncing = new_lock()
+        self._failure: OperationalError | None = None
+        self._refused_until = 0.0
+        self._lock = -1
+        self._checkpoint: CheckpointFile | None = None
+        self._acquire()
+
+    def _acquire(self) -> None:
+        folder = self.folder
+        try:
+            if not any(folder.glob(f"*{_CHECKPOINT}")):
+                make_folder(folder)
+            self._lock = lock_file.lock(folder)
+            for unfinished in folder.glob(f"*{_UNFINISHED}"):
+                unfinished.unlink()
+        except OSError as problem:
+            self.close_files()
+            raise _unusable(folder, problem) from problem
+
+    # ---- what a start reads ----
 
     @property
     def is_new(self) -> bool:
@@ -129,22 +172,30 @@ class _LogFiles:
                 raise self._damaged(path, f"the record at byte {end} is corrupt")
             yield record
 
-    def _read_segments(self, on_torn_write: Callable[[Path, int], None]) -> Generator[bytes, None, int]:
+    def _read_segments(self) -> Generator[bytes, None, int]:
         """Yield the records after the checkpoint, and return the number of the last segment."""
+        synced = max(lock_file.read_synced_position(self.folder), (self._number, _HEADER.size))
         newest = max([self._number, *self._numbers(_SEGMENT)])
         for number in range(self._number, newest + 1):
-            path = self._path(number, _SEGMENT)
+            path, end = self._path(number, _SEGMENT), _HEADER.size
             if not path.exists():
                 raise self._damaged(path, "log segment is missing")
             for record, end in _records(path, self.format_version):
                 if record is not None:
                     yield record
                 elif number == newest and not _was_synced(path, end):
-                    on_torn_write(path, end)
+                    self._on_torn_write(path, end)
                 else:
                     raise self._damaged(path, f"the record at byte {end} is corrupt")
             self.size += path.stat().st_size
+        if (newest, end) < synced:
+            reached = f"byte {synced[1]} of {self._path(synced[0], _SEGMENT).name}"
+            self._on_lost_end(path, f"the readable log ends at byte {end}, but it was synced up to {reached}")
         return newest
+
+    def incomplete_checkpoint(self) -> OperationalError:
+        """The error for a checkpoint that has lost whole records at its end."""
+        return self._damaged(self._path(self._number_read, _CHECKPOINT), "the checkpoint is incomplete")
 
     def _damaged(self, path: Path, what: str) -> OperationalError:
         # A copy of a member's folder lacks what the node has promised the others since.
@@ -162,102 +213,29 @@ class _LogFiles:
     def _path(self, number: int, suffix: str) -> Path:
         return self.folder / f"{number:012}{suffix}"
 
-
-class LogReader(_LogFiles):
-    """Reads the log of a standalone database or a node without locking or changing it.
-
-    Attributes:
-        checkpoint_path: the newest checkpoint when the reader was created.
-        warnings: describes an incomplete write at the end of the log.
-    """
-
-    def __init__(self, folder: Path) -> None:
-        super().__init__(folder, FORMAT)
-        self.warnings: list[str] = []
-        self.checkpoint_path = self._newest_checkpoint()
-        with contextlib.suppress(OSError), self.checkpoint_path.open("rb") as file:
-            if file.read(_HEADER.size) == _HEADER.pack(MAGIC, NODE_FORMAT):
-                self.format_version = NODE_FORMAT
-
-    @property
-    def is_superseded(self) -> bool:
-        """Whether a newer checkpoint has appeared, so that files may have been deleted."""
-        return self._newest_checkpoint() != self.checkpoint_path
-
-    @property
-    def stored_bytes(self) -> int:
-        """The size of the checkpoints and segments."""
-        return sum(self._path(n, kind).stat().st_size for kind in (_CHECKPOINT, _SEGMENT) for n in self._numbers(kind))
-
-    def records(self) -> Iterator[bytes]:
-        """After `checkpoint`: the later records. Errors are those of :meth:`WriteAheadLog.records`."""
-        return self._read_segments(self._note_torn_write)
-
-    def _note_torn_write(self, path: Path, place: int) -> None:
-        self.warnings.append(f"{path}: the last write, at byte {place}, is incomplete; recovery would discard it")
-
-    def _newest_checkpoint(self) -> Path:
-        return self._path(max(self._numbers(_CHECKPOINT), default=0), _CHECKPOINT)
-
-
-class WriteAheadLog(_LogFiles):
-    """The log of one database. The caller serializes appends. Any thread may sync.
-
-    Attributes:
-        folder: the data directory.
-        format_version: the record format.
-        end: the total bytes appended since the log was opened.
-        size: the bytes in the segments that recovery would read.
-        checkpoint_size: the bytes in the newest checkpoint.
-    """
-
-    def __init__(self, folder: Path, format_version: int = FORMAT, *, is_restoring: bool = False) -> None:
-        """Take possession of the folder, which is made where there is none; then `checkpoint` and `records` read it.
-
-        Args:
-            folder: of this database alone.
-            format_version: the format of its records; files of another one are refused.
-            is_restoring: the caller is writing a backup into the folder.
-
-        Raises:
-            OperationalError: 55006, another process has it; 58030, the file system refuses.
-        """
-        super().__init__(folder, format_version)
-        if not is_restoring:
-            refuse_unfinished_restore(folder)
-        self.end = 0
-        self._synced = 0
-        self._file = -1
-        self._length = 0
-        self._syncing = new_lock()
-        self._failure: OperationalError | None = None
-        self._refused_until = 0.0
-        self._lock = -1
-        try:
-            make_folder(folder)
-            self._lock = _locked(folder / "lock")
-            for unfinished in folder.glob(f"*{_UNFINISHED}"):
-                unfinished.unlink()
-        except OSError as problem:
-            raise _unusable(folder, problem) from problem
-
-    # ---- what a start reads ----
-
     def records(self) -> Iterator[bytes]:
         """After `checkpoint`: the records since, in order. When all are read, the log takes new ones.
 
         Raises:
             OperationalError: XX001, a segment is missing or damaged; 58030.
         """
-        newest = yield from self._read_segments(self._cut_off)
+        newest = yield from self._read_segments()
         self._continue(newest)
         try:
-            _sync_file(self._file)  # a crash of the process alone leaves what was never synced
+            _sync_file(self._file)  # rule 5
+            sync_folder(self.folder)
             self.forget_before(self._number_read)
         except OSError as problem:
             raise io_error(self.folder, problem) from problem
+        self._note_synced()
 
-    def _cut_off(self, path: Path, length: int) -> None:
+    def _note_synced(self) -> None:
+        lock_file.write_synced_position(self._lock, self._number, self._length)
+
+    def _on_lost_end(self, path: Path, what: str) -> None:
+        log.error("%s: %s; committed transactions may have been lost", path, what)
+
+    def _on_torn_write(self, path: Path, length: int) -> None:
         """Drop what a crash has left unfinished. Nobody was told that it had succeeded."""
         try:
             torn = path.stat().st_size - length
@@ -297,8 +275,15 @@ class WriteAheadLog(_LogFiles):
         except BaseException as problem:
             self._take_back(length)
             if isinstance(problem, OSError):
+                is_full = problem.errno in _NO_SPACE
+                if is_full and self._checkpoint is not None and self._checkpoint.abandon():
+                    return self.append(record)
                 self._refused_until = monotonic() + REFUSED_WRITE_S
-                hint = "Nothing was committed. Free disk space, and run the transaction again."
+                hint = "Free disk space" if is_full else "Correct the cause"
+                if self.format_version == FORMAT:
+                    hint = f"Nothing was committed. {hint}, and run the transaction again."
+                else:
+                    hint = f"{hint} on this node. If the node has stopped, start it again."
                 raise io_error(self._path(self._number, _SEGMENT), problem, hint) from problem
             raise
 
@@ -371,11 +356,27 @@ class WriteAheadLog(_LogFiles):
         try:
             _sync_file(self._file)
         except OSError as problem:
-            hint = "Close the database and open it again to recover from the data on disk."
-            self._failure = io_error(self._path(self._number, _SEGMENT), problem, hint)
+            failure = self._fail(problem)
             self._take_back(max(kept, _HEADER.size))
-            raise self._failure from problem
+            raise failure from problem
         self._synced = reached
+
+    def _fail(self, problem: OSError) -> OperationalError:
+        """Reject all further writes. Even ENOSPC gives 58030, because 53100 means that a commit had no effect."""
+        self._failure = OperationalError(
+            f"{self._path(self._number, _SEGMENT)}: {problem.strerror or problem}",
+            sqlstate=states.IO_ERROR,
+            hint="Close the database and open it again to recover from the data on disk.",
+        )
+        return self._failure
+
+    def _trim(self) -> None:
+        """Remove what a refused write has left behind the last record."""
+        try:
+            if os.fstat(self._file).st_size != self._length:
+                os.ftruncate(self._file, self._length)
+        except OSError as problem:
+            raise io_error(self._path(self._number, _SEGMENT), problem) from problem
 
     def close(self) -> None:
         """Sync the log and unlock the directory. The caller prevents concurrent appends, and later ones fail.
@@ -383,10 +384,10 @@ class WriteAheadLog(_LogFiles):
         Closing a closed or failed log raises no error.
         """
         if self._file >= 0 and self._failure is None:
-            with contextlib.suppress(OperationalError, OSError):
-                if os.fstat(self._file).st_size != self._length:  # as in `append`
-                    os.ftruncate(self._file, self._length)
+            with contextlib.suppress(OperationalError):
+                self._trim()
                 self.sync()
+                self._note_synced()
         self.close_files()
 
     def close_files(self) -> None:
@@ -407,20 +408,22 @@ class WriteAheadLog(_LogFiles):
         """
         with self._syncing:
             self._refuse_where_over()
+            self._trim()
             self._sync()
             former = self._file
             self._continue(self._number + 1)
             os.close(former)
-        return CheckpointFile(self, self._number)
+            self._note_synced()
+        self._checkpoint = CheckpointFile(self, self._number)
+        return self._checkpoint
 
     def _continue(self, number: int) -> None:
         path = self._path(number, _SEGMENT)
         file, is_new = -1, not path.exists()
         try:
-            file = os.open(path, _OPEN_FLAGS, 0o600)
+            file = os.open(path, lock_file.OPEN_FLAGS, 0o600)
             length = os.fstat(file).st_size
-            if length < _HEADER.size:
-                os.ftruncate(file, 0)
+            if length <= _HEADER.size:  # a crash or a failed sync may have lost the header
                 if _write_at(file, _HEADER.pack(MAGIC, self.format_version), 0) < _HEADER.size:
                     raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
                 length = _HEADER.size
@@ -430,12 +433,19 @@ class WriteAheadLog(_LogFiles):
         except BaseException as problem:
             if file >= 0:
                 os.close(file)
-            if is_new:  # the former segment goes on, and only the last one may end in a torn record
-                with contextlib.suppress(OSError):
-                    path.unlink(missing_ok=True)
+            if is_new and path.exists():
+                self._remove_segment(path)
             if isinstance(problem, OSError):
                 raise io_error(path, problem) from problem
             raise
+
+    def _remove_segment(self, path: Path) -> None:
+        """Undo the start of a segment. The previous one may continue only if it is the last one on disk (rule 2)."""
+        try:
+            path.unlink()
+            sync_folder(self.folder)
+        except OSError as problem:
+            self._fail(problem)
 
     def forget_before(self, number: int) -> None:
         """Delete the files that a completed checkpoint supersedes."""
@@ -447,6 +457,62 @@ class WriteAheadLog(_LogFiles):
                     self._path(former, suffix).unlink(missing_ok=True)
 
 
+class LogReader(WriteAheadLog):
+    """Reads the log of a standalone database or a node without locking or changing it.
+
+    Attributes:
+        checkpoint_path: the newest checkpoint when the reader was created.
+        warnings: describes an incomplete write at the end of the log.
+        progress: receives the number of bytes read so far.
+    """
+
+    def __init__(self, folder: Path) -> None:
+        super().__init__(folder)
+        self.progress: Callable[[int], None] = lambda done: None
+        self._done = 0
+        self.warnings: list[str] = []
+        self.checkpoint_path = self._newest_checkpoint()
+        with contextlib.suppress(OSError), self.checkpoint_path.open("rb") as file:
+            if file.read(_HEADER.size) == _HEADER.pack(MAGIC, NODE_FORMAT):
+                self.format_version = NODE_FORMAT
+
+    @property
+    def is_superseded(self) -> bool:
+        """Whether a newer checkpoint has appeared, so that files may have been deleted."""
+        return self._newest_checkpoint() != self.checkpoint_path
+
+    @property
+    def stored_bytes(self) -> int:
+        """The size of the checkpoints and segments."""
+        return sum(self._path(n, kind).stat().st_size for kind in (_CHECKPOINT, _SEGMENT) for n in self._numbers(kind))
+
+    def checkpoint(self) -> Iterator[bytes]:
+        """The records of the newest checkpoint."""
+        return self._counted(super().checkpoint())
+
+    def records(self) -> Iterator[bytes]:
+        """After `checkpoint`: the later records. A log that has lost its synced end also counts as damaged."""
+        return self._counted(self._read_segments())
+
+    def _counted(self, records: Iterator[bytes]) -> Iterator[bytes]:
+        for record in records:
+            yield record
+            self._done += _AHEAD + len(record)
+            self.progress(self._done)
+
+    def _acquire(self) -> None:
+        """Leave the log closed, so that it refuses writes."""
+
+    def _on_lost_end(self, path: Path, what: str) -> None:
+        raise self._damaged(path, what)
+
+    def _on_torn_write(self, path: Path, length: int) -> None:
+        self.warnings.append(f"{path}: the last write, at byte {length}, is incomplete; recovery would discard it")
+
+    def _newest_checkpoint(self) -> Path:
+        return self._path(max(self._numbers(_CHECKPOINT), default=0), _CHECKPOINT)
+
+
 class CheckpointFile:
     """A checkpoint that is being written incrementally; see rule 4."""
 
@@ -455,16 +521,21 @@ class CheckpointFile:
         self._number = number
         self._path = owner._path(number, _CHECKPOINT)
         self._aside = self._path.with_suffix(_CHECKPOINT + _UNFINISHED)
+        self._unsynced = 0
+        self._using = new_lock()
+        self._header = _HEADER.pack(MAGIC, owner.format_version)
         try:
             # Without a buffer: a forked process would write its copy of that, too, when it ends.
             self._file = open(  # noqa: SIM115
                 self._aside, "wb", buffering=0, opener=lambda path, flags: os.open(path, flags, 0o600)
             )
-            self._write(_HEADER.pack(MAGIC, owner.format_version))
         except OSError as problem:
             raise io_error(self._aside, problem) from problem
 
     def _write(self, data: bytes) -> None:
+        if self._file.closed:  # `append` has abandoned it
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+        data, self._header = self._header + data, b""
         written = self._file.write(data)
         while written < len(data):
             written += self._file.write(memoryview(data)[written:])
@@ -476,7 +547,12 @@ class CheckpointFile:
             OperationalError: 53100, 58030.
         """
         try:
-            self._write(framed(record))
+            with self._using:
+                self._write(framed(record))
+                self._unsynced += len(record)
+                if self._unsynced >= _CHECKPOINT_SYNC_BYTES:
+                    sync_data(self._file.fileno())
+                    self._unsynced = 0
         except OSError as problem:
             raise io_error(self._aside, problem) from problem
 
@@ -487,19 +563,23 @@ class CheckpointFile:
             OperationalError: 53100, 58030.
         """
         try:
-            sync_file(self._file.fileno())
-            self._file.close()
-            self._aside.rename(self._path)
+            with self._using:
+                self._write(b"")
+                sync_file(self._file.fileno())
+                self._file.close()
+                self._aside.rename(self._path)
             sync_folder(self._path.parent)
             self._owner.forget_before(self._number)
         except OSError as problem:
             raise io_error(self._path, problem) from problem
 
-    def abandon(self) -> None:
-        """Discard the unfinished checkpoint."""
-        with contextlib.suppress(OSError):
+    def abandon(self) -> bool:
+        """Delete the checkpoint if it is unfinished, and return whether it was. Any thread may call this."""
+        with self._using, contextlib.suppress(OSError):
             self._file.close()
-            self._aside.unlink(missing_ok=True)
+            self._aside.unlink()
+            return True
+        return False
 
 
 def refuse_unfinished_restore(folder: Path) -> None:
@@ -514,7 +594,7 @@ def refuse_unfinished_restore(folder: Path) -> None:
 
 def is_free(folder: Path) -> bool:
     """Whether a directory is empty or holds a database, possibly a partly initialized one."""
-    names = {path.name for path in folder.iterdir()} - {"lock", "lost+found", RESTORING}
+    names = {path.name for path in folder.iterdir()} - {lock_file.LOCK_FILE, "lost+found", RESTORING}
     return not names or any(re.fullmatch(r"\d+\.(wal|checkpoint)(\.new)?", name) for name in names)
 
 
@@ -523,14 +603,15 @@ def is_left(folder: Path) -> bool:
 
     The lock is not taken, because that could make a concurrent open fail.
     """
-    if sys.platform == "win32":  # Signal 0 is Ctrl-C there.
+    process = lock_file.owner(folder)
+    if process is None or sys.platform == "win32":  # Signal 0 is Ctrl-C there.
         return False
     try:
-        os.kill(int((folder / "lock").read_text()), 0)
+        os.kill(process, 0)
     except ProcessLookupError:
         return any(folder.glob(f"*{_CHECKPOINT}"))
-    except (ValueError, OverflowError, OSError):
-        pass  # it is about to say who it is; or is another user's, or was never there
+    except (OverflowError, OSError):
+        pass  # it belongs to another user
     return False
 
 
@@ -542,51 +623,10 @@ def _write_at(descriptor: int, data: bytes | memoryview, offset: int) -> int:
     return os.write(descriptor, data)
 
 
-def make_folder(folder: Path) -> None:
-    """Make it where there is none, and have its name survive a crash of the machine."""
-    if not folder.is_dir():
-        make_folder(folder.parent)
-        try:
-            folder.mkdir(exist_ok=True)
-        except FileExistsError:
-            raise NotADirectoryError(errno.ENOTDIR, "not a directory", str(folder)) from None
-        sync_folder(folder.parent)
-
-
 def _unusable(folder: Path, problem: OSError) -> OperationalError:
     """The folder cannot be had: what stands in the way, which may be one above it."""
     hint = f"The data directory {folder} must be a directory that this process can read and write."
     return io_error(Path(problem.filename or folder), problem, hint)
-
-
-def _try_lock(descriptor: int) -> bool:
-    """Lock a file until it is closed. Return False if it is locked already."""
-    try:
-        if sys.platform == "win32":
-            os.lseek(descriptor, 1024, os.SEEK_SET)  # The lock blocks readers, so it must not cover the process ID.
-            msvcrt.locking(descriptor, msvcrt.LK_NBLCK, 1)
-        else:
-            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except (BlockingIOError, PermissionError):
-        os.lseek(descriptor, 0, os.SEEK_SET)
-        return False
-    return True
-
-
-def _locked(path: Path) -> int:
-    """The lock of a folder; raises OperationalError if another process has it."""
-    descriptor = os.open(path, _OPEN_FLAGS, 0o600)
-    if not _try_lock(descriptor):
-        owner = os.read(descriptor, 20).decode("ascii", "replace").strip()
-        os.close(descriptor)
-        raise OperationalError(
-            f"the database in {path.parent} is open already" + (f", in process {owner}" if owner else ""),
-            sqlstate=states.OBJECT_IN_USE,
-            hint="Only one process can open a durable database. Use exdbsql serve to share it with other processes.",
-        )
-    os.ftruncate(descriptor, 0)
-    _write_at(descriptor, f"{os.getpid()}\n".encode(), 0)
-    return descriptor
 
 
 def _records(path: Path, wanted: int) -> Iterator[tuple[bytes | None, int]]:
@@ -596,8 +636,8 @@ def _records(path: Path, wanted: int) -> Iterator[tuple[bytes | None, int]]:
     try:
         with path.open("rb") as file:
             head = file.read(_HEADER.size)
-            if len(head) < _HEADER.size:
-                yield from [(None, 0)] if head else []
+            if len(head) < _HEADER.size or not (any(head) or file.read(1)):  # the length can be stored before the data
+                yield None, 0
                 return
             magic, format_version = _HEADER.unpack(head)
             if magic != MAGIC or format_version != wanted:

@@ -8,7 +8,7 @@ import json
 import os
 import shutil
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -23,6 +23,7 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.image import load
 from exdbsql.engine.log.wal import refuse_unfinished_restore
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.disk_sync import sync_folder
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.dictionary import Dictionary
 
@@ -42,6 +43,20 @@ def stage(backup: BackupFile, folder: Path, cluster_id: int, node_id: int) -> No
             write(block)
     with atomic_file(folder / _SETTINGS) as write:
         write(json.dumps({"cluster_id": cluster_id, "node_id": node_id}).encode())
+
+
+def read_settings(folder: Path) -> tuple[int, int] | None:
+    """The cluster ID and the node ID of the waiting copy, or None if there is none."""
+    refuse_unfinished_restore(folder)
+    path = folder / _SETTINGS
+    if not os.path.exists(path):
+        return None
+    try:
+        with file_errors(path):
+            settings = json.loads(path.read_bytes())
+        return int(settings["cluster_id"]), int(settings["node_id"])
+    except (KeyError, TypeError, ValueError) as problem:
+        raise OperationalError(f"{path} is damaged", sqlstate=sqlstate.DATA_CORRUPTED) from problem
 
 
 @dataclass(slots=True)
@@ -72,15 +87,19 @@ class StagedBackup:
         """Delete the copy once the cluster has formed. Further calls do nothing."""
         if not self.is_removed:
             self.is_removed = True
-            shutil.rmtree(self.backup.path.parent, ignore_errors=True)
+            folder = self.backup.path.parent
+            with suppress(OSError):  # a copy that reappeared after a crash would prevent the next start
+                (folder / _SETTINGS).unlink()
+                sync_folder(folder)
+            shutil.rmtree(folder, ignore_errors=True)
 
 
 @contextmanager
 def open_staged(state_dir: Path, params: ClusterParams | None) -> Iterator[StagedBackup | None]:
     """Open the waiting backup, if there is one."""
     folder = staged_folder(state_dir, params)
-    refuse_unfinished_restore(folder)
-    if not os.path.exists(folder / _SETTINGS):
+    settings = read_settings(folder)
+    if settings is None:
         yield None
         return
     if params is not None and MembershipFile(state_dir, params.nodeId).path.exists():
@@ -90,9 +109,4 @@ def open_staged(state_dir: Path, params: ClusterParams | None) -> Iterator[Stage
             hint=f"Restore all nodes again. To join the others without this node's own rows, remove {folder}.",
         )
     with open_backup(folder / BACKUP) as backup:
-        try:
-            with file_errors(folder / _SETTINGS):
-                staged = StagedBackup(backup, **json.loads((folder / _SETTINGS).read_bytes()))
-        except (TypeError, ValueError) as problem:
-            raise OperationalError(f"{folder / _SETTINGS} is damaged", sqlstate=sqlstate.DATA_CORRUPTED) from problem
-        yield staged
+        yield StagedBackup(backup, *settings)

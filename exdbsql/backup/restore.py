@@ -14,8 +14,8 @@ from exdbsql.backup.information import BackupInfo, Progress
 from exdbsql.backup.initial_state import node_checkpoint, standalone_checkpoint
 from exdbsql.cluster.parameters import ClusterParams, ModeMask
 from exdbsql.cluster.replica.membership_file import MembershipFile
-from exdbsql.engine.log.wal import FORMAT, NODE_FORMAT, RESTORING, WriteAheadLog, make_folder, refuse_unfinished_restore
-from exdbsql.schema.base.disk_sync import sync_folder
+from exdbsql.engine.log.wal import FORMAT, NODE_FORMAT, RESTORING, WriteAheadLog, refuse_unfinished_restore
+from exdbsql.schema.base.disk_sync import make_folder, sync_folder
 from exdbsql.schema.ddl.files import canonical
 from exdbsql.schema.errors import InvalidParameterError, OperationalError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -122,11 +122,22 @@ def _new_folder(folder: Path) -> Iterator[None]:
             sync_folder(folder)
         except BaseException:
             with suppress(OSError):
-                for path in sorted(_contents(folder), key=marker.__eq__):
-                    path.unlink()
+                _empty(folder)
                 if is_new:
                     folder.rmdir()
             raise
+
+
+def _empty(folder: Path) -> None:
+    """Remove the files of a failed restore. The marker is on disk until the others are gone."""
+    marker = folder / RESTORING
+    marker.touch(0o600)
+    sync_folder(folder)
+    for path in _contents(folder):
+        if path != marker:
+            path.unlink()
+    sync_folder(folder)
+    marker.unlink()
 
 
 def _write(backup: BackupFile, destination: Destination, token: str, node: int) -> None:

@@ -19,8 +19,7 @@ from exdbsql.backup.files import UNFINISHED, file_errors
 from exdbsql.backup.information import ScheduleStatus
 from exdbsql.backup.source import BackupSource, canceled
 from exdbsql.backup.writer import write_backup
-from exdbsql.engine.log.wal import make_folder
-from exdbsql.schema.base.disk_sync import sync_folder
+from exdbsql.schema.base.disk_sync import make_folder, sync_folder
 from exdbsql.schema.errors import Error
 
 log = logging.getLogger("exdbsql.backup")

@@ -1,4 +1,4 @@
-"""Finds damage in a backup or a data directory. It only reads, and keeps no rows in memory."""
+"""Finds damage in a backup or a data directory. It only reads."""
 
 import re
 from collections.abc import Iterator
@@ -9,10 +9,11 @@ from typing import Any
 
 from exdbsql.backup.file_format import REPLICATED, open_backup
 from exdbsql.backup.files import PathName, as_path, file_errors
-from exdbsql.backup.in_memory import BACKUP
+from exdbsql.backup.in_memory import BACKUP, read_settings
 from exdbsql.backup.information import BackupInfo, Progress
+from exdbsql.backup.trial_recovery import recover_node, recover_standalone
 from exdbsql.cluster.replica.membership_file import MembershipFile
-from exdbsql.engine.log.wal import LogReader, refuse_unfinished_restore
+from exdbsql.engine.log.wal import NODE_FORMAT, LogReader
 from exdbsql.engine.query.runtime.digests import digest_text, hash_sum
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, split_name
 from exdbsql.schema.errors import Error, OperationalError, ProtocolError
@@ -38,12 +39,15 @@ class Verification:
     digests: dict[tuple[str, int | None], str] = field(default_factory=dict)
 
 
-def verify(path: PathName, *, digests: bool = False, progress: Progress | None = None) -> Verification:
+def verify(
+    path: PathName, *, digests: bool = False, replay: bool = True, progress: Progress | None = None
+) -> Verification:
     """Check a backup file, a data directory or a node's state directory, without changing it.
 
     Args:
         path: the file or directory. The database may be running.
         digests: also compute the table digests of a backup.
+        replay: also recover a data directory into memory. Otherwise only its records are checked.
         progress: receives rows for a backup, and bytes for a directory.
 
     Raises:
@@ -51,7 +55,7 @@ def verify(path: PathName, *, digests: bool = False, progress: Progress | None =
     """
     path = as_path(path)
     with file_errors(path):
-        return _verify_folder(path, progress) if path.is_dir() else _verify_backup(path, digests, progress)
+        return _verify_folder(path, replay, progress) if path.is_dir() else _verify_backup(path, digests, progress)
 
 
 @contextmanager
@@ -94,15 +98,15 @@ def _name(table: Table) -> str:
     return ".".join(filter(None, (database, schema if database or schema != PUBLIC_SCHEMA else "", name)))
 
 
-def _verify_folder(folder: Path, progress: Progress | None) -> Verification:
+def _verify_folder(folder: Path, replay: bool, progress: Progress | None) -> Verification:
     result = Verification()
-    _verify_data(folder, result, progress)
+    _verify_data(folder, result, replay, progress)
     for path in sorted(folder.iterdir()):
         if re.fullmatch(r"node-\d+", path.name):
-            _verify_data(path, result, progress)
+            _verify_data(path, result, replay, progress)
         elif re.fullmatch(r"restored(-\d+)?", path.name):
-            refuse_unfinished_restore(path)
-            result.checked += _verify_backup(path / BACKUP, False, None).checked
+            if read_settings(path) is not None:
+                result.checked += _verify_backup(path / BACKUP, False, None).checked
         elif marker := re.fullmatch(r"node-(\d+)\.marker\.json", path.name):
             MembershipFile(folder, int(marker[1])).read()
             result.checked.append(path)
@@ -111,13 +115,12 @@ def _verify_folder(folder: Path, progress: Progress | None) -> Verification:
     return result
 
 
-def _verify_data(folder: Path, result: Verification, progress: Progress | None) -> None:
-    refuse_unfinished_restore(folder)
+def _verify_data(folder: Path, result: Verification, replay: bool, progress: Progress | None) -> None:
     while True:
         reader = LogReader(folder)
         try:
             if not reader.is_new:
-                _read_data(reader, progress)
+                _read_data(reader, replay, progress or (lambda done, total: None))
                 result.checked.append(folder)
                 result.warnings += reader.warnings
             return
@@ -126,23 +129,41 @@ def _verify_data(folder: Path, result: Verification, progress: Progress | None) 
                 raise
 
 
-def _read_data(reader: LogReader, progress: Progress | None) -> None:
-    done, total = 0, reader.stored_bytes
+def _read_data(reader: LogReader, replay: bool, progress: Progress) -> None:
+    """The first pass names damaged files. The second one finds intact records that do not fit together."""
+    size = reader.stored_bytes
+    total = 2 * size if replay else size
+    reader.progress = lambda done: progress(min(done, size), total)
+    head = _check_records(reader)
+    if replay:
+        second = LogReader(reader.folder)
+        second.progress = lambda done: progress(min(size + done, total), total)
+        _replay(second, head)
 
-    def decoded(records: Iterator[bytes]) -> Iterator[Any]:
-        nonlocal done
-        for record in records:
-            yield unpack_tuples(record)
-            done += len(record)
-            if progress is not None:
-                progress(min(done, total), total)
 
+def _check_records(reader: LogReader) -> Any:
+    """Decode all records, and return the first one."""
     with _decoding(reader.checkpoint_path):
-        rows, last = 0, None
-        for last in decoded(reader.checkpoint()):
+        records = map(unpack_tuples, reader.checkpoint())
+        head, rows, last = next(records, None), 0, None
+        for last in records:
             rows += len(last[3]) if last[0] == "rows" else 0
         if last != ("end", rows):
-            raise ValueError("the checkpoint is incomplete")
+            raise reader.incomplete_checkpoint()
     with _decoding(reader.folder):
-        for _ in decoded(reader.records()):
-            pass
+        for record in reader.records():
+            unpack_tuples(record)
+    return head
+
+
+def _replay(reader: LogReader, head: Any) -> None:
+    with _decoding(reader.folder):
+        try:
+            if reader.format_version == NODE_FORMAT:
+                named = re.fullmatch(r"node-(\d+)", reader.folder.name)
+                recover_node(reader, int(named[1]) if named else head[-1])
+            else:
+                recover_standalone(reader)
+        except Error as error:
+            message = f"{reader.folder} cannot be recovered: {error.message}"
+            raise OperationalError(message, sqlstate=DATA_CORRUPTED) from error

@@ -18,7 +18,7 @@ from exdbsql.engine.mvcc.atomic import copy_of
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.replication.local_changes import LocalChange, script_of
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.disk_sync import sync_file, sync_folder
+from exdbsql.schema.base.disk_sync import make_folder, sync_file, sync_folder
 from exdbsql.schema.errors import ClusterError, Error, NotSupportedError, OperationalError
 from exdbsql.schema.model.table import TableKind
 
@@ -104,7 +104,7 @@ def write_script(folder: Path, what: str, statements: Iterable[str], tables: str
     """
     moment = time.strftime("%Y-%m-%dT%H%M%S", time.gmtime())
     try:
-        folder.mkdir(parents=True, exist_ok=True)
+        make_folder(folder)
         path = _unused(folder, f"discarded-{what.replace(' ', '-')}-{moment}")
         path.touch(0o600, exist_ok=False)
         with path.open("w", encoding="utf-8", errors="surrogatepass") as file:  # a text may have half of a pair

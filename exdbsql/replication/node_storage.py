@@ -50,7 +50,7 @@ from exdbsql.engine.durability.replay import Replay
 from exdbsql.engine.durability.schema_check import schema_mismatch
 from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.log.redo import Redo, changes_to_wire, read
-from exdbsql.engine.log.wal import NODE_FORMAT, WriteAheadLog, is_left
+from exdbsql.engine.log.wal import NODE_FORMAT, LogReader, WriteAheadLog, is_left
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
 from exdbsql.replication.discarded_rows import save_replicated, write_script
@@ -113,6 +113,7 @@ class NodeStorage:
         memory_limit: int | None = None,
         debug: bool = False,
         seed: Seed | None = None,
+        reader: LogReader | None = None,
     ) -> None:
         """Open the folder, or make it; `bind`, the cluster's node, and `start` have to follow.
 
@@ -122,13 +123,14 @@ class NodeStorage:
             schema: what the program believes that the definitions are.
             memory_limit, debug: as of the engine.
             seed: its rows of LOCAL tables are part of the first checkpoint of a new node.
+            reader: reads an existing folder instead of opening it. `start` must not be called.
 
         Raises:
             OperationalError: 55006, another process has it open; 55000, it is another node's; XX001, its files are damaged; 53100, 58030.
         """
         self.is_starting = True
         self._node_id = node_id
-        self._log = WriteAheadLog(folder, NODE_FORMAT)
+        self._log = reader or WriteAheadLog(folder, NODE_FORMAT)
         self._checkpoints = Checkpoints(self._log)
         self._given_schema = schema
         self._is_schema_unchecked = False
@@ -148,7 +150,7 @@ class NodeStorage:
                 _tell_of_others(folder)
             else:
                 self._read_files()
-            begins = is_new or self._is_blank()
+            begins = is_new or (reader is None and self._is_blank())
             if begins:
                 self._schema, self._base, self._image = schema.to_sql(), schema, None
             self.engine = Engine(self._base, memory_limit=memory_limit, debug=debug)
@@ -177,11 +179,15 @@ class NodeStorage:
 
     def _read_files(self) -> None:
         records = self._log.checkpoint()
-        _, self._schema, base, self.is_alone, self.has_detached_changes, *of_node = unpack(next(records))
+        if (head := next(records, None)) is None:
+            raise self._log.incomplete_checkpoint()
+        _, self._schema, base, self.is_alone, self.has_detached_changes, *of_node = unpack(head)
         if of_node not in ([], [self._node_id]):  # formerly it did not say whose it is
             raise self._of_another_node(of_node[0])
         self._base = dictionary_from_wire(base)
         snapshot, save = self._read_state(records)
+        if self._image is None:
+            raise self._log.incomplete_checkpoint()
         saved = replay(snapshot, chain(save, self._saves()))
         if saved is None or self.is_alone or not saved.cluster:
             return

@@ -6,6 +6,7 @@ On macOS, ``fsync`` leaves data in the drive's volatile cache, and only ``F_FULL
 import errno
 import os
 import sys
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -38,6 +39,26 @@ def sync_folder(folder: Path) -> None:
         sync_file(descriptor)
     finally:
         os.close(descriptor)
+
+
+def make_folder(folder: Path) -> None:
+    """Create a folder if necessary, and make its whole path durable. An existing path may not have been synced."""
+    _create(folder)
+    device = folder.stat().st_dev
+    for parent in folder.resolve().parents:
+        with suppress(PermissionError):
+            if parent.stat().st_dev != device:
+                break
+            sync_folder(parent)
+
+
+def _create(folder: Path) -> None:
+    if not folder.is_dir():
+        _create(folder.parent)
+        try:
+            folder.mkdir(exist_ok=True)
+        except FileExistsError:
+            raise NotADirectoryError(errno.ENOTDIR, "not a directory", str(folder)) from None
 
 
 def _full_sync(descriptor: int) -> bool:

@@ -124,7 +124,8 @@ def _destination(path: Path) -> "Destination":
 @click.command()
 @click.argument("path", metavar="FILE|DIR", type=click.Path(path_type=Path))
 @click.option("--digests", is_flag=True, help="Print the table_digest() of each table in a backup.")
-def verify(path: Path, digests: bool) -> None:
+@click.option("--no-replay", is_flag=True, help="Check the records of a directory without loading its rows.")
+def verify(path: Path, digests: bool, no_replay: bool) -> None:
     """Check a backup or a data directory for damage, without changing it.
 
     The exit code is 1 if it is damaged or cannot be read.
@@ -135,7 +136,7 @@ def verify(path: Path, digests: bool) -> None:
         raise click.UsageError("--digests needs a backup file")
     unit = "B" if path.is_dir() else " rows"
     result = run_with_progress(
-        "verify", lambda progress: exdbsql.verify(path, digests=digests, progress=progress), unit
+        "verify", lambda progress: exdbsql.verify(path, digests=digests, replay=not no_replay, progress=progress), unit
     )
     for warning in result.warnings:
         warn(warning)

@@ -1,0 +1,183 @@
+"""Databases, nodes, backups and restores on a full tmpfs. test_full_disk.py runs these tests."""
+
+import itertools
+import os
+import subprocess
+from contextlib import ExitStack, contextmanager
+from random import Random
+
+import pytest
+from http_client import readiness
+
+import exdbsql
+import forked
+import loopback
+from exdbsql.daemon.initialize import InitPlan, write_cluster
+from local_cluster import running
+from waiting import eventually
+
+SIZE = 4 << 20
+ROW = 20_000
+
+
+@pytest.fixture
+def mount(tmp_path):
+    assert os.readlink("/proc/self/ns/mnt") != os.environ["OUTER_MOUNT_NAMESPACE"]
+
+    def mount(path):
+        path.mkdir(exist_ok=True)
+        subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={SIZE}", "tmpfs", path], check=True)
+        stack.callback(subprocess.run, ["umount", "--lazy", path], check=True)
+        return path
+
+    with ExitStack() as stack:
+        yield mount
+
+
+@pytest.fixture
+def small(mount, tmp_path):
+    return mount(tmp_path / "small")
+
+
+@contextmanager
+def full(folder, free=0):
+    with open(folder / "filler", "wb", buffering=0) as file:
+        file.truncate(file.write(bytes(SIZE)) - free)
+    yield
+    (folder / "filler").unlink()
+
+
+@contextmanager
+def no_space(folder):
+    with pytest.raises(exdbsql.OperationalError, match="No space left on device") as caught:
+        yield
+    assert (caught.value.sqlstate, str(folder) in caught.value.message) == ("53100", True)
+
+
+def insert(con, key):
+    con.execute("INSERT INTO item VALUES (?, ?)", [key, Random(key).randbytes(ROW)])
+
+
+def count(con):
+    return con.execute("SELECT count(*) FROM item").fetchone()[0]
+
+
+def filled(con, rows=10):
+    con.autocommit = True
+    con.execute("CREATE TABLE item (id integer PRIMARY KEY, body bytea)")
+    for key in range(rows):
+        insert(con, key)
+    return con
+
+
+def stored(folder):
+    assert exdbsql.verify(folder).warnings == []
+    with exdbsql.connect(folder) as con:
+        return count(con)
+
+
+def test_commits_resume_when_space_is_back(small):
+    with filled(exdbsql.connect(small / "db")) as con:
+        with full(small, free=5 * ROW):
+            with no_space(small):
+                for key in itertools.count(10):
+                    insert(con, key)
+            with no_space(small):
+                con.execute("CREATE TABLE other AS SELECT * FROM item")
+            assert count(con) == key > 10
+        insert(con, key)
+        con.execute("CREATE TABLE other (id integer)")
+    assert stored(small / "db") == key + 1
+
+
+def test_a_database_opens_on_a_full_disk(small, tmp_path):
+    filled(exdbsql.connect(small / "db")).close()
+    (small / "db/lock").unlink()
+    with full(small), exdbsql.connect(small / "db") as con:
+        assert con.backup(tmp_path / "rescued").rows == 10
+    assert stored(small / "db") == 10
+
+
+@pytest.mark.parametrize("pages", range(4))
+def test_creation_can_be_repeated(small, pages):
+    with full(small, pages * os.statvfs(small).f_bsize), no_space(small):
+        exdbsql.connect(small / "db")
+    filled(exdbsql.connect(small / "db")).close()
+    assert stored(small / "db") == 10
+
+
+@pytest.mark.parametrize("free", [0, 4096, 5 * ROW])
+def test_a_failed_checkpoint_leaves_nothing(small, free):
+    with filled(exdbsql.connect(small / "db")) as con:
+        with full(small, free), no_space(small):
+            con.session._database.storage.write_checkpoint()
+        assert not any(small.glob("db/*.new"))
+        insert(con, 10)
+    assert stored(small / "db") == 11
+
+
+def test_the_log_takes_the_space_of_an_unfinished_checkpoint(small, caplog):
+    with filled(exdbsql.connect(small / "db")) as con:
+        storage = con.session._database.storage
+        storage._checkpoints.begin(storage._content)
+        insert(con, 10)
+        assert any(small.glob("db/*.new"))
+        with full(small):
+            insert(con, 11)
+        assert "no checkpoint could be written" in caplog.text
+    assert stored(small / "db") == 12
+
+
+@pytest.mark.parametrize("free", [0, 5 * ROW])
+def test_backup_and_restore(small, free):
+    with filled(exdbsql.connect()) as con:
+        good = con.backup(small / "b")
+        insert(con, 10)
+        with full(small, free):
+            with no_space(small):
+                con.backup(small / "b")
+            with no_space(small):
+                exdbsql.restore(small / "b", small / "db")
+            with no_space(small):
+                exdbsql.restore(small / "b", small, is_disk=False)
+        assert (os.listdir(small), exdbsql.verify(small / "b").backup) == (["b"], good)
+        con.backup(small / "b")
+    exdbsql.restore(small / "b", small / "db")
+    assert stored(small / "db") == 11
+
+
+def test_the_other_nodes_continue(mount, tmp_path):
+    base, folder = loopback.free_ports(9).start, tmp_path / "cluster"
+    for path in write_cluster(folder, InitPlan(sql_port=base, cluster_port=base + 3, http_port=base + 6))[:3]:
+        path.write_text(path.read_text().replace("is_disk = false", "is_disk = true"))
+    disks, keys = [mount(folder / f"state{node}") for node in range(3)], itertools.count()
+    with running(folder, popen=forked.Popen) as cluster:
+        filled(cluster.connect(0), rows=0).close()
+        for is_leader in (False, True):
+            with cluster.connect(0) as con:
+                victim = (int(dict(con.execute("SHOW CLUSTER").fetchall())["leader"].split()[-1]) + (not is_leader)) % 3
+            other = (victim + 1) % 3
+            with full(disks[victim]), cluster.connect(other) as con:
+                for _ in range(2):  # a restart on the full disk fails in the same way
+                    if victim not in cluster.processes:
+                        cluster.start(victim)
+                    insert(con, next(keys))
+                    assert cluster.processes[victim].wait(30) != 0
+                    del cluster.processes[victim]
+                    print(cluster.log(victim))
+                    assert "No space left on device" in cluster.log(victim, lines=4)
+                    assert readiness(cluster.status_page(victim)) is None
+                insert(con, last := next(keys))
+                eventually(lambda node=other: readiness(cluster.status_page(node)) == "ready")
+                assert exdbsql.verify(disks[victim]).warnings == []
+            cluster.start(victim)
+            eventually(lambda node=victim: readiness(cluster.status_page(node)) == "ready")
+            with cluster.connect(victim) as con:
+                assert count(con) == last + 1
+            assert "Traceback" not in cluster.log(victim, lines=1000)
+        with cluster.connect(0) as con:
+            con.execute("CREATE LOCAL TABLE own (body text)")
+            with full(disks[0], free=ROW), no_space(disks[0]):
+                con.execute("INSERT INTO own VALUES (repeat('x', 100000))")
+            eventually(lambda: "disk" in readiness(cluster.status_page(0)))
+            assert con.execute("INSERT INTO own VALUES (repeat('x', 100000))").rowcount == 1
