@@ -16,7 +16,7 @@ from exdbsql.engine.mvcc.keys import same
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
-from exdbsql.schema.errors import Error
+from exdbsql.schema.errors import Error, IntegrityError
 from exdbsql.schema.model.table import REPLICATED
 
 if TYPE_CHECKING:
@@ -36,7 +36,8 @@ def old_violation(store: TableStore, writes: Mapping[Key, Row | None]) -> Error 
             error.hint = (
                 "Until feature level 1 is active, rows must also satisfy the index as version 0.1.0 evaluates it."
             )
-            error.table = None  # ON CONFLICT cannot find the other row, so this must not become a retryable conflict
+            if isinstance(error, IntegrityError):
+                error.table = None  # ON CONFLICT cannot find the other row, so a retry would not help
         return error
     return None
 

@@ -11,6 +11,7 @@ from enum import Enum
 from typing import NamedTuple
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.base.identifiers import fold
 from exdbsql.schema.errors import ProgrammingError
 
@@ -158,7 +159,7 @@ def _continued(text: str, first: Token) -> Token:
     """A string together with the parts that continue it on the next lines."""
     prefix, pattern = ("E", _NEXT_ESCAPED_PART) if text[first.start] in "eE" else ("", _NEXT_PART)
     parts, end = [first.value], first.end
-    while part := pattern.match(text, end):
+    while (part := pattern.match(text, end)) and not uses_old_rules():
         parts.append(_string_content(prefix + part[1]))
         end = part.end()
     return first if end == first.end else Token(TokenKind.STRING, "".join(parts), first.start, end)

@@ -40,8 +40,7 @@ _EXPRESSIONS: Final = {
     "the function date()": r"(^|[-+(,=<>]| (select|where|and|or|by|on|when|then|else)) date \((?![^()]*\) as (\(|not |materialized ))",
     "a pattern escape function": r"[~*(,] (like_escape|similar_to_escape) \(",
     "a national character constant": r" N' ",
-    "a SELECT without columns": r"(?<! as)(?<! \.) select (all )?($|(from|where|group|having|order|limit|offset|union|except|intersect|\)) )",
-    "the operator @": r"(?<!@) @ (?![@?])",
+    "the operator @": r"(?<![@^]) @ (?![@?])",
 }
 """Patterns over an expression's tokens, which are separated by spaces. A quote stands for a string or a quoted name."""
 

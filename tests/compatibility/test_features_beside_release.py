@@ -79,6 +79,40 @@ def test_statement_is_refused(cluster, sql):
 
 
 @pytest.mark.parametrize(
+    "query",
+    [
+        'SELECT name COLLATE "de-x-icu" FROM item',
+        "SELECT name::inet FROM item",
+        "SELECT 'a'\n'b'",
+        "SELECT 1 FROM (SELECT FROM item) x",
+        "SELECT x FROM item JOIN unnest(ARRAY[id]) x ON true",
+    ],
+)
+def test_view_that_the_release_rejects_is_created_nowhere(cluster, query):
+    with cluster.connect(OLD) as old, cluster.connect(NEW) as new:
+        new.execute("SELECT name::inet FROM item")  # the binder caches types
+        with pytest.raises(exdbsql.NotSupportedError, match="feature level 1"):
+            new.execute(f"CREATE VIEW rejected AS {query}")
+        with pytest.raises(exdbsql.DatabaseError):
+            old.execute(f"CREATE VIEW rejected AS {query}")
+
+
+@pytest.mark.parametrize(
+    ("name", "query"),
+    [
+        ("any_item", "SELECT EXISTS (SELECT FROM item)"),
+        ("prefixed", "SELECT name ^@ 'a' FROM item"),
+        ("sorted", "SELECT name FROM item UNION SELECT 'a' ORDER BY name COLLATE \"en-x-icu\""),
+    ],
+)
+def test_view_that_the_release_accepts_is_created_everywhere(cluster, name, query):
+    with cluster.connect(OLD) as old, cluster.connect_consistent(NEW) as new:
+        old.execute(f"CREATE VIEW {name} AS {query}")
+        new.execute("TABLE item")  # waits for the DDL
+        assert new.execute(f"TABLE {name}").fetchall() == old.execute(f"TABLE {name}").fetchall()
+
+
+@pytest.mark.parametrize(
     ("arguments", "works", "refusal"),
     [
         (["status"], "level 0 is active", "runs version 0.1.0"),

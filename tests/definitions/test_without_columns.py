@@ -58,7 +58,7 @@ def test_some_clauses_need_a_column(db, sql):
         ("CREATE TABLE e ()", "a table without columns"),
         ("ALTER TABLE t DROP a, ADD b integer", "a table without columns"),
         ("ALTER TABLE t ADD b integer, DROP a", None),
-        ("CREATE VIEW v AS SELECT EXISTS (SELECT FROM t)", "a SELECT without columns"),
+        ("CREATE VIEW v AS SELECT EXISTS (SELECT FROM t)", None),
         ("CREATE VIEW v AS SELECT a AS select FROM t", None),
     ],
 )

@@ -32,6 +32,7 @@ from exdbsql.engine.query.binder.system_relations import table_oid
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, AGGREGATE_NODES, WINDOW_FUNCTIONS
 from exdbsql.engine.query.functions.catalog_functions import TYPE_ALIASES
 from exdbsql.engine.query.functions.conversions import common_type, convert, retyped
+from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.functions.scalar import FUNCTIONS, NODE_FUNCTIONS, find_overload
 from exdbsql.engine.query.functions.signatures import Function, takes
 from exdbsql.engine.query.ir.expressions import (
@@ -420,7 +421,7 @@ class ExpressionBinder:
         text = node.sql("postgres").replace(MARK, "")
         if text.upper() in ("BPCHAR", "BPCHAR[]"):
             return array_of(BPCHAR) if text.endswith("]") else BPCHAR
-        known = _TYPES.get(text) or TYPE_ALIASES.get(text.upper())
+        known = (None if uses_old_rules() else _TYPES.get(text)) or TYPE_ALIASES.get(text.upper())
         if known is not None:
             return known
         try:
@@ -436,6 +437,8 @@ class ExpressionBinder:
         name = name_of(node.expression)
         if not is_collation(name):
             raise self.context.unsupported(node, f"the collation {node.expression.sql('postgres').replace(MARK, '')}")
+        if name not in ("C", "POSIX", "ucs_basic", "default"):
+            refuse_under_old_rules(f'the collation "{name}"')
         return with_collation(self.context, self.text(node.this, "COLLATE", padded=True), name)
 
     def node_function(self, node: exp.Expr) -> Expr:

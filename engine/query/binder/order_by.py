@@ -15,6 +15,7 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext, name_of
 from exdbsql.engine.query.semantics.outputs import Output
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.types.collations import is_icu
 from exdbsql.schema.types.sql_types import TEXT
 
@@ -48,7 +49,7 @@ class OrderBinder:
         keys = []
         for item in order.expressions:
             node = item.this
-            if isinstance(node, exp.Collate) and not is_icu(name_of(node.expression)):
+            if isinstance(node, exp.Collate) and (uses_old_rules() or not is_icu(name_of(node.expression))):
                 node = node.this
             place = self._position(node, len(columns))
             if place is None and isinstance(node, exp.Column) and node.args.get("table") is None:

@@ -19,6 +19,7 @@ from exdbsql.engine.query.binder.order_by import OrderBinder
 from exdbsql.engine.query.binder.set_returning import SetCalls
 from exdbsql.engine.query.binder.windows import WindowCalls
 from exdbsql.engine.query.functions.conversions import is_padded, without_padding
+from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.ir.expressions import Const, Expr
 from exdbsql.engine.query.ir.plan import (
     Aggregate,
@@ -176,6 +177,8 @@ class QueryBinder:
 
     def _select(self, node: exp.Select, parent: Scope | None) -> Plan:
         self.context.only(node, _SELECT_PARTS, "SELECT")
+        if not node.expressions:
+            refuse_under_old_rules("a SELECT without columns")
         scope = Scope(self.context, parent)
         plan = FromBinder(self.context, scope, self).bind(node)
         where = node.args.get("where")

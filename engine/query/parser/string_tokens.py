@@ -6,6 +6,7 @@ from typing import Final
 from sqlglot.tokenizer_core import Token, TokenType
 
 from exdbsql.engine.query.parser.escapes import decode_escapes, decode_unicode_escapes
+from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.base.tokens import STRING_CONTINUATION
 
 _CONTINUATION: Final = re.compile(STRING_CONTINUATION)
@@ -47,7 +48,8 @@ def with_plain_strings(tokens: list[Token], text: str) -> list[Token]:
 
 
 def _continues(before: Token, token: Token, text: str) -> bool:
-    return token.token_type == TokenType.STRING and bool(_CONTINUATION.fullmatch(text, before.end + 1, token.start))
+    is_string = token.token_type == TokenType.STRING
+    return is_string and not uses_old_rules() and bool(_CONTINUATION.fullmatch(text, before.end + 1, token.start))
 
 
 def _escaped(token: Token, text: str) -> str:

@@ -16,6 +16,7 @@ from typing import Final
 
 from sqlglot.tokenizer_core import Token, TokenType
 
+from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.base.identifiers import RESERVED_WORDS
 from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS
 
@@ -264,7 +265,9 @@ def _is_call(token: Token, before: list[Token], functions: Collection[str]) -> b
     name = token.text.lower()
     if name not in functions or token.token_type in (TokenType.IDENTIFIER, TokenType.STRING):
         return False
-    return not before or before[-1].text.lower() not in _NOT_BEFORE_A_CALL
+    return not before or before[-1].text.lower() not in (
+        _NOT_BEFORE_A_CALL | {"join"} if uses_old_rules() else _NOT_BEFORE_A_CALL
+    )
 
 
 def is_operand_end(token: Token, text: str) -> bool:
