@@ -468,7 +468,7 @@ class LogReader(WriteAheadLog):
 
     def __init__(self, folder: Path) -> None:
         super().__init__(folder)
-        self.progress: Callable[[int], None] = lambda done: None
+        self.progress: Callable[[int], object] = lambda done: None
         self._done = 0
         self.warnings: list[str] = []
         self.checkpoint_path = self._newest_checkpoint()

@@ -1,0 +1,53 @@
+"""`verify` reports the damage that stops or shortens an open."""
+
+from contextlib import closing
+
+import pytest
+from crash_workload import DICTIONARY
+
+import exdbsql
+from exdbsql.engine.log.wal import framed
+from exdbsql.replication.node_storage import NodeStorage
+from exdbsql.schema.types.codec import pack
+
+
+@pytest.fixture
+def segment(tmp_path):
+    with exdbsql.connect(tmp_path) as con:
+        con.autocommit = True
+        con.execute("CREATE TABLE a (id integer PRIMARY KEY)")
+        con.execute("INSERT INTO a VALUES (1)")
+    return max(tmp_path.glob("*.wal"))
+
+
+def assert_damaged(use, *arguments):
+    with pytest.raises(exdbsql.OperationalError) as caught:
+        use(*arguments)
+    assert caught.value.sqlstate == "XX001"
+
+
+def test_every_cut_and_changed_byte_of_a_closed_log(tmp_path, segment, caplog):
+    data = segment.read_bytes()
+    for at in range(len(data)):
+        for damaged in (data[:at], data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :]):
+            segment.write_bytes(damaged)
+            assert_damaged(exdbsql.verify, tmp_path)
+    exdbsql.connect(tmp_path).close()
+    assert "committed transactions may have been lost" in caplog.text
+
+
+def test_an_intact_record_that_cannot_be_applied(tmp_path, segment):
+    segment.write_bytes(segment.read_bytes() + framed(pack(["row", 0, 999, 1, [1]])))
+    assert exdbsql.verify(tmp_path, replay=False).checked == [tmp_path]
+    assert_damaged(exdbsql.verify, tmp_path)
+    assert_damaged(exdbsql.connect, tmp_path)
+
+
+def test_a_checkpoint_of_a_node_that_has_lost_its_rows(tmp_path):
+    with closing(NodeStorage(tmp_path, 0, DICTIONARY)) as storage:
+        head = framed(storage._head())
+    (path,) = tmp_path.glob("*.checkpoint")
+    for length in (12 + len(head), 12):
+        path.write_bytes(path.read_bytes()[:length])
+        assert_damaged(exdbsql.verify, tmp_path)
+        assert_damaged(NodeStorage, tmp_path, 0, DICTIONARY)
