@@ -636,7 +636,9 @@ def _records(path: Path, wanted: int) -> Iterator[tuple[bytes | None, int]]:
     try:
         with path.open("rb") as file:
             head = file.read(_HEADER.size)
-            if len(head) < _HEADER.size or not (any(head) or file.read(1)):  # the length can be stored before the data
+            written = head.rstrip(b"\0")  # the length of a file can reach the disk before its data
+            is_torn = _HEADER.pack(MAGIC, wanted)[:-1].startswith(written) and not file.read(1)
+            if is_torn or len(head) < _HEADER.size:
                 yield None, 0
                 return
             magic, format_version = _HEADER.unpack(head)
