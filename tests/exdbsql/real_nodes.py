@@ -73,12 +73,11 @@ class Nodes:
 
     def listen(self, node_id: int) -> None:
         """Have a node listen."""
-        listener = threading.Thread(target=self._listen, args=(node_id, self.databases[node_id]), daemon=True)
+        listener = threading.Thread(target=self._listen, args=(node_id, self.databases[node_id].connect()), daemon=True)
         self.listeners[node_id] = listener
         listener.start()
 
-    def _listen(self, node_id: int, database: Database) -> None:
-        con = database.connect()
+    def _listen(self, node_id: int, con: Connection) -> None:
         try:
             con.listen()
         except BaseException as error:  # noqa: BLE001 - the test looks at it

@@ -6,7 +6,9 @@ import pytest
 
 import exdbsql as exdb
 from exdbsql import api
-from exdbsql.dbapi.connection import Connection
+from exdbsql.session.transaction_block import TransactionBlock
+
+pytestmark = pytest.mark.patches
 
 QUERY = "SELECT sum(v) FROM t"
 
@@ -21,22 +23,27 @@ def database() -> exdb.Database:
     return made
 
 
-def when_it_begins(con: Connection, once: Callable[[], object]) -> None:
-    """Do this between the plan of the next statement and the snapshot that it gets."""
-    engine = con._session.engine  # type: ignore[attr-defined]  # a session of this process
-    begin = engine.begin
+@pytest.fixture
+def when_it_begins(monkeypatch: pytest.MonkeyPatch) -> Callable[[Callable[[], object]], None]:
+    """Schedule a call between the plan of the next statement and the snapshot that it gets."""
+    pending = []
 
-    def patched(*modes: object) -> object:
-        engine.begin = begin
-        once()
-        return begin(*modes)
+    def hooked(start):
+        def patched(block):
+            while pending:
+                pending.pop()()
+            return start(block)
 
-    engine.begin = patched
+        return patched
+
+    for name in ("start", "start_plain"):
+        monkeypatch.setattr(TransactionBlock, name, hooked(getattr(TransactionBlock, name)))
+    return pending.append
 
 
 @pytest.mark.parametrize("autocommit", [False, True])
 @pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
-def test_the_statement_is_planned_again(database: exdb.Database, level: str, autocommit: bool) -> None:
+def test_the_statement_is_planned_again(database: exdb.Database, level: str, autocommit: bool, when_it_begins) -> None:
     with database.connect() as con, database.connect() as other:
         other.autocommit = True
         con.autocommit = autocommit
@@ -50,21 +57,21 @@ def test_the_statement_is_planned_again(database: exdb.Database, level: str, aut
 
         assert con.execute(QUERY).fetchall() == [(3,)]
         con.commit()
-        when_it_begins(con, alter)
+        when_it_begins(alter)
         assert con.execute(QUERY).fetchall() == [(12,)]
         assert con.execute("SELECT * FROM t ORDER BY -id DESC").fetchall() == [(1, 10, 5), (2, 2, 5)]
         con.commit()
-        when_it_begins(con, lambda: other.execute("ALTER TABLE t DROP COLUMN w"))
+        when_it_begins(lambda: other.execute("ALTER TABLE t DROP COLUMN w"))
         assert con.execute("SELECT * FROM t ORDER BY -id DESC").fetchall() == [(1, 10), (2, 2)]
 
 
 @pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ"])
-def test_rows_are_inserted_into_the_new_form(database: exdb.Database, level: str) -> None:
+def test_rows_are_inserted_into_the_new_form(database: exdb.Database, level: str, when_it_begins) -> None:
     with database.connect() as con, database.connect() as other:
         other.autocommit = True
         con.execute(f"SET default_transaction_isolation = '{level.lower()}'")
         con.commit()
-        when_it_begins(con, lambda: other.execute("ALTER TABLE t ADD COLUMN w integer DEFAULT 5"))
+        when_it_begins(lambda: other.execute("ALTER TABLE t ADD COLUMN w integer DEFAULT 5"))
         con.cursor().executemany("INSERT INTO t (id, v) VALUES (?, ?)", [(3, 3), (4, 4)])
         con.commit()
         assert con.execute("SELECT id, w FROM t ORDER BY id").fetchall() == [(1, 5), (2, 5), (3, 5), (4, 5)]
