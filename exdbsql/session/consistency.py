@@ -80,7 +80,13 @@ class Consistency:
 
     def commit(self, transaction: Transaction, sent: Sent | None = None) -> None:
         """Commit, and wait for as many nodes as the session asks for; errors as ``Database.commit``."""
-        replicated = self.everywhere and (sent is not None or TableKind.REPLICATED in transaction.written_kinds)
+        replicated = sent is not None or transaction.catalog is not None
+        replicated = replicated or TableKind.REPLICATED in transaction.written_kinds
         self._database.commit(transaction, self.sync, sent)
-        if replicated and self._database.replication is not None:
+        if replicated:
+            self.after_replicated_commit()
+
+    def after_replicated_commit(self) -> None:
+        """Wait for all active nodes if the session asks for that."""
+        if self.everywhere and self._database.replication is not None:
             self._database.replication.wait_applied_everywhere()

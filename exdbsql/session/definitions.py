@@ -231,6 +231,7 @@ class SessionDefinitions(SessionCommits):
             else:
                 self._database.execute_ddl(ddl)
                 self.coordination.counters.commits += 1
+                self.consistency.after_replicated_commit()
             return
         self._database.require_quorum()
         self.enter_statement(replicated=True).execute_ddl(ddl.statement, ddl.text)

@@ -280,3 +280,17 @@ def test_a_digest_sees_what_its_own_transaction_has_done() -> None:
             within = con.execute("SELECT table_digest('t')").fetchall()
             con.commit()
             assert con.execute("SELECT table_digest('t')").fetchall() == within != before
+
+
+@pytest.mark.parametrize("script", [["CREATE TABLE u (id int)"], ["BEGIN", "CREATE TABLE u (id int)", "COMMIT"]])
+def test_ddl_waits_for_all_nodes_too(tmp_path: Path, script: list[str]) -> None:
+    with nodes(tmp_path, ranks=(1, 1, 0)) as made:
+        writer = made.connect(0)
+        writer.execute("SET synchronous_commit = all")
+        with held_up(made, 2) as let_go:
+            waiting = InThread(lambda: [writer.execute(sql) for sql in script])
+            eventually(lambda: "u" in made.databases[1].dictionary.tables)
+            assert not waiting.done.wait(0.05)
+            let_go()
+            assert waiting.done.wait(DEADLINE_S) and waiting.error is None
+        assert "u" in made.databases[2].dictionary.tables
