@@ -10,6 +10,8 @@ import json
 import math
 from typing import Any
 
+from exdbsql.schema.values.array import Array
+from exdbsql.schema.values.array_text import format_array
 from exdbsql.schema.values.infinity import Infinite
 from exdbsql.schema.values.session_zone import offset_text
 
@@ -30,6 +32,8 @@ def plain_text(value: Any) -> str:
         return "\\x" + value.hex()
     if isinstance(value, datetime.datetime | datetime.time):
         return _time_text(value)
+    if isinstance(value, Array):
+        return format_array(value, plain_text)
     if isinstance(value, dict | list):
         return json.dumps(value, ensure_ascii=False, default=plain_text)
     return str(value)
@@ -63,6 +67,8 @@ def json_text(value: Any) -> str:
     """`value` as a JSON value; what JSON has no form for becomes a string."""
     if value is None or isinstance(value, bool | int | str | dict | list):
         return json.dumps(value, ensure_ascii=False, default=plain_text)
+    if isinstance(value, Array):
+        return f"[{', '.join(map(json_text, value))}]"
     if isinstance(value, float) and math.isfinite(value):
         return repr(value)
     if isinstance(value, decimal.Decimal) and value.is_finite():

@@ -10,10 +10,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+import exdbsql
 from exdbsql.shell.render.formats import distinct_names, render
 from exdbsql.shell.render.local_result import columns
 from exdbsql.shell.render.settings import FORMATS, Settings
 from exdbsql.shell.render.tables import Look
+from exdbsql.shell.render.values import json_text, plain_text
 
 COLUMNS = columns(("n", "integer"), ("text", "text"))
 
@@ -85,3 +87,16 @@ def test_tsv_reads_back(values):
     back = [re.sub(r"\\(.)", lambda match: signs[match[1]], field) for field in body.split("\t")]
     assert "\n" not in body
     assert back == values
+
+
+def test_arrays_have_postgresql_s_text_and_are_lists_in_json() -> None:
+    query = "SELECT ARRAY[[1.50, NULL]], ARRAY['a b', 'NULL', ''], ARRAY[true], ARRAY['2024-01-02 03:04'::timestamp]"
+    with exdbsql.connect() as con:
+        ((*arrays,),) = con.execute(query)
+    assert list(map(plain_text, arrays)) == ["{{1.50,NULL}}", '{"a b","NULL",""}', "{t}", '{"2024-01-02 03:04:00"}']
+    assert list(map(json_text, arrays)) == [
+        "[[1.50, null]]",
+        '["a b", "NULL", ""]',
+        "[true]",
+        '["2024-01-02 03:04:00"]',
+    ]
