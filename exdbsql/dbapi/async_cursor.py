@@ -65,6 +65,21 @@ class AsyncCursor:
             return self._cursor.fetchall()
         return await self._fetch(self._cursor.fetchall)
 
+    async def fetch_arrow_table(self) -> Any:
+        """All remaining rows as a ``pyarrow.Table``."""
+        return await self._fetch(self._cursor.fetch_arrow_table)
+
+    async def fetch_record_batch(self, rows_per_batch: int = 65_536) -> AsyncIterator[Any]:
+        """Iterate over the remaining rows as ``pyarrow.RecordBatch`` objects."""
+        reader = iter(await self._fetch(partial(self._cursor.fetch_record_batch, rows_per_batch)))
+        while (batch := await self._fetch(partial(next, reader, None))) is not None:
+            yield batch
+
+    async def insert_arrow(self, table: str, data: Any, *, schema: str | None = None) -> Self:
+        """Insert Arrow data; see :meth:`Cursor.insert_arrow`."""
+        await self.connection.run(partial(self._cursor.insert_arrow, table, data, schema=schema))
+        return self
+
     async def _fetch(self, fetch: Callable[[], T]) -> T:
         """Under the connection's lock. A task that is cancelled meanwhile does not get what comes, so the result is given up."""
         has_begun = False

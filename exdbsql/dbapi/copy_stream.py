@@ -15,7 +15,8 @@ Leaving the block completes a COPY FROM. An exception in the block aborts it, an
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Final, Self
 
@@ -74,6 +75,13 @@ class Copy:
         self._rows.append(adapt_all(tuple(row)))
         if len(self._rows) == _ROWS_AT_ONCE:
             self._send_rows()
+
+    def write_rows(self, rows: Iterable[Sequence[Any]]) -> None:
+        """Like `write_row`, for many rows of standard Python values."""
+        self._send_rows()
+        rest = iter(rows)
+        while part := list(islice(rest, _ROWS_AT_ONCE)):
+            self._to_server.write_rows(part)
 
     def _send_rows(self) -> None:
         if self._rows:

@@ -6,6 +6,7 @@ description, row count and iterator are computed on demand. Rows are the engine'
 
 import io
 from collections.abc import Iterator, Sequence
+from itertools import chain
 from typing import TYPE_CHECKING, Any, Final, NoReturn, Self
 
 from exdbsql.commands.control import parse_control
@@ -214,6 +215,40 @@ class Cursor:
             self.give_up()
             raise
         return rows
+
+    def fetch_arrow_table(self) -> Any:
+        """Return all remaining rows as a ``pyarrow.Table``. Raises DataError if Arrow cannot hold a value."""
+        return self.fetch_record_batch().read_all()
+
+    def fetch_record_batch(self, rows_per_batch: int = 65_536) -> Any:
+        """Hand the remaining rows to a ``pyarrow.RecordBatchReader``, which fetches them on demand."""
+        from exdbsql.dbapi.arrow import record_batches
+
+        if type(rows_per_batch) is not int or rows_per_batch < 1:
+            raise InterfaceError(f"rows_per_batch must be a positive integer, not {rows_per_batch!r}")
+        first = self._begin()
+        shape, _, count, more = self._answer
+        assert shape is not None
+        self._answer, self._iterator = (shape, [], count, None), _NO_ROWS
+        rest = () if more is None else chain.from_iterable(iter(more, None))
+        return record_batches(shape.columns or (), chain(first, rest), rows_per_batch)
+
+    def insert_arrow(self, table: str, data: Any, *, schema: str | None = None) -> Self:
+        """Insert all rows of an Arrow table, record batch, reader or data frame, or none. Columns match by name.
+
+        Raises:
+            Error: as `copy`.
+        """
+        from exdbsql.dbapi.arrow import batch_reader, data_columns
+        from exdbsql.dbapi.bulk_insert import copy_batches, match_columns, stored_columns
+
+        self._check_open()
+        reader = batch_reader(data)
+        target = ".".join(map(quote_name, (table,) if schema is None else (schema, table)))
+        names = data_columns(reader.schema)
+        columns = match_columns(names, stored_columns(self.connection, target))
+        copy_batches(self, target, list(zip(names, columns, strict=True)), reader)
+        return self
 
     def __iter__(self) -> Iterator[Row]:
         return self

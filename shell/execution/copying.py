@@ -12,7 +12,7 @@ from contextlib import AbstractContextManager
 from dataclasses import replace
 from itertools import pairwise
 from pathlib import Path
-from typing import BinaryIO
+from typing import BinaryIO, cast
 
 import click
 
@@ -21,6 +21,7 @@ from exdbsql.commands.copy.records import END_OF_DATA
 from exdbsql.commands.copy.replaced_file import replacing
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.common.result import Result, result_of
+from exdbsql.dbapi.connection import Connection
 from exdbsql.schema.base.encodings import BYTE_ORDER_MARK
 from exdbsql.schema.base.tokens import TokenKind, tokenize
 from exdbsql.schema.errors import Error
@@ -119,7 +120,12 @@ def copy_with_file(context: Context, argument: str) -> None:
     sql, name, is_from = _with_stream(argument)
     if context.read_only and is_from:
         raise CommandError("\\copy ... FROM is refused: this shell was started with --readonly")
-    if name is None:
+    plain_sql = _without_parquet_option(sql)
+    if plain_sql is None and name is not None and name.lower().endswith(".parquet"):
+        context.output.complain(f"WARNING: {name} is not treated as Parquet without the option (FORMAT parquet)")
+    if plain_sql is not None:
+        result = _copy_parquet(context, plain_sql, name)
+    elif name is None:
         copy = stream_copy(sql)
         if copy is None:
             context.link.execute(sql)  # raises: what is wrong with it
@@ -139,6 +145,30 @@ def copy_with_file(context: Context, argument: str) -> None:
         context.output.complain(notice)
     if result.tag:
         context.output.say(result.tag)
+
+
+def _without_parquet_option(sql: str) -> str | None:
+    """The statement without ``(FORMAT parquet)``, or None if it has another format."""
+    tokens, depth = list(tokenize(sql)), 0
+    for at, (token, value) in enumerate(pairwise(tokens)):
+        depth += token.is_symbol("(") - token.is_symbol(")")
+        is_option = depth == 1 and any(word.is_word("stdin", "stdout") for word in tokens[:at])
+        if is_option and token.is_word("format") and value.value.lower() == "parquet":
+            if not (tokens[at - 1].is_symbol("(") and tokens[at + 2 :] and tokens[at + 2].is_symbol(")")):
+                raise CommandError("FORMAT parquet takes no other options")
+            return sql[: tokens[at - 1].start] + sql[tokens[at + 2].end :]
+    return None
+
+
+def _copy_parquet(context: Context, sql: str, name: str | None) -> Result:
+    from exdbsql.shell.execution.parquet import load_parquet, save_parquet
+
+    copy = parse_control(sql)
+    if name is None or not isinstance(copy, Copy):
+        raise CommandError("FORMAT parquet needs a file name")
+    work = load_parquet if copy.is_from else save_parquet
+    with _opened(name, (lambda path: path.open("rb")) if copy.is_from else replacing) as file:
+        return context.link.call(lambda connection: work(cast(Connection, connection), copy, file), sql)
 
 
 def _pieces_of(context: Context, file: BinaryIO) -> Generator[bytes, None, None]:

@@ -210,7 +210,8 @@ def _format(reader: TokenReader) -> str:
     with reader.at(at):
         if name not in (TEXT, CSV, BINARY):
             message = f'COPY format "{name}" not recognized'
-            raise ProgrammingError(message, sqlstate=states.INVALID_PARAMETER_VALUE)
+            hint = "The shell's \\copy reads and writes Parquet files." if name == "parquet" else None
+            raise ProgrammingError(message, sqlstate=states.INVALID_PARAMETER_VALUE, hint=hint)
     return name
 
 
