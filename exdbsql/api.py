@@ -365,7 +365,7 @@ def join_cluster(
         synchronised=synchronised,
         first_command=None if seed is None else partial(seed.pending_command, engine),
         restored=None if staged is None else staged.replicated_state(params),
-        peer_service=replication.log.backup_marks,
+        peer_service=replication.sql_addresses,
     )
     if staged is not None:
         staged.load_own_rows(engine)

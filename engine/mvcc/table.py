@@ -83,7 +83,6 @@ class TableStore:
             older snapshots.
         row_functions: a definition and its row functions, compiled on first use (:mod:`exdbsql.engine.txn.row_rules`).
         size_of: estimated bytes of a row; None without a memory limit.
-        sorted_row_ids: the cache of :mod:`exdbsql.engine.mvcc.key_ranges`, or None.
         reserved: what prepared commits have reserved.
         touched: replicated tables: (log position, origin node) of each key's last change, within certification history.
         deep: keys whose chains want thinning.
@@ -118,7 +117,6 @@ class TableStore:
         "scans",
         "shape",
         "size_of",
-        "sorted_row_ids",
         "swept_floor",
         "touched",
         "unique_indexes",
@@ -142,7 +140,6 @@ class TableStore:
         self.rebuilt_at = 0
         self.deep: list[Key] = []
         self.row_functions: Any = None
-        self.sorted_row_ids: Any = None
         self.retired: list[weakref.ref[Index]] = []
         self.touched: dict[Key, tuple[int, int]] = {}
         self.reserved = Reservations()

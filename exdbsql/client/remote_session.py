@@ -23,11 +23,11 @@ from exdbsql.common.address import Address, SharedName, parse_target
 from exdbsql.common.forking import close_in_children, hint_after_fork
 from exdbsql.common.interface import DISCONNECTED, IDLE, KEPT_NOTICES, OPEN
 from exdbsql.common.notifications import Notification
+from exdbsql.common.pages import unpack_page
 from exdbsql.common.result import Answer, Parameters, Result, Row, Shape, result_of
 from exdbsql.common.statement_arguments import check_text, sendable
 from exdbsql.protocol import messages
 from exdbsql.protocol.messages import PAGE_ROWS, Reply, unpack_shape
-from exdbsql.protocol.pages import unpack_page
 from exdbsql.protocol.parameter_encoding import changed_by, may_commit, no_sql_value, packed
 from exdbsql.protocol.remote_calls import RemoteCalls
 from exdbsql.protocol.wire_socket import WireSocket

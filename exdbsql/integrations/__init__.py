@@ -1,1 +1,1 @@
-"""Adapters for other libraries. They use only the public interface, and each needs an extra."""
+"""Adapters for other libraries. Each runs in the client and needs an extra. They must not import each other."""

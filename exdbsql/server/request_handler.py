@@ -12,10 +12,10 @@ from typing import Any, Final
 from exdbsql.commands.copy.copy_in import CopyIn
 from exdbsql.commands.copy.copy_out import CopyOut
 from exdbsql.common.interface import IDLE, OPEN
+from exdbsql.common.pages import MIN_ROWS, pack_columns, suits_columns
 from exdbsql.common.result import Answer, Row
 from exdbsql.protocol import messages
 from exdbsql.protocol.messages import FAILED, LENGTH, NAMED, NOT_LOGGED, OK, pack_shape
-from exdbsql.protocol.pages import MIN_ROWS, pack_columns, suits_columns
 from exdbsql.protocol.remote_calls import serve_call
 from exdbsql.replication import commit_ids
 from exdbsql.replication.replicator import Replication, goes_through_log

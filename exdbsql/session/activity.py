@@ -17,6 +17,7 @@ from exdbsql.monitoring.query_text import HIDDEN, normalize, without_passwords
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, Error, OperationalError
 from exdbsql.session.lock_status import blocking_pids, lock_type
+from exdbsql.session.segment_functions import SegmentFunctions
 from exdbsql.session.statistics_views import StatisticsViews
 
 if TYPE_CHECKING:
@@ -43,6 +44,7 @@ class Activity:
         self._sessions = sessions
         self._database = session.coordination.database
         self.views = StatisticsViews(session, self._database)
+        self.segments = SegmentFunctions(session, self._database)
         self._client: tuple[str | None, int | None] = None, None
         self._disconnect: Callable[[Error], None] | None = None
 

@@ -1,4 +1,7 @@
-"""The statistics views and the functions that signal sessions. :mod:`exdbsql.session.activity` implements them."""
+"""The statistics views, and the functions that signal sessions or read segments.
+
+:mod:`exdbsql.session.activity` implements them.
+"""
 
 from operator import attrgetter
 from typing import Any, Final
@@ -8,6 +11,7 @@ from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.types.sql_types import (
     BIGINT,
     BOOLEAN,
+    BYTEA,
     DOUBLE,
     INET,
     INTEGER,
@@ -51,6 +55,9 @@ _DATABASES: Final = _columns(
     ("stats_reset", TIMESTAMPTZ),
 )
 _TABLES: Final = _columns(("relid", BIGINT), ("schemaname relname", TEXT), ("n_live_tup n_dead_tup conflicts", BIGINT))
+_MEMBERS: Final = _columns(("node", INTEGER), ("address problem", TEXT))
+_SEGMENT_ROWS: Final = _columns(("count", INTEGER), ("keys dots data", BYTEA))
+_SEGMENT_CHANGES: Final = _columns(("vector", BYTEA), ("position", INTEGER), ("key", TEXT))
 _ZEROS: Final = dict.fromkeys(
     (*(name for name, _ in (*_PLANNING, *_BLOCKS)), "blks_read", "blks_hit", "temp_files", "temp_bytes"), 0
 )
@@ -84,6 +91,11 @@ def _function(name: str, args: tuple[SqlType, ...], result: SqlType | _Columns, 
 
 
 FUNCTIONS: Final = [
+    _function("exdb_members", (), _MEMBERS, "segments.members"),
+    _function("exdb_segment", (TEXT,), JSON, "segments.describe"),
+    _function("exdb_segment_changes", (TEXT, TEXT, BYTEA, BYTEA), _SEGMENT_CHANGES, "segments.changes"),
+    _function("exdb_segment_rows", (TEXT, TEXT, array_of(TEXT), TEXT, BYTEA), _SEGMENT_ROWS, "segments.rows"),
+    _function("exdb_segment_samples", (TEXT, BIGINT), (("key", BYTEA),), "segments.samples"),
     _function("exdb_status", (), JSON, "views.status"),
     _function("pg_backend_pid", (), INTEGER, "backend_pid"),
     _function("pg_blocking_pids", (INTEGER,), array_of(INTEGER), "blocking_pids"),

@@ -39,9 +39,10 @@ def suits_columns(rows: Sequence[Row]) -> bool:
     return len(rows) >= MIN_ROWS and 0 < len(rows[0]) <= len(rows)
 
 
-def pack_columns(rows: Sequence[Row]) -> bytes:
-    """Encode at least one row of at least one column."""
-    return codec.pack([_column([row[at] for row in rows]) for at in range(len(rows[0]))])
+def pack_columns(rows: Sequence[Row], positions: Iterable[int] | None = None) -> bytes:
+    """Encode all columns of at least one row, or those at `positions`."""
+    positions = range(len(rows[0])) if positions is None else positions
+    return codec.pack([_column([row[at] for row in rows]) for at in positions])
 
 
 def _column(values: list[Any]) -> tuple[str | None, Any]:
@@ -96,6 +97,11 @@ def _read_column(name: str | None, values: Any) -> Iterable[Any]:
     return values if name is None else _convert(_READERS[name], values, not all(values))
 
 
+def unpack_columns(data: bytes) -> list[Iterable[Any]]:
+    """Decode the result of `pack_columns` into its columns."""
+    return [_read_column(name, values) for name, values in codec.unpack_tuples(data)]
+
+
 def unpack_page(page: Any) -> list[Row]:
     """Decode a page of rows (bytes) or a columnar page (bytes in a list).
 
@@ -106,7 +112,6 @@ def unpack_page(page: Any) -> list[Row]:
         return codec.unpack_rows(page)
     try:
         (data,) = page
-        columns = [_read_column(name, values) for name, values in codec.unpack_tuples(data)]
-        return list(zip(*columns, strict=True))
+        return list(zip(*unpack_columns(data), strict=True))
     except (ArithmeticError, KeyError, TypeError, ValueError) as error:
         raise ProtocolError("the page cannot be read") from error

@@ -7,8 +7,8 @@ from uuid import UUID
 import pytest
 
 import exdbsql
+from exdbsql.common.pages import pack_columns, unpack_page
 from exdbsql.protocol.messages import PAGE_ROWS
-from exdbsql.protocol.pages import pack_columns, unpack_page
 from exdbsql.schema.errors import ProtocolError
 from exdbsql.schema.types import codec
 from exdbsql.server.request_handler import RequestHandler

@@ -1,0 +1,113 @@
+"""Reads a node's rows of a table by key range, for a client that combines the segments of all nodes.
+
+A range is half-open, and None is no bound. The key of a table without a primary key is its row id.
+"""
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from sys import maxsize
+from time import sleep
+from typing import Any, Final, NamedTuple
+
+from exdbsql.engine.mvcc.sorted_set import Bound
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.mvcc.version_vectors import Dot, covers
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.engine.replication.distributed import Exchange
+from exdbsql.engine.txn.state import EngineState
+from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.errors import ConflictError
+
+_SAMPLE_BATCH: Final = 20_000
+_POLL_S: Final = 0.01
+
+
+class RangeRows(NamedTuple):
+    """The rows of a range at one instant. `dots` and `vector` are empty unless the table is DISTRIBUTED."""
+
+    keys: Sequence[Key]
+    rows: Sequence[Row]
+    dots: Sequence[Dot]
+    vector: dict[int, int]
+
+
+def altered(name: str) -> ConflictError:
+    """The error for a table whose definition is not the one that the client has planned with."""
+    return ConflictError(f"table {bare_name(name)} was altered while its segments were read", hint="Read it again.")
+
+
+class KeyRanges:
+    """The key ranges of one table."""
+
+    def __init__(self, database: EngineState, exchange: Exchange, store: TableStore) -> None:
+        self._database = database
+        self._exchange = exchange
+        self._store = store
+
+    @contextmanager
+    def _settled(self) -> Iterator[None]:
+        """Hold the commit lock while no exchange is partly installed. Dots have no versions, so a snapshot would not do."""
+        while True:
+            with self._database.commit_lock:
+                if self._store.dropped:
+                    raise altered(self._store.name)
+                if not self._exchange.is_installing:
+                    yield
+                    return
+            sleep(_POLL_S)
+
+    def sample_keys(self, step: int) -> list[Key]:
+        """Every `step`th key, in order. Commits may run meanwhile."""
+        if self._store.primary is None:
+            return sorted(key for key in list(self._store.rows) if type(key) is int)[step::step]
+        samples: list[Key] = []
+        near: Bound = None
+        ahead = step
+        while True:
+            with self._settled():
+                keys, near = self._store.primary.key_batch(near, None, False, _SAMPLE_BATCH)
+            samples += keys[ahead::step]
+            ahead = ahead - len(keys) if ahead >= len(keys) else (ahead - len(keys)) % step
+            if near is None:
+                return samples
+
+    def read_range(self, low: Any, high: Any) -> RangeRows:
+        """The newest committed rows of a range."""
+        if self._store.primary is not None:
+            with self._settled():
+                start, stop = self._store.primary.order.bounds(low, high, True, False)
+                return _rows_of(self._store, self._store.primary.key_batch(start, stop, False, maxsize)[0])
+        reader = self._database.begin(
+            read_only=True
+        )  # while it is open, `chains` lists the rows that the search may miss
+        try:
+            is_dense = low is not None and high is not None and high - low <= len(self._store.rows)
+            ids = range(low, high) if is_dense else _ids_between(list(self._store.rows), low, high)
+            found = dict.fromkeys(filter(self._store.rows.__contains__, ids))
+            with self._settled():
+                found.update(dict.fromkeys(_ids_between(self._store.chains, low, high)))
+                return _rows_of(self._store, list(filter(self._store.rows.__contains__, found)))
+        finally:
+            reader.end()
+
+    def changes_unknown_to(self, keys: Sequence[Key], vector: Mapping[int, int]) -> tuple[list[int], dict[int, int]]:
+        """The positions of the keys whose row or tombstone `vector` does not cover, and this node's vector."""
+        dots = self._store.distributed
+        if dots is None:
+            return [], {}
+        with self._settled():
+            found, own = list(map(dots.by_key.get, keys)), dict(dots.vector)
+        return [at for at, dot in enumerate(found) if dot is not None and not covers(vector, dot)], own
+
+
+def _ids_between(ids: Iterable[Any], low: int | None, high: int | None) -> list[Key]:
+    """A row from before its table's primary key was dropped has a tuple as its id. It belongs to the first range."""
+    first, end = low or 0, high or float("inf")
+    return [key for key in ids if (first <= key < end if type(key) is int else low is None)]
+
+
+def _rows_of(store: TableStore, keys: list[Key]) -> RangeRows:
+    rows, dots = list(map(store.rows.__getitem__, keys)), store.distributed
+    if dots is None:
+        return RangeRows(keys, rows, (), {})
+    return RangeRows(keys, rows, list(map(dots.by_key.__getitem__, keys)), dict(dots.vector))

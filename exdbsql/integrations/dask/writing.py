@@ -1,0 +1,117 @@
+"""`write_table`: each task upserts its rows on the nodes that the hash of their keys selects."""
+
+from collections.abc import Callable, Sequence
+from decimal import Decimal
+from hashlib import blake2b
+from math import isfinite
+from typing import Any, Final
+
+import dask
+import dask.dataframe as dd
+import pandas as pd
+import pyarrow as pa
+
+from exdbsql.common.result import ColumnInfo, Row
+from exdbsql.dbapi.arrow import to_rows
+from exdbsql.engine.replication.pieces import slices
+from exdbsql.integrations.dask.segments import Segments, find_segments
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.identifiers import quote_name, quote_names
+from exdbsql.schema.errors import DataError, InterfaceError, ProgrammingError
+from exdbsql.schema.types.sql_types import TEXT, SqlType
+from exdbsql.schema.types.type_names import parse_type
+
+_BATCH_ROWS: Final = 1000
+
+
+def write_table(frame: Any, url: str, table: str) -> int:
+    """Insert or update the rows of a Dask or pandas DataFrame, and return their number.
+
+    A key always goes to the same node, so repeating a task or the whole call duplicates no row.
+
+    Args:
+        frame: its columns and named index levels must be columns of the table, and include the primary key.
+        url: an ``exdb://`` URL of at least one node.
+        table: an existing table with a primary key.
+
+    Raises:
+        OperationalError: a member is not reachable.
+        ProgrammingError: the table has no primary key, or the columns do not match.
+        Error: as for an INSERT. Rows that were written before remain.
+    """
+    if isinstance(frame, pd.DataFrame):
+        frame = dd.from_map(_same, [frame], meta=frame.iloc[:0])
+    if not isinstance(frame, dd.DataFrame):
+        raise InterfaceError(f"expected a Dask or pandas DataFrame, got {type(frame).__name__}")
+    segments = find_segments(url, table)
+    names = [segments.column(name).name for name in _with_index(frame._meta).columns]
+    if len(set(names)) < len(names):
+        raise ProgrammingError("a column is specified more than once", sqlstate=states.DUPLICATE_COLUMN)
+    key = segments.description["key"]
+    if not key or not set(key) <= set(names):
+        problem = f"the DataFrame lacks a part of the key ({', '.join(key)})" if key else "it has no primary key"
+        raise ProgrammingError(
+            f"cannot write to table {table}: {problem}",
+            sqlstate=states.INVALID_COLUMN_REFERENCE,
+            hint="The primary key selects the node, and keeps a retried task from duplicating rows.",
+        )
+    write = dask.delayed(_write_partition)
+    return int(sum(dask.compute(*(write(part, segments, names) for part in frame.to_delayed()))))
+
+
+def _same(frame: Any) -> Any:
+    return frame
+
+
+def _with_index(frame: Any) -> Any:
+    levels = [name for name in frame.index.names if name is not None and name not in frame.columns]
+    return frame.reset_index(levels) if levels else frame
+
+
+def _write_partition(frame: Any, segments: Segments, names: list[str]) -> int:
+    try:
+        data = pa.Table.from_pandas(_with_index(frame), preserve_index=False, columns=names)
+    except (pa.ArrowException, OverflowError) as error:
+        raise DataError(f"the DataFrame cannot be converted to Arrow: {'; '.join(error.args)}") from error
+    nodes = sorted(segments.urls)
+    key = [(names.index(name), _key_text(segments.column(name))) for name in segments.description["key"]]
+    by_node: dict[int, list[Row]] = {node: [] for node in nodes}
+    for row in to_rows(data, names):
+        text = "\0".join([text_of(row[at]) for at, text_of in key])
+        by_node[nodes[int.from_bytes(blake2b(text.encode(), digest_size=8).digest()) % len(nodes)]].append(row)
+    upsert = _upsert(segments, names)
+    for node, rows in by_node.items():
+        if rows:
+            with segments.connected(node) as connection:
+                for start in range(0, len(rows), _BATCH_ROWS):
+                    batch = rows[start : start + _BATCH_ROWS]
+                    for part in slices(batch):
+                        connection.executemany(upsert, batch[part])
+    return len(frame)
+
+
+def _key_text(column: ColumnInfo) -> Callable[[Any], str]:
+    """A function whose result is equal for values that the column stores as equal, such as 1, 1.0 and "1"."""
+    try:
+        base = parse_type(column.type_name)
+        kind = SqlType(base.name, column.size, column.precision, column.scale, base.element, fields=base.fields)
+    except ProgrammingError:  # an enum type
+        kind = TEXT
+
+    def text_of(value: Any) -> str:
+        stored = kind.parse(value) if type(value) is str else kind.coerce(value)
+        if isinstance(stored, Decimal | float) and isfinite(stored):
+            return str(hash(stored))  # equal numbers have equal hashes, in every process
+        return "" if stored is None else kind.format(stored)
+
+    return text_of
+
+
+def _upsert(segments: Segments, names: Sequence[str]) -> str:
+    key = segments.description["key"]
+    assignments = ", ".join(f"{quote_name(name)} = excluded.{quote_name(name)}" for name in names if name not in key)
+    return (
+        f"INSERT INTO {segments.description['name']} ({quote_names(names)}) OVERRIDING SYSTEM VALUE"
+        f" VALUES ({', '.join('?' * len(names))}) ON CONFLICT ({quote_names(key)})"
+        f" DO {f'UPDATE SET {assignments}' if assignments else 'NOTHING'}"
+    )

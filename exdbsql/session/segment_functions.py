@@ -1,0 +1,150 @@
+"""The SQL functions through which :mod:`exdbsql.integrations.dask` reads the segments of a table.
+
+They are not a public interface. Keys, vectors and rows travel as bytea in the encoding of the client protocol.
+"""
+
+import json
+from collections.abc import Callable, Iterator, Sequence
+from itertools import compress
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.common.pages import pack_columns, unpack_page
+from exdbsql.common.workers import blocking
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.query.binder.definitions import bound_check
+from exdbsql.engine.query.definitions.row_functions import condition_function
+from exdbsql.engine.query.ir.volatility import is_volatile
+from exdbsql.engine.replication.key_ranges import KeyRanges, altered
+from exdbsql.engine.replication.pieces import slices
+from exdbsql.engine.replication.shipments import form_of
+from exdbsql.engine.txn.constraints import key_text
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError, ProgrammingError
+from exdbsql.schema.model.expressions import check_expression
+from exdbsql.schema.model.table import Table
+from exdbsql.schema.types import codec
+from exdbsql.session.owner import SessionOwner
+
+if TYPE_CHECKING:
+    from exdbsql.session.session import Session
+
+_PAGE_ROWS: Final = 1000
+
+
+class SegmentFunctions:
+    """One session's access to the rows of its node. The functions see the newest commits, not the transaction."""
+
+    def __init__(self, session: "Session", database: SessionOwner) -> None:
+        self._session = session
+        self._database = database
+
+    def _replication(self) -> Any:
+        """The replicator, once the node has recovered its rows and knows the members; None without a cluster."""
+        replication = self._database.replication
+        if replication is not None:
+            if replication.is_detached:
+                raise OperationalError(
+                    f"node {self._database.node_id} is detached from its cluster",
+                    sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE,
+                )
+            replication.wait_member()
+        return replication
+
+    def _store(self, name: str, form: str | None = None) -> TableStore:
+        self._replication()
+        stored = self._session.names.loosely(name, name.split(".", 1))
+        if stored in self._session.dictionary.views:
+            raise ProgrammingError(f'"{name}" is a view, not a table', sqlstate=states.WRONG_OBJECT_TYPE)
+        store = self._database.engine.table(stored)
+        self._session.require_privilege(store.definition, "SELECT")
+        if form not in (None, form_of(store)):
+            raise altered(stored)
+        return store
+
+    def _ranges(self, store: TableStore) -> KeyRanges:
+        return KeyRanges(self._database.engine, self._database.engine.exchange, store)
+
+    def members(self) -> Iterator[dict[str, object]]:
+        """``exdb_members()``: each member's SQL address, or the reason why it is unknown."""
+        replication = self._replication()
+        if replication is not None:
+            with blocking():
+                for node, address, problem in replication.sql_addresses.of_members(replication.node):
+                    yield {"node": node, "address": address, "problem": problem}
+
+    def describe(self, table: str) -> str:
+        """``exdb_segment()``: the node, its cluster and the table's definition."""
+        store, replication = self._store(table), self._replication()
+        node = replication and replication.node
+        key = store.definition.primary_key
+        return json.dumps(
+            {
+                "node": self._database.node_id or 0,
+                "cluster": node.cluster_state().cluster_id if node else 0,
+                "members": sorted(member.node_id for member in node.quorum_report().members) if node else [0],
+                "name": self._session.names.qualified(store.name),
+                "form": form_of(store),
+                "kind": store.kind.name,
+                "key": key.columns if key else (),
+            }
+        )
+
+    def samples(self, table: str, step: int) -> Iterator[dict[str, object]]:
+        """``exdb_segment_samples()``: every `step`th key."""
+        if step < 1:
+            raise DataError("the step must be positive", sqlstate=states.INVALID_PARAMETER_VALUE)
+        for key in self._ranges(self._store(table)).sample_keys(step):
+            yield {"key": codec.pack(key)}
+
+    def rows(
+        self, table: str, form: str, columns: Sequence[str], condition: str, bounds: bytes
+    ) -> Iterator[dict[str, object]]:
+        """``exdb_segment_rows()``: the vector, then pages of the rows in a key range that satisfy the condition."""
+        store = self._store(table, form)
+        definition = store.definition
+        positions = [definition.column_names.index(definition.column(name).name) for name in columns]
+        holds = self._condition(definition, condition) if condition else None
+        if not bounds:  # the client only validates its arguments
+            return
+        keys, rows, dots, vector = self._ranges(store).read_range(*codec.unpack_tuples(bounds))
+        if holds is not None:
+            transaction = self._database.engine.begin(read_only=True)  # for now()
+            try:
+                wanted = [holds(row, transaction) for row in rows]
+            finally:
+                transaction.end()
+            keys, rows, dots = (list(compress(part, wanted)) for part in (keys, rows, dots))
+        yield {"dots": codec.pack(list(vector.items()))}
+        is_composite = _has_composite_key(store)
+        for start in range(0, len(rows), _PAGE_ROWS):
+            piece = slice(start, start + _PAGE_ROWS)
+            for part in slices(rows[piece]):
+                own = keys[piece][part]
+                page: dict[str, object] = {"count": len(own), "data": pack_columns(rows[piece][part], positions)}
+                if dots:
+                    page["dots"] = pack_columns(dots[piece][part])
+                    page["keys"] = pack_columns(own if is_composite else list(zip(own)))
+                yield page
+
+    def _condition(self, table: Table, condition: str) -> Callable[..., bool]:
+        """Every node must decide alike on a row, so the condition has the limits of a CHECK constraint."""
+        engine = self._database.engine
+        text = check_expression(condition, table.name, table.column_names, "the condition")
+        if is_volatile(bound_check(engine.dictionary, table, text)):
+            raise NotSupportedError("a volatile function in the condition is not supported")
+        return condition_function(text, engine, table)
+
+    def changes(self, table: str, form: str, keys: bytes, vector: bytes) -> Iterator[dict[str, object]]:
+        """``exdb_segment_changes()``: the vector, then the keys of a page with a change that `vector` lacks."""
+        store = self._store(table, form)
+        wanted: list[Any] = unpack_page([keys])
+        if not _has_composite_key(store):
+            wanted = [key for (key,) in wanted]
+        found, own = self._ranges(store).changes_unknown_to(wanted, dict(codec.unpack(vector)))
+        yield {"vector": codec.pack(list(own.items()))}
+        for at in found:
+            yield {"position": at, "key": key_text(store, wanted[at])}
+
+
+def _has_composite_key(store: TableStore) -> bool:
+    return store.primary is not None and store.primary.width > 1
