@@ -16,6 +16,7 @@ import click
 
 from exdbsql.shell.render.settings import FORMATS
 from exdbsql.shell.subcommands.backup import backup, restore, verify
+from exdbsql.shell.subcommands.dump import dump
 from exdbsql.shell.subcommands.exits import or_exit
 from exdbsql.shell.subcommands.status import status
 
@@ -221,6 +222,7 @@ main.add_command(status)
 main.add_command(backup)
 main.add_command(restore)
 main.add_command(verify)
+main.add_command(dump)
 
 if __name__ == "__main__":
     main()

@@ -37,13 +37,13 @@ def dictionary_sql(dictionary: "Dictionary") -> list[str]:
     script = _namespaces_sql(dictionary)
     script += [f"{create_type_sql(made)};" for _, made in sorted(dictionary.types.items())]
     script += [f"{create_sequence_sql(made)};" for made in free]
-    ordered, later = _tables_in_order({name: t for name, t in dictionary.tables.items() if t.query is None})
+    ordered, later = tables_in_order({name: t for name, t in dictionary.tables.items() if t.query is None})
     for table in ordered:
         script.append(create_table_sql(table, dictionary.indexes_of(table.name), identities.values()))
     script += [f"{add_foreign_key_sql(dictionary.tables[name], key)};" for name, key in later]
     script += [f"{sequence_owner_sql(made)};" for made in free if made.owned_by is not None]
     materialized = {name: View(name, t.query) for name, t in dictionary.tables.items() if t.query is not None}
-    for view in _views_in_order({**dictionary.views, **materialized}):
+    for view in views_in_order({**dictionary.views, **materialized}):
         if view.name in materialized:
             script.append(create_table_sql(dictionary.tables[view.name], dictionary.indexes_of(view.name)))
         else:
@@ -59,7 +59,7 @@ def _namespaces_sql(dictionary: "Dictionary") -> list[str]:
     return script + [f"CREATE SCHEMA {quote_name(name)};" for name in sorted(dictionary.schemas - implied)]
 
 
-def _tables_in_order(tables: Mapping[str, Table]) -> tuple[list[Table], list[tuple[str, ForeignKey]]]:
+def tables_in_order(tables: Mapping[str, Table]) -> tuple[list[Table], list[tuple[str, ForeignKey]]]:
     """Parents before children, else by name; and the foreign keys that had to be taken out of rings."""
     waiting = dict(sorted(tables.items()))
     ordered: list[Table] = []
@@ -79,7 +79,7 @@ def _missing_parents(table: Table, waiting: Mapping[str, Table]) -> set[str]:
     return {key.parent for key in table.foreign_keys if key.parent in waiting and key.parent != table.name}
 
 
-def _views_in_order(views: Mapping[str, View]) -> list[View]:
+def views_in_order(views: Mapping[str, View]) -> list[View]:
     """Views after those that they read, else by name."""
     waiting = dict(sorted(views.items()))
     ordered = []

@@ -6,7 +6,7 @@ from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import fold, quote_name
+from exdbsql.schema.base.identifiers import fold, quote_name, quote_text
 from exdbsql.schema.base.stored_names import (
     PUBLIC_SCHEMA,
     SEPARATOR,
@@ -24,7 +24,8 @@ from exdbsql.schema.types.sql_types import SqlType
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
 
-_QUOTED_STORED: Final = re.compile('"(\x01(?:[^"]|"")*)"')
+_QUOTED_STORED: Final = re.compile("""'"(\x01(?:[^"]|"")*)"'|"(\x01(?:[^"]|"")*)\"""")
+"""A stored name inside a string, as nextval takes it, or as an identifier."""
 
 
 class SearchPath(NamedTuple):
@@ -185,7 +186,9 @@ class Names:
         known = self.dictionary
 
         def show(found: re.Match[str]) -> str:
-            stored = found[1].replace('""', '"')
+            if found[1] is not None:
+                return quote_text(self.shown(found[1].replace("''", "'").replace('""', '"')))
+            stored = found[2].replace('""', '"')
             is_member = stored not in known.types and known.kind_of_relation(stored) in ("INDEX", "CONSTRAINT")
             return quote_name(bare_name(stored)) if is_member else self.shown(stored)
 

@@ -2,14 +2,20 @@
 
 import os
 from collections.abc import Callable
+from contextlib import ExitStack
 from pathlib import Path
+from typing import cast
 
 import click
 
+from exdbsql.commands.copy.replaced_file import replacing
+from exdbsql.dbapi.connection import Connection
 from exdbsql.shell.commands.registry import Command
 from exdbsql.shell.execution import executor
 from exdbsql.shell.execution.context import CommandError, Context, Outcome
-from exdbsql.shell.execution.copying import copy_with_file
+from exdbsql.shell.execution.copying import copy_with_file, opened_file
+from exdbsql.shell.execution.dump import write_dump
+from exdbsql.shell.render.progress import progress_bar
 
 _GROUP = "Files"
 
@@ -48,6 +54,17 @@ def output_to(context: Context, argument: str) -> None:
         context.output.redirect(_file_name(argument) or None)
     except OSError as error:
         raise CommandError(f"cannot write to {argument}: {error.strerror}") from error
+
+
+def dump(context: Context, argument: str) -> None:
+    """``\\dump [FILE]``"""
+    with ExitStack() as stack:
+        file = stack.enter_context(opened_file(_file_name(argument), replacing)) if argument else None
+        progress = stack.enter_context(progress_bar("dump")) if file else lambda done, total: None
+        write = file.write if file else lambda data: context.output.write(data.decode())
+        warnings = context.link.call(lambda con: write_dump(cast(Connection, con), write, progress), "")
+    for warning in warnings:
+        context.output.complain(f"WARNING: {warning}")
 
 
 def edit(context: Context, argument: str) -> Outcome:
@@ -115,6 +132,7 @@ def commands(run_file: Callable[[Context, str], Outcome]) -> tuple[Command, ...]
             copy_with_file,
             completes="table",
         ),
+        Command("dump", "[FILE]", "write the database as a SQL script", _GROUP, dump, completes="file"),
         Command("e", "[FILE]", "edit the last statement, or a file, then run it", _GROUP, edit, ("edit",), "file"),
         Command("s", "[FILE]", "show the history, or save it", _GROUP, history, ("history",), "file"),
     )

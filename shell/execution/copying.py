@@ -133,12 +133,12 @@ def copy_with_file(context: Context, argument: str) -> None:
         result = run_stream_copy(context, copy, sql)
     elif is_from:
         with (
-            _opened(name, lambda path: path.open("rb")) as file,
+            opened_file(name, lambda path: path.open("rb")) as file,
             contextlib.closing(_pieces_of(context, file)) as pieces,
         ):
             result = copy_from(context, sql, pieces)
     else:
-        with _opened(name, replacing) as file:
+        with opened_file(name, replacing) as file:
             result = copy_to(context, sql, file.write)
         result = replace(result, tag=f"COPY {result.rowcount}")
     for notice in result.notices:
@@ -167,7 +167,7 @@ def _copy_parquet(context: Context, sql: str, name: str | None) -> Result:
     if name is None or not isinstance(copy, Copy):
         raise CommandError("FORMAT parquet needs a file name")
     work = load_parquet if copy.is_from else save_parquet
-    with _opened(name, (lambda path: path.open("rb")) if copy.is_from else replacing) as file:
+    with opened_file(name, (lambda path: path.open("rb")) if copy.is_from else replacing) as file:
         return context.link.call(lambda connection: work(cast(Connection, connection), copy, file), sql)
 
 
@@ -185,7 +185,8 @@ def _pieces_of(context: Context, file: BinaryIO) -> Generator[bytes, None, None]
 
 
 @contextlib.contextmanager
-def _opened(name: str, opened: Callable[[Path], AbstractContextManager[BinaryIO]]) -> Iterator[BinaryIO]:
+def opened_file(name: str, opened: Callable[[Path], AbstractContextManager[BinaryIO]]) -> Iterator[BinaryIO]:
+    """Open a file that a command names. Raises CommandError."""
     with contextlib.ExitStack() as stack:
         try:
             file = stack.enter_context(opened(Path(os.path.expanduser(name))))

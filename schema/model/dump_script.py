@@ -1,0 +1,153 @@
+"""Prints the definitions of one database for a SQL dump, as statements before and after the rows.
+
+Unlike :mod:`exdbsql.schema.model.script`, the text has ordinary names, and includes owners and privileges.
+"""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from typing import Any, Final
+
+from exdbsql.schema.base.identifiers import quote_name, quote_text
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name, split_name
+from exdbsql.schema.model.access import PUBLIC, SUPERUSER, Grant, ObjectKey, initial_acl
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.printer import add_foreign_key_sql, check_sql
+from exdbsql.schema.model.script import dictionary_sql, tables_in_order, views_in_order
+from exdbsql.schema.model.search_path import Names, SearchPath
+from exdbsql.schema.model.table import CommentKey, Table, TableKind, View
+from exdbsql.schema.types.domain_types import Domain
+
+_SETTINGS: Final = ("SET client_encoding = 'UTF8';", "SET search_path = public;", "SET TIME ZONE 'UTC';")
+
+
+class DumpScript:
+    """The statements of a dump.
+
+    Attributes:
+        names: the names as the script writes them.
+        tables: the tables in the order in which their rows can be loaded.
+    """
+
+    def __init__(self, dictionary: Dictionary, database: str) -> None:
+        self.names = Names(dictionary, SearchPath(database, (PUBLIC_SCHEMA,)))
+        self._database = database
+        parts = ("tables", "indexes", "types", "sequences", "views")
+        own: dict[str, Any] = {part: self._own(getattr(dictionary, part)) for part in parts}
+        self._dictionary = Dictionary(**own, schemas=frozenset(), databases={})
+        stored = {name: _loadable(table) for name, table in own["tables"].items() if table.query is None}
+        self.tables, _ = tables_in_order(stored)
+
+    def _own(self, objects: Mapping[str, Any]) -> dict[str, Any]:
+        return {name: made for name, made in sorted(objects.items()) if split_name(name)[0] == self._database}
+
+    def before_rows(self) -> Iterator[str]:
+        """Schemas, types, sequences, tables, indexes and views."""
+        yield from _SETTINGS
+        schemas = self.names.schemas
+        if PUBLIC_SCHEMA not in schemas:
+            yield "DROP SCHEMA public;"
+        yield from (f"CREATE SCHEMA {quote_name(name)};" for name in sorted(schemas) if name != PUBLIC_SCHEMA)
+        own = self._dictionary
+        types = {
+            name: replace(made, checks=tuple(check for check in made.checks if check.is_valid))
+            for name, made in own.types.items()
+            if isinstance(made, Domain)
+        }
+        tables = {**own.tables, **{table.name: table for table in self.tables}}
+        yield from map(self.names.shown_sql, dictionary_sql(replace(own, tables=tables, types={**own.types, **types})))
+
+    def after_rows(self, upcoming: Mapping[int, int]) -> Iterator[str]:
+        """Constraints, sequence positions, refreshes, comments and privileges. `upcoming` has values by sequence ID."""
+        own, shown = self._dictionary, self.names.shown
+        yield from map(self.names.shown_sql, self._remaining_constraints())
+        for name, sequence in own.sequences.items():
+            if (value := upcoming.get(sequence.id, sequence.start)) != sequence.start:
+                last = min(max(value, sequence.minimum), sequence.maximum)
+                yield f"SELECT setval({quote_text(shown(name))}, {last}, {str(last != value).lower()});"
+        materialized = {name: View(name, table.query) for name, table in own.tables.items() if table.query is not None}
+        for view in views_in_order({**own.views, **materialized}):
+            if view.name in materialized and own.tables[view.name].is_populated:
+                yield f"REFRESH MATERIALIZED VIEW {shown(view.name)};"
+        for key, text in sorted(self.names.dictionary.comments.items(), key=repr):
+            if key.kind != "DATABASE" and split_name(key.name)[0] == self._database:
+                yield f"COMMENT ON {self._commented(key)} IS {quote_text(text)};"
+        yield from self._privileges()
+
+    def _remaining_constraints(self) -> Iterator[str]:
+        for declared in self.tables:
+            table = self._dictionary.tables[declared.name]
+            for check in table.checks:
+                if check not in declared.checks:
+                    yield f"ALTER TABLE {quote_name(table.name)} ADD CONSTRAINT {quote_name(check.name)} {check_sql(check)};"
+            yield from (
+                f"{add_foreign_key_sql(table, k)};" for k in table.foreign_keys if k not in declared.foreign_keys
+            )
+        for made in self._dictionary.types.values():
+            for name, expression, is_valid in made.checks if isinstance(made, Domain) else ():
+                if not is_valid:
+                    yield f"ALTER DOMAIN {made} ADD CONSTRAINT {quote_name(name)} CHECK ({expression}) NOT VALID;"
+
+    def _kind(self, kind: str, name: str) -> str:
+        """The words with which ALTER and COMMENT name the object."""
+        own = self._dictionary
+        if kind == "TABLE" and own.tables[name].query is not None:
+            return "MATERIALIZED VIEW"
+        return "DOMAIN" if kind == "TYPE" and isinstance(own.types[name], Domain) else kind
+
+    def _name(self, kind: str, name: str) -> str:
+        return quote_name(bare_name(name)) if kind == "SCHEMA" else self.names.qualified(name)
+
+    def _commented(self, key: CommentKey) -> str:
+        name = self._name(key.kind, key.name)
+        if key.kind == "COLUMN":
+            return f"COLUMN {name}.{quote_name(key.part)}"
+        if key.kind == "CONSTRAINT":
+            return f"CONSTRAINT {quote_name(bare_name(key.part))} ON {name}"
+        return f"{self._kind(key.kind, key.name)} {name}"
+
+    def _privileges(self) -> Iterator[str]:
+        access, own = self.names.dictionary.access, self._dictionary
+        for view, option in sorted(access.view_options):
+            if view in own.views:
+                yield f"ALTER VIEW {self.names.qualified(view)} SET ({option} = true);"
+        keys = [key for key in access.objects if key.kind != "database" and split_name(key.name)[0] == self._database]
+        for key in sorted(keys, key=lambda key: (key.kind == "sequence", key)):  # a sequence may follow its table
+            yield from self._object_privileges(key)
+        for scope, grants in sorted(access.defaults.items()):
+            if split_name(scope.schema)[0] == self._database:
+                schema = bare_name(scope.schema)
+                start = f"ALTER DEFAULT PRIVILEGES FOR ROLE {quote_name(scope.role)} "
+                start += schema and f"IN SCHEMA {quote_name(schema)} "
+                initial = frozenset() if schema else initial_acl(scope.kind, scope.role).grants
+                yield from (start + change for change in _changes(f"{scope.kind.upper()}S", initial, grants))
+
+    def _object_privileges(self, key: ObjectKey) -> Iterator[str]:
+        owner, grants = self.names.dictionary.access.acl(key)
+        kind = key.kind.upper()
+        name = self._name(kind, key.name)
+        if owner != SUPERUSER and not (kind == "SEQUENCE" and self._dictionary.sequences[key.name].owned_by):
+            yield f"ALTER {self._kind(kind, key.name)} {name} OWNER TO {quote_name(owner)};"
+        initial = initial_acl(key.kind, owner, key.name).grants
+        yield from _changes(f"{'TABLE' if kind == 'VIEW' else kind} {name}", initial, grants)
+
+
+def _loadable(table: Table) -> Table:
+    """The table without the constraints that could refuse its rows while they are loaded.
+
+    A cluster cannot add a constraint to an existing LOCAL or DISTRIBUTED table, so those keep their foreign keys.
+    """
+    keys = () if table.kind is TableKind.REPLICATED else tuple(key for key in table.foreign_keys if key.is_valid)
+    return replace(table, checks=tuple(check for check in table.checks if check.is_valid), foreign_keys=keys)
+
+
+def _changes(target: str, initial: frozenset[Grant], wanted: frozenset[Grant]) -> Iterator[str]:
+    """The statements that lead from one list to another. The owner becomes the grantor of every privilege."""
+    before, after = ({(one.grantee, one.privilege, one.grantable) for one in grants} for grants in (initial, wanted))
+    for grantee, privilege, _ in sorted(before - after):
+        yield f"REVOKE {privilege} ON {target} FROM {_grantee(grantee)};"
+    for grantee, privilege, is_grantable in sorted(after - before):
+        yield f"GRANT {privilege} ON {target} TO {_grantee(grantee)}{' WITH GRANT OPTION' if is_grantable else ''};"
+
+
+def _grantee(name: str) -> str:
+    return "PUBLIC" if name == PUBLIC else quote_name(name)

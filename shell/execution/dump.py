@@ -1,0 +1,84 @@
+"""Writes a database as a SQL script. The source is a temporary backup, so that all parts have one snapshot."""
+
+import tempfile
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator
+from itertools import groupby
+from operator import itemgetter
+from pathlib import Path
+from typing import Final
+
+from exdbsql.backup.file_format import REPLICATED, BackupFile, open_backup
+from exdbsql.backup.information import Progress
+from exdbsql.commands.copy.options import CopyOptions
+from exdbsql.commands.copy.writing import RowWriter
+from exdbsql.dbapi.connection import Connection
+from exdbsql.schema.base.identifiers import quote_names
+from exdbsql.schema.model.dump_script import DumpScript
+from exdbsql.schema.model.table import Table, TableKind
+from exdbsql.schema.types.codec import unpack_tuples
+
+COPY_BYTES: Final = 4 << 20
+"""A COPY into a replicated table ends after this much text, because a cluster limits the size of a transaction."""
+
+
+def write_dump(connection: Connection, write: Callable[[bytes], object], progress: Progress) -> list[str]:
+    """Dump the connection's database, and return warnings about what the dump lacks."""
+    name, _ = connection.target_description
+    with tempfile.TemporaryDirectory(prefix="exdbsql-dump-") as folder:
+        path = Path(folder) / "backup"
+        info = connection.backup(path, progress=lambda done, total: progress(done, total and 2 * total))
+        with open_backup(path, lambda done, total: progress(info.rows + done, 2 * info.rows)) as backup:
+            dictionary = backup.manifest.dictionary
+            database = name if name in dictionary.databases else ""
+            script = DumpScript(dictionary, database)
+            _write_statements(write, script.before_rows())
+            for data in _rows(backup, script):
+                write(data)
+            _write_statements(write, script.after_rows(dict(backup.manifest.sequences)))
+    others = [other or info.database for other in sorted(dictionary.databases) if other != database]
+    warnings = [f"other databases are not included: {', '.join(others)}"] if others else []
+    if info.cluster_id and any(table.kind is not TableKind.REPLICATED for table in script.tables):
+        warnings.append(f"LOCAL and DISTRIBUTED tables have only the rows of node {info.node_id}")
+    if not info.is_current:
+        warnings.append(f"node {info.node_id} had no quorum, so the dump may lack recent commits")
+    return warnings
+
+
+def _write_statements(write: Callable[[bytes], object], statements: Iterable[str]) -> None:
+    for statement in statements:
+        write(f"{statement}\n\n".encode())
+
+
+def _rows(backup: BackupFile, script: DumpScript) -> Iterator[bytes]:
+    """Replicated tables come in the order of the backup. The others wait until the tables that they reference are done."""
+    tables = {table.id: table for table in script.tables}
+    chunks = (unpack_tuples(chunk) for chunk, count in backup.chunks(REPLICATED) if count)
+    for table_id, group in groupby(chunks, itemgetter(1)):
+        if table_id in tables:
+            yield from _copy(script, tables[table_id], (chunk[3] for chunk in group))
+    waiting: dict[int, list[bytes]] = defaultdict(list)
+    for chunk, count in backup.chunks(backup.manifest.info.node_id):
+        if count:
+            waiting[unpack_tuples(chunk)[1]].append(chunk)
+    for table in script.tables:
+        yield from _copy(script, table, (unpack_tuples(chunk)[3] for chunk in waiting.pop(table.id, ())))
+
+
+def _copy(script: DumpScript, table: Table, batches: Iterable[Iterable[tuple[object, ...]]]) -> Iterator[bytes]:
+    positions = [at for at, column in enumerate(table.columns) if column.generated is None]
+    names = [table.columns[at].name for at in positions]
+    writer = RowWriter(names, [table.columns[at].type for at in positions], CopyOptions())
+    columns = f" ({quote_names(names)})" if names else ""
+    written = 0
+    for rows in batches:
+        if not written:
+            yield f"COPY {script.names.qualified(table.name)}{columns} FROM stdin;\n".encode()
+        text = writer.text([tuple(row[at] for at in positions) for row in rows])
+        yield text
+        written += len(text)
+        if written > COPY_BYTES and table.kind is TableKind.REPLICATED:
+            yield b"\\.\n\n"
+            written = 0
+    if written:
+        yield b"\\.\n\n"

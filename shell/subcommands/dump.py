@@ -1,0 +1,38 @@
+"""``exdbsql dump``."""
+
+import sys
+from contextlib import nullcontext
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from exdbsql.shell.subcommands.backup import locate, run_with_progress, warn
+from exdbsql.shell.subcommands.exits import or_exit
+
+if TYPE_CHECKING:
+    from exdbsql.backup.information import Progress
+
+
+@click.command()
+@click.argument("target")
+@click.option("-f", "--file", type=click.Path(dir_okay=False, path_type=Path), help="Write to this file.")
+def dump(target: str, file: Path | None) -> None:
+    """Write the database TARGET as a SQL script to standard output.
+
+    TARGET is as for the shell, and `exdbsql shell -f` loads the script. A file is replaced once the dump is complete.
+    """
+    import exdbsql
+    from exdbsql.commands.copy.replaced_file import replacing
+    from exdbsql.shell.execution.dump import write_dump
+
+    def work(progress: "Progress") -> list[str]:
+        with nullcontext(sys.stdout.buffer) if file is None else replacing(file) as out:
+            warnings = write_dump(connection, out.write, progress)
+            out.flush()
+        return warnings
+
+    place = or_exit(lambda: locate(target), code=2)
+    with or_exit(lambda: exdbsql.connect(place), code=2) as connection:
+        for warning in run_with_progress("dump", work):
+            warn(warning)
