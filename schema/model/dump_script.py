@@ -43,6 +43,7 @@ class DumpScript:
     def before_rows(self) -> Iterator[str]:
         """Schemas, types, sequences, tables, indexes and views."""
         yield from _SETTINGS
+        yield "BEGIN;"  # a cluster accepts a unique index on a LOCAL or DISTRIBUTED table only with its table
         schemas = self.names.schemas
         if PUBLIC_SCHEMA not in schemas:
             yield "DROP SCHEMA public;"
@@ -55,6 +56,7 @@ class DumpScript:
         }
         tables = {**own.tables, **{table.name: table for table in self.tables}}
         yield from map(self.names.shown_sql, dictionary_sql(replace(own, tables=tables, types={**own.types, **types})))
+        yield "COMMIT;"
 
     def after_rows(self, upcoming: Mapping[int, int]) -> Iterator[str]:
         """Constraints, sequence positions, refreshes, comments and privileges. `upcoming` has values by sequence ID."""

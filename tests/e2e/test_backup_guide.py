@@ -13,7 +13,7 @@ import forked
 import loopback
 from documents import BLOCK, ROOT, session, words_of
 from exdbsql.daemon.initialize import SAMPLE_SCHEMA, InitPlan, write_cluster
-from local_cluster import running
+from local_cluster import EXDBSQL, running
 from waiting import eventually
 
 pytestmark = pytest.mark.slow
@@ -155,3 +155,29 @@ def test_mistakes_create_nothing(tmp_path):
     ):
         assert message in run(tmp_path, f"exdbsql {line}", code)
     assert list(tmp_path.iterdir()) == []
+
+
+def test_a_dump_loads_into_a_cluster(cluster, tmp_path):
+    with cluster.connect(1) as con:
+        con.execute("SET synchronous_commit = all")
+        con.execute("CREATE DATABASE source")
+        con.execute("CREATE DATABASE target")
+    source, target = (f"exdb://{cluster.address(node)}/{name}" for node, name in ((1, "source"), (2, "target")))
+    script = """
+        BEGIN;
+        CREATE DISTRIBUTED TABLE parent (id serial PRIMARY KEY, name text);
+        CREATE DISTRIBUTED TABLE child (parent integer REFERENCES parent);
+        CREATE UNIQUE INDEX ON parent (lower(name));
+        CREATE TABLE shared AS SELECT generate_series(1, 3000) AS n;
+        COMMIT;
+        INSERT INTO parent (name) VALUES ('a');
+        INSERT INTO child SELECT id FROM parent
+    """
+    path = str(tmp_path / "dump.sql")
+    for arguments in (["shell", source, "-c", script], ["dump", source, "-f", path], ["shell", target, "-f", path]):
+        done = forked.run([EXDBSQL, *arguments])
+        assert done.returncode == 0, done.stderr
+    query = "SELECT table_digest('parent'), table_digest('child'), table_digest('shared')"
+    with exdbsql.connect(source) as original, exdbsql.connect(target) as copy:
+        for sql in (query, "SHOW TABLES", "SHOW INDEXES"):
+            assert copy.execute(sql).fetchall() == original.execute(sql).fetchall()
