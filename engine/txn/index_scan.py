@@ -270,7 +270,8 @@ def scan_mixed(
     """Like `scan`, but in the declared order of an index with both ascending and descending columns.
 
     The first `fixed` columns are constant between the bounds. The scan follows the next column and sorts each batch by
-    the others. The last group of a batch may be incomplete, so it is scanned separately.
+    the others. The last group of a batch may be incomplete, so the next batch begins with it. A group that fills a
+    batch is scanned separately.
     """
     order = index.order
     backwards = reverse is not order.descending[fixed]
@@ -280,16 +281,20 @@ def scan_mixed(
         return
     size = FIRST_BATCH
     while True:
-        found = islice(scan(txn, index, near, far, backwards, with_keys), size)
-        batch = [(*order.entry(index.value_of(item[1] if with_keys else item)), item) for item in found]
-        last = batch[-1][: fixed + 1] if len(batch) == size else None
+        found, rest = collect(txn, index, near, far, backwards, with_keys, size)
+        values = map(index.value_of, map(itemgetter(1), found) if with_keys else found)
+        batch = [(*entry, item) for entry, item in zip(map(order.entry, values), found, strict=True)]
+        last = None if rest is None else batch[-1][: fixed + 1]
         while batch and batch[-1][: fixed + 1] == last:
             batch.pop()
         order.sort_as_declared(batch, fixed, reverse)
-        yield from [decorated[-1] for decorated in batch]
+        yield from map(itemgetter(-1), batch)
         if last is None:
             return
         before, after = (last, False), ((*last, TOP), False)
-        yield from scan_mixed(txn, index, before, after, fixed + 1, reverse, with_keys)
-        near = before if backwards else after
-        size = min(size * _GROWTH, _LARGEST_BATCH)
+        if batch:
+            near = after if backwards else before
+        else:
+            yield from scan_mixed(txn, index, before, after, fixed + 1, reverse, with_keys)
+            near = before if backwards else after
+        size = min(2 * size, _LARGEST_BATCH)

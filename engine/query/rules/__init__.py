@@ -17,6 +17,7 @@ from exdbsql.engine.query.rules import (
     index_order,
     join_keys,
     join_order,
+    late_subqueries,
     pushdown,
     value_lists,
 )
@@ -30,6 +31,7 @@ RULES: Final[tuple[Rule, ...]] = (
     join_order.apply,
     hashed_exists.apply,
     index_order.apply,
+    late_subqueries.apply,
     access_paths.apply,
     join_keys.apply,
 )
