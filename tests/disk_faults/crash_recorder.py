@@ -41,6 +41,7 @@ class Recorder:
         self.points, self.calls, self.promised = [], [], {}
         self._inodes, self._numbers, self._descriptors = {ROOT: Directory({})}, {}, {}
         self._lock, self._stack = threading.RLock(), ExitStack()
+        self._has_ended = False
         if killed_at is None:
             root.mkdir(exist_ok=True)
             self._hold(root, ROOT)
@@ -60,16 +61,20 @@ class Recorder:
 
     def __exit__(self, *_):
         with self._lock, self._stack:
+            self._has_ended = True
             self._record("end")
 
     def promise(self, **facts):
         """State what must survive from now on."""
         with self._lock:
             self.promised = self.promised | facts
-            self._record("promise")
+            if not self._has_ended:
+                self._record("promise")
 
     def _call(self, name, real, target, *arguments, **options):
         with self._lock:
+            if self._has_ended:  # another thread waited for the lock while the descriptors were closed
+                return real(target, *arguments, **options)
             self._record(f"before {name}")
             number = self._numbers.get(_identity(target)) if isinstance(target, int) else None
             if number is None and not str(target).startswith(str(self.root)):
