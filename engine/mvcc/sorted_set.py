@@ -3,7 +3,7 @@
 The set is a list of sorted blocks, like ``sortedcontainers.SortedList``. Three rules protect readers:
 
 1. Blocks and fence keys are reached through one attribute, `top`. A split replaces it and leaves the old blocks
-   unchanged.
+   unchanged. Ascending inserts need no split, which copies both lists: they append a fence and then its block.
 2. A fence is never below an entry of its block or above an entry of the next. It is raised before an insert and is not
    lowered by a removal.
 3. An insert or removal is a single list operation, and a copy is atomic (:mod:`exdbsql.engine.mvcc.atomic`). A search
@@ -125,15 +125,30 @@ class SortedBlocks:
         if not fences:
             self.top = ([[entry]], [entry])
             return
-        if fences[-1] < entry:
+        if not fences[-1] < entry:
+            at = bisect_left(fences, entry)
+            block = blocks[at]
+            insort(block, entry)
+            if len(block) >= 2 * BLOCK_ENTRIES:
+                self._replace_blocks({at: block})
+        elif len(block := blocks[-1]) < BLOCK_ENTRIES:
             fences[-1] = entry
-            block = blocks[-1]
             block.append(entry)
         else:
-            block = blocks[bisect_left(fences, entry)]
-            insort(block, entry)
-        if len(block) >= 2 * BLOCK_ENTRIES:
-            self._replace_blocks({bisect_left(fences, entry): block})
+            self._append([entry])
+
+    def _append(self, entries: list[Any]) -> None:
+        """Insert ascending entries that are all above the last fence."""
+        blocks, fences = self.top
+        room = max(BLOCK_ENTRIES - len(blocks[-1]), 0) if blocks else 0
+        if first := entries[:room]:
+            fences[-1] = first[-1]
+            blocks[-1] += first
+        for begin in range(room, len(entries), BLOCK_ENTRIES):
+            block = entries[begin : begin + BLOCK_ENTRIES]
+            untrack(block)
+            fences.append(block[-1])
+            blocks.append(block)
 
     def remove(self, entry: Any) -> None:
         """Remove an entry if it is in the set."""
@@ -156,9 +171,10 @@ class SortedBlocks:
         """Insert ascending entries that are not in the set."""
         if not entries:
             return
-        if not self.top[0]:
-            self.top = ([[]], [entries[-1]])
         blocks, fences = self.top
+        if not fences or fences[-1] < entries[0]:
+            self._append(entries)
+            return
         fences[-1] = max(fences[-1], entries[-1])
         replaced = {}
         for at, part in self._by_block(entries):
@@ -216,4 +232,6 @@ class SortedBlocks:
                 # The neighbour inherits the key range. Readers of the old `top` must not see it receive those keys.
                 heir = min(at, len(blocks) - 1)
                 blocks[heir] = list(blocks[heir])
+        untrack(blocks)  # each young collection would otherwise visit all blocks
+        untrack(fences)
         self.top = (blocks, fences)

@@ -1,6 +1,7 @@
 """The sorted set that readers use without locks."""
 
 import random
+import sys
 
 import pytest
 from hypothesis import given
@@ -76,3 +77,32 @@ def test_removing_what_is_not_there_changes_nothing(entry: int) -> None:
     blocks = filled([1, 3, 7])
     blocks.remove(entry)
     assert between(blocks) == [1, 3, 7]
+
+
+@pytest.mark.parametrize("step", [1, 7, 3 * BLOCK_ENTRIES])
+def test_ascending_inserts_do_not_copy_the_list_of_blocks(step: int) -> None:
+    blocks, end = filled([0]), 6 * BLOCK_ENTRIES + 1
+    top = blocks.top
+    for first in range(1, end, step):
+        blocks.add(first) if step == 1 else blocks.add_sorted(list(range(first, min(first + step, end))))
+    assert blocks.top is top and [len(block) for block in top[0]] == [*[BLOCK_ENTRIES] * 6, 1]
+    assert top[1] == [block[-1] for block in top[0]] and between(blocks) == list(range(end))
+
+
+def test_a_reader_finds_the_earlier_entries_at_each_line_of_an_append() -> None:
+    blocks, seen = filled(range(BLOCK_ENTRIES - 1)), set()
+
+    def read(frame, event, argument):
+        for near, reverse in (None, False), (None, True), ((5 * BLOCK_ENTRIES, True), True):
+            found = sorted(blocks.batch(near, None, reverse, 10**6, copy=True))
+            assert found == list(range(len(found)))
+            seen.add(len(found))
+        return read
+
+    former = sys.gettrace()
+    sys.settrace(read)
+    try:
+        blocks.add_sorted(list(range(BLOCK_ENTRIES - 1, 3 * BLOCK_ENTRIES)))
+    finally:
+        sys.settrace(former)
+    assert seen == {BLOCK_ENTRIES - 1, BLOCK_ENTRIES, 2 * BLOCK_ENTRIES, 3 * BLOCK_ENTRIES}
