@@ -3,11 +3,11 @@
 A range is half-open, and None is no bound. The key of a table without a primary key is its row id.
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
 from sys import maxsize
 from time import sleep
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypeVar
 
 from exdbsql.engine.mvcc.sorted_set import Bound
 from exdbsql.engine.mvcc.table import TableStore
@@ -17,6 +17,8 @@ from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.errors import ConflictError
+
+T = TypeVar("T")
 
 _SAMPLE_BATCH: Final = 20_000
 _POLL_S: Final = 0.01
@@ -44,28 +46,26 @@ class KeyRanges:
         self._exchange = exchange
         self._store = store
 
-    @contextmanager
-    def _settled(self) -> Iterator[None]:
-        """Hold the commit lock while no exchange is partly installed. Dots have no versions, so a snapshot would not do."""
+    def _locked(self, read: Callable[[], T]) -> T:
+        """Read under the commit lock, while no exchange is partly installed. Dots have no older versions."""
         while True:
             with self._database.commit_lock:
                 if self._store.dropped:
                     raise altered(self._store.name)
                 if not self._exchange.is_installing:
-                    yield
-                    return
+                    return read()
             sleep(_POLL_S)
 
     def sample_keys(self, step: int) -> list[Key]:
         """Every `step`th key, in order. Commits may run meanwhile."""
-        if self._store.primary is None:
+        primary = self._store.primary
+        if primary is None:
             return sorted(key for key in list(self._store.rows) if type(key) is int)[step::step]
         samples: list[Key] = []
         near: Bound = None
         ahead = step
         while True:
-            with self._settled():
-                keys, near = self._store.primary.key_batch(near, None, False, _SAMPLE_BATCH)
+            keys, near = self._locked(partial(primary.key_batch, near, None, False, _SAMPLE_BATCH))
             samples += keys[ahead::step]
             ahead = ahead - len(keys) if ahead >= len(keys) else (ahead - len(keys)) % step
             if near is None:
@@ -73,20 +73,22 @@ class KeyRanges:
 
     def read_range(self, low: Any, high: Any) -> RangeRows:
         """The newest committed rows of a range."""
-        if self._store.primary is not None:
-            with self._settled():
-                start, stop = self._store.primary.order.bounds(low, high, True, False)
-                return _rows_of(self._store, self._store.primary.key_batch(start, stop, False, maxsize)[0])
-        reader = self._database.begin(
-            read_only=True
-        )  # while it is open, `chains` lists the rows that the search may miss
+        store, primary = self._store, self._store.primary
+        if primary is not None:
+            start, stop = primary.order.bounds(low, high, True, False)
+            return self._locked(lambda: _rows_of(store, primary.key_batch(start, stop, False, maxsize)[0]))
+
+        def with_changed_rows() -> RangeRows:
+            found.update(dict.fromkeys(_ids_between(store.chains, low, high)))
+            return _rows_of(store, list(filter(store.rows.__contains__, found)))
+
+        # While a snapshot is open, `chains` lists the rows that the search without the lock may miss.
+        reader = self._database.begin(read_only=True)
         try:
-            is_dense = low is not None and high is not None and high - low <= len(self._store.rows)
-            ids = range(low, high) if is_dense else _ids_between(list(self._store.rows), low, high)
-            found = dict.fromkeys(filter(self._store.rows.__contains__, ids))
-            with self._settled():
-                found.update(dict.fromkeys(_ids_between(self._store.chains, low, high)))
-                return _rows_of(self._store, list(filter(self._store.rows.__contains__, found)))
+            is_dense = low is not None and high is not None and high - low <= len(store.rows)
+            ids = range(low, high) if is_dense else _ids_between(list(store.rows), low, high)
+            found = dict.fromkeys(filter(store.rows.__contains__, ids))
+            return self._locked(with_changed_rows)
         finally:
             reader.end()
 
@@ -95,8 +97,7 @@ class KeyRanges:
         dots = self._store.distributed
         if dots is None:
             return [], {}
-        with self._settled():
-            found, own = list(map(dots.by_key.get, keys)), dict(dots.vector)
+        found, own = self._locked(lambda: (list(map(dots.by_key.get, keys)), dict(dots.vector)))
         return [at for at, dot in enumerate(found) if dot is not None and not covers(vector, dot)], own
 
 

@@ -20,6 +20,7 @@ from exdbsql.engine.replication.shipments import form_of
 from exdbsql.engine.txn.constraints import key_text
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError, ProgrammingError
+from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.expressions import check_expression
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.types import codec
@@ -57,6 +58,8 @@ class SegmentFunctions:
             raise ProgrammingError(f'"{name}" is a view, not a table', sqlstate=states.WRONG_OBJECT_TYPE)
         store = self._database.engine.table(stored)
         self._session.require_privilege(store.definition, "SELECT")
+        role = self._session.block.given_values.current_user  # during a refresh, the owner of the materialized view
+        self._database.engine.dictionary.access.require_use(role, ObjectKey("table", stored), "SELECT")
         if form not in (None, form_of(store)):
             raise altered(stored)
         return store

@@ -59,28 +59,29 @@ class DumpScript:
         yield "COMMIT;"
 
     def after_rows(self, upcoming: Mapping[int, int]) -> Iterator[str]:
-        """Constraints, sequence positions, refreshes, comments and privileges. `upcoming` has values by sequence ID."""
+        """Constraints, sequence positions, comments, privileges and refreshes. `upcoming` has values by sequence ID."""
         own, shown = self._dictionary, self.names.shown
         yield from map(self.names.shown_sql, self._remaining_constraints())
         for name, sequence in own.sequences.items():
             if (value := upcoming.get(sequence.id, sequence.start)) != sequence.start:
                 last = min(max(value, sequence.minimum), sequence.maximum)
                 yield f"SELECT setval({quote_text(shown(name))}, {last}, {str(last != value).lower()});"
+        for key, text in sorted(self.names.dictionary.comments.items(), key=repr):
+            if key.kind != "DATABASE" and split_name(key.name)[0] == self._database:
+                yield f"COMMENT ON {self._commented(key)} IS {quote_text(text)};"
+        yield from self._privileges()  # a refresh must run with the privileges of the view's owner
         materialized = {name: View(name, table.query) for name, table in own.tables.items() if table.query is not None}
         for view in views_in_order({**own.views, **materialized}):
             if view.name in materialized and own.tables[view.name].is_populated:
                 yield f"REFRESH MATERIALIZED VIEW {shown(view.name)};"
-        for key, text in sorted(self.names.dictionary.comments.items(), key=repr):
-            if key.kind != "DATABASE" and split_name(key.name)[0] == self._database:
-                yield f"COMMENT ON {self._commented(key)} IS {quote_text(text)};"
-        yield from self._privileges()
 
     def _remaining_constraints(self) -> Iterator[str]:
         for declared in self.tables:
             table = self._dictionary.tables[declared.name]
             for check in table.checks:
                 if check not in declared.checks:
-                    yield f"ALTER TABLE {quote_name(table.name)} ADD CONSTRAINT {quote_name(check.name)} {check_sql(check)};"
+                    constraint = f"CONSTRAINT {quote_name(check.name)} {check_sql(check)}"
+                    yield f"ALTER TABLE {quote_name(table.name)} ADD {constraint};"
             yield from (
                 f"{add_foreign_key_sql(table, k)};" for k in table.foreign_keys if k not in declared.foreign_keys
             )

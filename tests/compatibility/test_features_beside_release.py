@@ -131,3 +131,10 @@ def test_backup_of_all_nodes_is_refused(cluster):
     for node, message in ((NEW, "node 0 runs an older version"), (OLD, "cannot write backups")):
         assert message in cluster.cli("backup", cluster.address(node), "all.backup", "--all-nodes", code=1)
     assert not list(cluster.folder.glob("all.backup*"))
+
+
+def test_a_released_member_reports_no_sql_address(cluster):
+    with cluster.connect(NEW) as new:
+        members = {node: rest for node, *rest in new.execute("SELECT node, address, problem FROM exdb_members()")}
+    assert members[NEW] == [cluster.address(NEW), None] and members[1] == [cluster.address(1), None]
+    assert members[OLD][0] is None and f"node {OLD}" in members[OLD][1]

@@ -310,6 +310,10 @@ def test_reading_needs_the_select_privilege(nodes):
         with pytest.raises(exdbsql.ProgrammingError, match="permission denied for table t"):
             con.execute(f"SELECT * FROM {call}")
     con.execute("RESET ROLE")
+    con.execute("CREATE MATERIALIZED VIEW leak AS SELECT * FROM exdb_segment_samples('t', 1) WITH NO DATA")
+    con.execute("ALTER MATERIALIZED VIEW leak OWNER TO guest")
+    with pytest.raises(exdbsql.ProgrammingError, match="permission denied for table t"):
+        con.execute("REFRESH MATERIALIZED VIEW leak")
 
 
 def test_an_unreachable_node_is_an_error(tmp_path, workers):
