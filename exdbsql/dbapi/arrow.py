@@ -146,17 +146,17 @@ def to_rows(batch: Any, names: Sequence[str]) -> Iterator[Row]:
         columns = []
         for name in names:
             try:
-                columns.append(_from_arrow(part.column(name)))
+                columns.append(from_array(part.column(name)))
             except (pa.ArrowException, ValueError, OverflowError) as error:
                 raise DataError(f'column "{name}" has a value that cannot be converted: {error}') from error
         yield from zip(*columns, strict=True)
 
 
-def _from_arrow(array: Any) -> Sequence[Any]:
-    """Dates, times and decimals are converted here, because `to_pylist` takes up to ten times as long."""
+def from_array(array: Any) -> Sequence[Any]:
+    """The Python values of an array. For dates, times and decimals, `to_pylist` takes up to ten times as long."""
     kind = array.type
     if pa.types.is_dictionary(kind):
-        return _from_arrow(array.cast(kind.value_type))
+        return from_array(array.cast(kind.value_type))
     if pa.types.is_timestamp(kind) or pa.types.is_duration(kind):
         start = timedelta() if pa.types.is_duration(kind) else _EPOCH.replace(tzinfo=UTC if kind.tz else None)
         counts = array.cast(pa.int64()).to_pylist()

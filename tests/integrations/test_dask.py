@@ -9,6 +9,7 @@ from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from pathlib import Path
 from threading import Event
+from uuid import UUID
 
 import dask.dataframe as dd
 import duckdb
@@ -249,6 +250,17 @@ def test_values_survive_a_round_trip(nodes, url):
     nodes[0].execute("GATHER u FROM ALL")
     original, copied = (nodes[0].execute(f"SELECT * FROM {table} ORDER BY m").fetchall() for table in "tu")
     assert copied == original
+
+
+def test_objects_of_a_pandas_frame_keep_their_types(nodes, url):
+    nodes[0].execute("CREATE TABLE t (id uuid PRIMARY KEY, tags text[], doc jsonb, raw bytea)")
+    columns = {"tags": [["a"], np.nan], "doc": [{"a": 1}, {"b": [2]}], "raw": [b"\xff", pd.NA]}
+    frame = pd.DataFrame({"id": [UUID(int=1), UUID(int=2)], **columns})
+    assert (write_table(frame, url, "t"), write_table(frame.iloc[:0], url, "t")) == (2, 0)
+    assert nodes[1].execute("SELECT id, tags::text, doc::text, raw FROM t ORDER BY id").fetchall() == [
+        (UUID(int=1), "{a}", '{"a": 1}', b"\xff"),
+        (UUID(int=2), None, '{"b": [2]}', None),
+    ]
 
 
 def test_a_retried_task_duplicates_no_row(nodes, url, monkeypatch):

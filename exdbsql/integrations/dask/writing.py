@@ -12,7 +12,7 @@ import pandas as pd
 import pyarrow as pa
 
 from exdbsql.common.result import ColumnInfo, Row
-from exdbsql.dbapi.arrow import to_rows
+from exdbsql.dbapi.arrow import from_array
 from exdbsql.engine.replication.pieces import slices
 from exdbsql.integrations.dask.segments import Segments, find_segments
 from exdbsql.schema import sqlstate as states
@@ -20,8 +20,10 @@ from exdbsql.schema.base.identifiers import quote_name, quote_names
 from exdbsql.schema.errors import DataError, InterfaceError, ProgrammingError
 from exdbsql.schema.types.sql_types import TEXT, SqlType
 from exdbsql.schema.types.type_names import parse_type
+from exdbsql.schema.values.adaptation import adapt_all
 
 _BATCH_ROWS: Final = 1000
+_TASK_ROWS: Final = 100_000
 
 
 def write_table(frame: Any, url: str, table: str) -> int:
@@ -40,11 +42,14 @@ def write_table(frame: Any, url: str, table: str) -> int:
         Error: as for an INSERT. Rows that were written before remain.
     """
     if isinstance(frame, pd.DataFrame):
-        frame = dd.from_map(_same, [frame], meta=frame.iloc[:0])
-    if not isinstance(frame, dd.DataFrame):
+        # A Dask DataFrame would turn the values of object columns into strings.
+        meta, parts = frame, [frame.iloc[at : at + _TASK_ROWS] for at in range(0, len(frame), _TASK_ROWS)]
+    elif isinstance(frame, dd.DataFrame):
+        meta, parts = frame._meta, frame.to_delayed()
+    else:
         raise InterfaceError(f"expected a Dask or pandas DataFrame, got {type(frame).__name__}")
     segments = find_segments(url, table)
-    names = [segments.column(name).name for name in _with_index(frame._meta).columns]
+    names = [segments.column(name).name for name in _with_index(meta.iloc[:0]).columns]
     if len(set(names)) < len(names):
         raise ProgrammingError("a column is specified more than once", sqlstate=states.DUPLICATE_COLUMN)
     key = segments.description["key"]
@@ -56,11 +61,7 @@ def write_table(frame: Any, url: str, table: str) -> int:
             hint="The primary key selects the node, and keeps a retried task from duplicating rows.",
         )
     write = dask.delayed(_write_partition)
-    return int(sum(dask.compute(*(write(part, segments, names) for part in frame.to_delayed()))))
-
-
-def _same(frame: Any) -> Any:
-    return frame
+    return int(sum(dask.compute(*(write(part, segments, names) for part in parts))))
 
 
 def _with_index(frame: Any) -> Any:
@@ -68,15 +69,22 @@ def _with_index(frame: Any) -> Any:
     return frame.reset_index(levels) if levels else frame
 
 
-def _write_partition(frame: Any, segments: Segments, names: list[str]) -> int:
+def _values(column: Any) -> Sequence[Any]:
+    """Objects bypass Arrow, which would give all dicts the same keys."""
+    if column.dtype == object:
+        return adapt_all(column.where(column.notna(), None).tolist())
     try:
-        data = pa.Table.from_pandas(_with_index(frame), preserve_index=False, columns=names)
-    except (pa.ArrowException, OverflowError) as error:
-        raise DataError(f"the DataFrame cannot be converted to Arrow: {'; '.join(error.args)}") from error
+        return from_array(pa.array(column))
+    except (pa.ArrowException, ValueError, OverflowError) as error:
+        raise DataError(f'column "{column.name}" has a value that cannot be converted: {error}') from error
+
+
+def _write_partition(frame: Any, segments: Segments, names: list[str]) -> int:
+    frame = _with_index(frame)
     nodes = sorted(segments.urls)
     key = [(names.index(name), _key_text(segments.column(name))) for name in segments.description["key"]]
     by_node: dict[int, list[Row]] = {node: [] for node in nodes}
-    for row in to_rows(data, names):
+    for row in zip(*(_values(frame[name]) for name in names), strict=True):
         text = "\0".join([text_of(row[at]) for at, text_of in key])
         by_node[nodes[int.from_bytes(blake2b(text.encode(), digest_size=8).digest()) % len(nodes)]].append(row)
     upsert = _upsert(segments, names)
