@@ -104,7 +104,9 @@ def test_a_table_larger_than_any_node_agrees_with_duckdb(nodes, url, workers):
         sizes = frame.map_partitions(len).compute()
         assert 4000 < sizes.median() <= sizes.max() <= 8000 and len(frame) == count
         totals = frame.groupby("kind").agg({"value": ["count", "mean", "max"], "sensor": "sum"}).compute().sort_index()
-        windy = read_table(url, "t", ["sensor", "cost"], "kind = 'wind' AND taken_at < '2025-01-01 06:00'")
+        windy = read_table(
+            url, "t", ["sensor", "cost"], "kind = 'wind' AND taken_at < '2025-01-01 06:00'", decimals=True
+        )
         costs = windy.groupby("sensor").cost.sum().compute().sort_index()
     with duckdb.connect() as duck:
         duck.register("source", source)
@@ -246,6 +248,7 @@ def test_values_survive_a_round_trip(nodes, url):
     nodes[0].execute("INSERT INTO t VALUES (?, 'sad')", [key])
     frame = read_table(url, "t", partition_rows=1)
     assert frame.compute(scheduler="sync").dtypes.to_dict() == frame.dtypes.to_dict()
+    assert (frame.price.mean().compute(scheduler="sync"), frame.day.max().compute(scheduler="sync").day) == (12.5, 29)
     assert write_table(frame, url, "u") == 2
     nodes[0].execute("GATHER u FROM ALL")
     original, copied = (nodes[0].execute(f"SELECT * FROM {table} ORDER BY m").fetchall() for table in "tu")

@@ -38,6 +38,7 @@ class _Scan:
 
     segments: Segments
     where: str
+    decimals: bool
     token: str
 
     def __dask_tokenize__(self) -> str:
@@ -51,6 +52,7 @@ def read_table(
     where: str | None = None,
     *,
     partition_rows: int = PARTITION_ROWS,
+    decimals: bool = False,
 ) -> Any:
     """Return a Dask DataFrame with the newest version of every row on any node.
 
@@ -60,6 +62,7 @@ def read_table(
         columns: the columns to read; all by default.
         where: an SQL condition on one row, which the nodes evaluate.
         partition_rows: the most rows that a task reads, counting the copies on all nodes.
+        decimals: read ``numeric(p, s)`` exactly instead of as floats. Dask lacks most aggregates for decimals.
 
     Raises:
         OperationalError: a member is not reachable. A task also raises ConflictError for an unresolved conflict.
@@ -73,8 +76,8 @@ def read_table(
     names = [column.name for column in segments.columns] if columns is None else list(columns)
     if len(set(names)) < len(names):
         raise ProgrammingError("a column is specified more than once", sqlstate=states.DUPLICATE_COLUMN)
-    meta = _frame(_schema(segments, names).empty_table())
-    scan = _Scan(segments, where or "", uuid4().hex)
+    scan = _Scan(segments, where or "", decimals, uuid4().hex)
+    meta = _frame(_schema(scan, names).empty_table())
     with segments.connected(min(segments.urls)) as connection:
         _fetch(connection, scan, names, b"")  # reports an invalid condition now
     ranges = [codec.pack(bounds) for bounds in pairwise([None, *_boundaries(scan, partition_rows), None])]
@@ -102,7 +105,7 @@ def _fetch(connection: Connection, scan: _Scan, columns: Sequence[str], bounds: 
 
 def _read_partition(bounds: bytes, scan: _Scan, columns: list[str]) -> Any:
     segments = scan.segments
-    schema = _schema(segments, columns)
+    schema = _schema(scan, columns)
     parts = []
     with ExitStack() as stack:
         connections = {node: stack.enter_context(segments.connected(node)) for node in segments.urls}
@@ -129,21 +132,24 @@ def _chosen_rows(answer: NodeRows, chosen: list[bool] | None, schema: Any) -> tu
     return end if chosen is None else sum(chosen), pa.record_batch(arrays, schema=schema)
 
 
-def _schema(segments: Segments, names: Sequence[str]) -> Any:
-    return pa.schema([(name, _fixed_type(segments.column(name))) for name in names])
+def _schema(scan: _Scan, names: Sequence[str]) -> Any:
+    return pa.schema([(name, _fixed_type(scan.segments.column(name), scan.decimals)) for name in names])
 
 
-def _fixed_type(column: ColumnInfo) -> Any:
-    """All partitions need one type, so a numeric column without a precision is read as a float."""
-    return arrow_type(column) or (pa.list_(pa.float64()) if column.type_name.endswith("[]") else pa.float64())
+def _fixed_type(column: ColumnInfo, decimals: bool) -> Any:
+    """All partitions need one type, so a numeric column without a precision is always read as a float."""
+    kind = arrow_type(column)
+    if kind is None or (pa.types.is_decimal(kind) and not decimals):
+        return pa.list_(pa.float64()) if column.type_name.endswith("[]") else pa.float64()
+    return kind
 
 
 def _frame(table: Any) -> Any:
-    return table.to_pandas(types_mapper=_dtype)
+    return table.to_pandas(types_mapper=_dtype, date_as_object=False)
 
 
 def _dtype(kind: Any) -> Any:
     """No column has the dtype object, because Dask would convert its values to strings."""
-    if pa.types.is_floating(kind) or pa.types.is_timestamp(kind) or pa.types.is_duration(kind):
+    if pa.types.is_floating(kind) or (pa.types.is_temporal(kind) and not pa.types.is_time(kind)):
         return None
     return _DTYPES.get(kind) or pd.ArrowDtype(kind)
