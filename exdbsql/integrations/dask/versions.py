@@ -92,7 +92,7 @@ def _check_conflicts(segments: Segments, own: NodeRows, other: NodeRows, unknown
             continue
         has_received, keys = own.covered_by(dict(codec.unpack(vector)), part), unpack_page([page.keys])
         for _, position, key in changes:
-            if unknown[part][position] and (not has_received[position] or _had_rival(own, other, keys[position])):
+            if unknown[part][position] and (not has_received[position] or _had_conflict(own, other, keys[position])):
                 raise ConflictError(
                     f"{key} of table {segments.table} was changed independently on nodes {own.node} and {other.node}",
                     hint="Resolve the conflict with SCATTER or GATHER ... ON CONFLICT KEEP.",
@@ -102,7 +102,7 @@ def _check_conflicts(segments: Segments, own: NodeRows, other: NodeRows, unknown
                 )
 
 
-def _had_rival(own: NodeRows, other: NodeRows, key: Any) -> bool:
+def _had_conflict(own: NodeRows, other: NodeRows, key: Any) -> bool:
     """Whether the other node's answer has a conflicting version, although an exchange has followed that answer."""
     at = other.positions.get(key)
     return at is not None and not other.covered_by(own.vector, slice(at, at + 1))[0]
