@@ -80,8 +80,9 @@ class Consistency:
 
     def commit(self, transaction: Transaction, sent: Sent | None = None) -> None:
         """Commit, and wait for as many nodes as the session asks for; errors as ``Database.commit``."""
-        replicated = sent is not None or transaction.catalog is not None
-        replicated = replicated or TableKind.REPLICATED in transaction.written_kinds
+        replicated = self.everywhere and (
+            sent is not None or transaction.catalog is not None or TableKind.REPLICATED in transaction.written_kinds
+        )
         self._database.commit(transaction, self.sync, sent)
         if replicated:
             self.after_replicated_commit()
