@@ -86,7 +86,8 @@ class Authenticator:
         """The role of a client that needs no password, or None if it needs one.
 
         If both the client and the role have a password, it is checked even for a trusted client. While the superuser is
-        the only role, every name means the superuser.
+        the only role, every name means the superuser. The caller must therefore have checked that the roles are
+        current (:mod:`exdbsql.database.login_roles`).
 
         Raises:
             OperationalError: the client is trusted, but the role does not exist or may not log in (28000).

@@ -10,18 +10,24 @@ from aiohttp import web
 from exdbsql.auth.authenticator import Authenticator
 from exdbsql.auth.peer import Peer
 from exdbsql.common.address import parse_address
+from exdbsql.database import login_roles
+from exdbsql.database.database import Database
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, InterfaceError
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.dictionary import Dictionary
 
 _CHALLENGE: Final = {"WWW-Authenticate": 'Basic realm="exdbsql", charset="UTF-8"'}
+_CONFIRMATION_TIMEOUT_S: Final = 1.0
 
 
 class AccessRules:
     """Applies the login rules of the SQL port to HTTP Basic authentication. A refusal is raised as an HTTP response."""
 
-    def __init__(self, authenticator: Authenticator, hosts: Iterable[str], allow_cleartext_passwords: bool) -> None:
+    def __init__(
+        self, database: Database, authenticator: Authenticator, hosts: Iterable[str], allow_cleartext_passwords: bool
+    ) -> None:
+        self._database = database
         self._authenticator = authenticator
         self._hosts = {"localhost", *map(_canonical, hosts)}
         self._allow_cleartext_passwords = allow_cleartext_passwords
@@ -48,6 +54,7 @@ class AccessRules:
         if not is_encrypted and not peer.is_local:
             self._check_cleartext(peer)
         user, password = (None, "") if authorization is None else _credentials(authorization)
+        self._check_roles(peer, user)
         try:
             role = authenticator.trusted_role(peer, user, has_password=bool(password))
         except Error as error:
@@ -62,6 +69,16 @@ class AccessRules:
             if error.sqlstate == states.INVALID_AUTHORIZATION:
                 raise web.HTTPTooManyRequests(text=f"{error.message}\n{error.hint}\n") from None
             raise _unauthorized(error.message) from None
+
+    def _check_roles(self, peer: Peer, user: str | None) -> None:
+        """Refuse a login that the node cannot check. A request does not wait for a node to join: workers are few."""
+        database = self._database
+        is_current = login_roles.has_roles(database, user)
+        if is_current and self._authenticator.trusts(peer) and login_roles.needs_confirmation(database, user):
+            is_current = login_roles.confirm_roles(database, _CONFIRMATION_TIMEOUT_S)
+        if not is_current:
+            error = login_roles.roles_unavailable()
+            raise web.HTTPServiceUnavailable(text=f"{error.message}\n{error.hint}\n")
 
     def _check_cleartext(self, peer: Peer) -> None:
         """Refuse without a challenge, so that a browser does not ask for the password."""

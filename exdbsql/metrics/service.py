@@ -55,7 +55,7 @@ class HttpService:
         allowed_hosts: Iterable[str] = (),
         allow_cleartext_passwords: bool = False,
     ) -> None:
-        rules = AccessRules(authenticator, (address.host, *allowed_hosts), allow_cleartext_passwords)
+        rules = AccessRules(database, authenticator, (address.host, *allowed_hosts), allow_cleartext_passwords)
         self._workers = Workers(WORKERS, "exdbsql-http-worker")
         self._routes = Routes(database, rules, self._workers)
         self._certificate = authenticator.policy.certificate

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 def log_in(login: "Login") -> Generator[None, None, None]:
-    """Run the connection phase. Each ``yield`` waits for more data."""
+    """Run the connection phase. Each ``yield`` waits for more data, or for the cluster's roles."""
     code, data = yield from _negotiate_encryption(login)
     if code == frontend.CANCEL_REQUEST:
         for link in list(login.service.links):
@@ -33,7 +33,7 @@ def log_in(login: "Login") -> Generator[None, None, None]:
     user = parameters.get("user")
     if not user:
         raise OperationalError("no user name specified in startup packet", sqlstate=states.INVALID_AUTHORIZATION)
-    role = login.trusted_role(user) or (yield from _authenticate(login, user))
+    role = (yield from login.trusted_role(user)) or (yield from _authenticate(login, user))
     session = login.open_session(parameters.get("database") or None, role)
     try:
         apply_startup(session, parameters)

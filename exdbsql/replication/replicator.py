@@ -167,6 +167,11 @@ class Replication:
         """Whether a write waits until the node is a member; its disk may have rows to show before."""
         return not self._is_member and self._detachment is None
 
+    @property
+    def has_synchronised(self) -> bool:
+        """Whether the node has caught up with its cluster since it started or began to attach."""
+        return self._is_member
+
     def wait_ready(self) -> None:
         """Wait until the node first becomes a synchronised member of a quorum.
 

@@ -3,7 +3,8 @@
 The first bytes select the native protocol or PostgreSQL's (:mod:`exdbsql.pgwire.startup`).
 
 A client gets no session before it has logged in. Until then, it may send a few messages of limited size within
-`authentication_timeout`.
+`authentication_timeout`. A login waits for a part of that time if the node lacks the cluster's roles
+(:mod:`exdbsql.database.login_roles`).
 """
 
 import asyncio
@@ -14,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.auth.peer import Peer
 from exdbsql.auth.scram import MECHANISM
 from exdbsql.auth.tls_transport import TlsTransport
+from exdbsql.database import login_roles
 from exdbsql.pgwire import backend, frontend, startup
 from exdbsql.protocol import login_messages, messages
 from exdbsql.protocol.wire_socket import notice_vanished
@@ -30,6 +32,10 @@ log = logging.getLogger("exdbsql.service")
 TLS_BYTE_LIMIT: Final = 2 * messages.HANDSHAKE_LIMIT
 REFUSAL_S: Final = 1.0
 """The time that a connection beyond `max_connections` has to name its protocol, or to cancel a statement."""
+ROLES_WAIT_SHARE: Final = 0.4
+"""The share of `authentication_timeout` for which a login waits for the roles. By default, the refusal then arrives
+within the driver's `connect_timeout`."""
+ROLES_POLL_S: Final = 0.02
 
 
 class Login(asyncio.Protocol):
@@ -45,6 +51,7 @@ class Login(asyncio.Protocol):
         self._authenticator = service.authenticator
         self._is_postgresql = self._is_provisional = False
         self._refusal: Error | None = None
+        self._poll: asyncio.TimerHandle | None = None
         self._steps = self._log_in()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -69,6 +76,12 @@ class Login(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         """Continue the login as far as the data allows."""
         self.buffer += data
+        self._resume()
+
+    def _resume(self) -> None:
+        if self._poll is not None:
+            self._poll.cancel()
+            self._poll = None
         try:
             next(self._steps, None)
         except Error as error:
@@ -78,6 +91,8 @@ class Login(asyncio.Protocol):
     def connection_lost(self, error: Exception | None) -> None:
         """Release the connection's place."""
         self._timer.cancel()
+        if self._poll is not None:
+            self._poll.cancel()
         self._steps.close()
         self._unregister()
 
@@ -95,7 +110,7 @@ class Login(asyncio.Protocol):
         self._authenticator.pending.discard(self)
 
     def _log_in(self) -> Generator[None, None, None]:
-        """Each ``yield`` waits for more data. A length that neither protocol allows is refused at once."""
+        """Each ``yield`` waits for more data or a poll. A length that neither protocol allows is refused at once."""
         while len(self.buffer) < frontend.DETECTION_BYTES and not any(self.buffer[:2]):
             yield
         self._is_postgresql = frontend.is_startup(self.buffer)
@@ -114,11 +129,12 @@ class Login(asyncio.Protocol):
         self.transport = TlsTransport(self.transport, self, certificate.context(), TLS_BYTE_LIMIT)
         return True
 
-    def trusted_role(self, user: str | None, *, has_password: bool = False) -> str | None:
+    def trusted_role(self, user: str | None, *, has_password: bool = False) -> Generator[None, None, str | None]:
         """Check that the client may log in. Return its role, or None if it must prove its password."""
         if self._refusal is not None:
             raise self._refusal
         self._authenticator.check_encryption(self.peer, user, is_encrypted=isinstance(self.transport, TlsTransport))
+        yield from self._wait_for_roles(user)
         database = self.service.database
         self._is_provisional = (
             database.is_joining
@@ -126,6 +142,46 @@ class Login(asyncio.Protocol):
             and not self._authenticator.trusts(self.peer)
         )
         return self._authenticator.trusted_role(self.peer, user, has_password=has_password)
+
+    def _wait_for_roles(self, user: str | None) -> Generator[None, None, None]:
+        """Wait until the node's roles are recent enough for `user`. Raises OperationalError 57P03 otherwise."""
+        database, now = self.service.database, asyncio.get_running_loop().time
+        deadline = now() + ROLES_WAIT_SHARE * self._authenticator.policy.timeout_s
+        while not login_roles.has_roles(database, user):
+            yield from self._pause(deadline)
+        while self._authenticator.trusts(self.peer) and login_roles.needs_confirmation(database, user):
+            if (yield from self._confirm_roles(deadline)):
+                return
+            yield from self._pause(deadline)
+
+    def _confirm_roles(self, deadline: float) -> Generator[None, None, bool]:
+        """Ask the cluster in a thread of the pool."""
+        outcome: list[bool] = []
+        timeout_s = max(deadline - asyncio.get_running_loop().time(), ROLES_POLL_S)
+
+        def finish(is_confirmed: bool) -> None:
+            outcome.append(is_confirmed)
+            if is_confirmed and self._poll is not None:
+                self._resume()
+
+        def confirm() -> None:
+            self.service.in_loop(finish, login_roles.confirm_roles(self.service.database, timeout_s))
+
+        self.service.run_later(confirm, may_wait=True)
+        while not outcome:
+            yield from self._pause(deadline)
+        return outcome[0]
+
+    def _pause(self, deadline: float) -> Generator[None, None, None]:
+        loop = asyncio.get_running_loop()
+        if loop.time() >= deadline:
+            raise login_roles.roles_unavailable()
+        if len(self.buffer) > messages.HANDSHAKE_LIMIT:
+            raise ProtocolError("received too much data before the end of the login")
+        self._poll = loop.call_later(ROLES_POLL_S, self._resume)
+        yield
+        while self.transport.is_closing():  # a refused or expired login must not continue
+            yield
 
     def open_session(self, database: str | None, role: str) -> Session:
         """Open the session of an authenticated client, if the node still has room."""
@@ -163,7 +219,7 @@ class Login(asyncio.Protocol):
         if hello.get("tls") and self.start_tls(messages.encode(login_messages.START_TLS)):
             hello = login_messages.check_hello((yield from self._receive()))
         user = hello.get("user")
-        role = self.trusted_role(user, has_password=bool(hello.get("has_password")))
+        role = yield from self.trusted_role(user, has_password=bool(hello.get("has_password")))
         if role is None:
             if MECHANISM not in (hello.get("mechanisms") or ()):
                 message = f"the node requires a password, but the client does not support {MECHANISM}"

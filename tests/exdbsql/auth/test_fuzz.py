@@ -104,7 +104,7 @@ def test_damaged_logins(database, admin, certificates, seed, rounds):
             auth = Authenticator(policy, lambda: database.engine.dictionary.access)
             open_session = Mock(side_effect=OperationalError("admitted"))
             service = Mock(authenticator=auth, logins=set(), refusal=lambda _: None, open_session=open_session)
-            service.database.is_joining = False
+            service.database = database
             pipe = Pipe(rng, Login(service))
             pipe.protocol.connection_made(pipe)
             with pytest.raises(Error) as caught:

@@ -103,7 +103,7 @@ def test_a_role_sees_only_what_its_privileges_allow(url, http, admin, database):
     ],
 )
 def test_rules_for_other_hosts(database, admin, policy, cleartext, encrypted, login, expected):
-    rules = AccessRules(Authenticator(policy, lambda: database.dictionary.access), [], cleartext)
+    rules = AccessRules(database, Authenticator(policy, lambda: database.dictionary.access), [], cleartext)
     try:
         outcome = rules.log_in(Peer.of(("192.0.2.1", 1)), login and basic(login), is_encrypted=encrypted)
     except web.HTTPException as refusal:

@@ -1,0 +1,51 @@
+"""Decides whether a node's copy of the roles is recent enough for a login.
+
+1. The superuser exists everywhere, so its login never waits.
+2. Any other name needs a node that has synchronised with its cluster since it started. Before that, the node has no
+   roles, or those of an older state on its disk.
+3. While the superuser is the only role, a trusted client's name means the superuser. The cluster must confirm this,
+   because the node may not have applied the first CREATE ROLE yet.
+4. A detached node does not wait for its cluster, and uses the roles that it has. If it has never synchronised, other
+   names do not mean the superuser.
+"""
+
+from exdbsql.database.database import Database
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import Error, OperationalError
+from exdbsql.schema.model.access import SUPERUSER
+
+
+def has_roles(database: Database, user: str | None) -> bool:
+    """Whether the node has received the roles that a login as `user` needs. This function does not block."""
+    replication = database.replication
+    if replication is None or not user or user == SUPERUSER or replication.has_synchronised:
+        return True
+    return replication.is_detached and len(database.dictionary.access.roles) > 1
+
+
+def needs_confirmation(database: Database, user: str | None) -> bool:
+    """Whether `confirm_roles` must succeed before a trusted client logs in as `user`."""
+    replication = database.replication
+    if replication is None or replication.is_detached or not user or user == SUPERUSER:
+        return False
+    return len(database.dictionary.access.roles) == 1
+
+
+def confirm_roles(database: Database, timeout_s: float) -> bool:
+    """Wait until the node has applied all that its cluster has committed. Return False if that is not known in time."""
+    assert database.replication is not None
+    try:
+        database.replication.node.read_mark(timeout_s)
+    except Error:
+        return False
+    return True
+
+
+def roles_unavailable() -> OperationalError:
+    """The error for a login that the node cannot check."""
+    return OperationalError(
+        "the node does not have the current roles of its cluster",
+        sqlstate=states.CANNOT_CONNECT_NOW,
+        retryable=True,
+        hint=f'Try again, or connect to another node. The user "{SUPERUSER}" can connect now and run SHOW CLUSTER.',
+    )

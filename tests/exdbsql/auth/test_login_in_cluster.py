@@ -1,0 +1,158 @@
+"""A login under a name gets the rights of that role in the cluster, also on a node that is behind."""
+
+import socket
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, contextmanager, suppress
+
+import psycopg
+import pytest
+
+import exdbsql
+from exdbsql.auth.authenticator import AuthPolicy
+from exdbsql.common.address import Address
+from exdbsql.database import login_roles
+from exdbsql.metrics import serve_http
+from exdbsql.server.service import SqlService
+from http_client import get
+from waiting import DEADLINE_S, eventually
+
+from ..real_nodes import nodes
+
+SCHEMA = "CREATE TABLE t (a text)"
+NO_ROLES = "does not have the current roles"
+LONG_S = 10 * DEADLINE_S
+
+
+@contextmanager
+def serving(database, timeout_s=LONG_S, method="auto"):
+    service = SqlService(database, Address("127.0.0.1", 0), workers=2, auth=AuthPolicy(method, timeout_s=timeout_s))
+    service.start()
+    try:
+        yield service
+    finally:
+        service.stop()
+
+
+def native(service, user):
+    with closing(exdbsql.connect(f"exdb://{user}:sesame@{service.address}/?connect_timeout={DEADLINE_S}")) as con:
+        return con.execute("SELECT current_user").fetchone()[0]
+
+
+def postgresql(service, user):
+    with psycopg.connect(
+        f"host=127.0.0.1 port={service.address.port} user={user} password=sesame dbname=postgres"
+    ) as con:
+        return con.execute("SELECT current_user").fetchone()[0]
+
+
+both_protocols = pytest.mark.parametrize("log_in", [native, postgresql])
+
+
+@pytest.fixture(params=[False, True], ids=["memory", "disk"])
+def restarted(request, tmp_path):
+    """Node 1 was down while the user ann was created. It is open, but does not listen yet."""
+    with nodes(tmp_path, (2, 1), SCHEMA, is_disk=request.param) as cluster:
+        cluster.crash(1)
+        cluster.connect(0).execute("CREATE USER ann PASSWORD 'sesame'")
+        cluster.open(1)
+        yield cluster
+        if 1 not in cluster.listeners:
+            cluster.databases.pop(1).close()
+
+
+@both_protocols
+@pytest.mark.parametrize("method", ["auto", "password"])
+def test_a_login_waits_for_the_roles(restarted, log_in, method):
+    with ThreadPoolExecutor(1) as pool, serving(restarted.databases[1], method=method) as service:
+        user = pool.submit(log_in, service, "ann")
+        eventually(lambda: any(login._poll for login in list(service.logins)), "the login waits")
+        if method == "auto":
+            assert log_in(service, "exdb") == "exdb"
+        restarted.listen(1)
+        assert user.result(DEADLINE_S) == "ann"
+
+
+def test_a_node_that_does_not_join_refuses_other_users(restarted):
+    with serving(restarted.databases[1], timeout_s=2) as service:
+        with pytest.raises(exdbsql.OperationalError, match=NO_ROLES) as caught:
+            native(service, "ann")
+        assert (caught.value.sqlstate, caught.value.retryable) == ("57P03", True)
+        with pytest.raises(psycopg.OperationalError, match=NO_ROLES):
+            postgresql(service, "ann")
+        assert not service.logins
+
+
+def test_the_driver_tries_the_next_host(restarted):
+    with (
+        serving(restarted.databases[1], timeout_s=1) as behind,
+        serving(restarted.databases[0]) as current,
+        closing(exdbsql.connect(f"exdb://ann@{behind.address},{current.address}")) as con,
+    ):
+        assert con.execute("SELECT current_user").fetchall() == [("ann",)]
+
+
+def test_a_waiting_login_accepts_little_data(restarted):
+    body = (3 << 16).to_bytes(4) + b"user\0ann\0\0"
+    with (
+        serving(restarted.databases[1]) as service,
+        socket.create_connection(("127.0.0.1", service.address.port), DEADLINE_S) as client,
+    ):
+        client.sendall((len(body) + 4).to_bytes(4) + body)
+        eventually(lambda: any(login._poll for login in list(service.logins)), "the login waits")
+        with suppress(ConnectionError):
+            client.sendall(bytes(100_000))
+        eventually(lambda: not service.logins, "the login is refused")
+        assert not service.links
+
+
+def test_the_http_port(restarted):
+    with closing(serve_http(restarted.databases[1], "127.0.0.1:0")) as http:
+        url = http.url + "status.json"
+        assert [get(url, login).status for login in ("ann:", "exdb:", None)] == [503, 200, 200]
+        restarted.listen(1)
+        restarted.ready(1)
+        assert [get(url, login).status for login in ("ann:", "bob:")] == [200, 401]
+
+
+def test_a_role_on_disk_that_the_cluster_has_dropped(tmp_path):
+    with nodes(tmp_path, (2, 1), SCHEMA, is_disk=True) as cluster:
+        admin = cluster.connect(0)
+        admin.execute("CREATE USER ann")
+        admin.execute("CREATE USER bob SUPERUSER")
+        eventually(lambda: "bob" in cluster.databases[1].dictionary.access.roles, "node 1 has the role")
+        cluster.crash(1)
+        admin.execute("DROP USER bob")
+        with ThreadPoolExecutor(1) as pool, serving(cluster.open(1)) as service:
+            user = pool.submit(native, service, "bob")
+            eventually(lambda: any(login._poll for login in list(service.logins)), "the login waits")
+            cluster.listen(1)
+            with pytest.raises(exdbsql.OperationalError, match='role "bob" does not exist'):
+                user.result(DEADLINE_S)
+
+
+@both_protocols
+def test_any_name_is_the_only_role_once_the_cluster_confirms_it(tmp_path, log_in, monkeypatch):
+    with nodes(tmp_path, (2, 1), SCHEMA) as cluster, serving(cluster.databases[1]) as service:
+        assert log_in(service, "ann") == "exdb"
+        confirm = login_roles.confirm_roles
+
+        def create_first(database, timeout_s):
+            cluster.connect(0).execute("CREATE USER ann")
+            return confirm(database, timeout_s)
+
+        monkeypatch.setattr(login_roles, "confirm_roles", create_first)
+        assert log_in(service, "ann") == "ann"
+
+
+def test_a_node_without_a_quorum_cannot_confirm_that_there_are_no_roles(tmp_path):
+    with nodes(tmp_path, (2, 1), SCHEMA) as cluster, serving(cluster.databases[1], timeout_s=2) as service:
+        cluster.crash(0)
+        with pytest.raises(exdbsql.OperationalError, match=NO_ROLES):
+            native(service, "ann")
+        assert native(service, "exdb") == "exdb"
+
+
+def test_a_detached_node_uses_its_own_roles(tmp_path):
+    with nodes(tmp_path, (2, 1), SCHEMA) as cluster, serving(cluster.databases[1]) as service:
+        cluster.connect(1).detach()
+        assert native(service, "ann") == "exdb"
