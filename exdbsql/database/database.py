@@ -22,6 +22,7 @@ from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.query.definitions.corrected_definitions import corrected_feature, evaluates_stored_rows
 from exdbsql.engine.query.definitions.new_expressions import new_expression
+from exdbsql.engine.query.definitions.view_checks import check_new_view
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.statistics import Statistics
@@ -31,7 +32,7 @@ from exdbsql.schema.base.locks import new_reentrant_lock
 from exdbsql.schema.ddl.features import new_feature
 from exdbsql.schema.errors import IntegrityError, InterfaceError
 from exdbsql.schema.model.access import SUPERUSER
-from exdbsql.schema.model.ddl_statements import DdlStatement
+from exdbsql.schema.model.ddl_statements import CreateView, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import SearchPath
 from exdbsql.session.databases import end_sessions
@@ -79,8 +80,7 @@ class Database:
         self.backups = BackupSource(engine, replication)
         self._sessions: set[Session] = set()
         engine.on_database_removed = partial(end_sessions, self._sessions)
-        if replication is not None:
-            engine.before_ddl = self._require_ddl_level
+        engine.before_ddl = self._admit_ddl
         self._lock = new_reentrant_lock()  # a forgotten connection may be collected, and forgets its session, inside it
         self._closed = False
         close_in_children(self)
@@ -249,6 +249,12 @@ class Database:
         is_member = replication is None or replication.is_ready or replication.is_detached
         return is_member and not self.engine.commit_lock.locked()
 
+    def _admit_ddl(self, text: str, statement: DdlStatement, dictionary: Dictionary) -> bool:
+        """Make the checks that apply to new DDL, and not to logged DDL. Return whether it needs EXTENDED_DDL."""
+        if isinstance(statement, CreateView):
+            with_room(partial(check_new_view, statement.view))
+        return self.replication is not None and self._require_ddl_level(text, statement, dictionary)
+
     def _require_ddl_level(self, text: str, statement: DdlStatement, dictionary: Dictionary) -> bool:
         """Call `require_level` if a statement over `dictionary` needs EXTENDED_DDL, and return whether it does."""
         assert self.replication is not None
@@ -274,10 +280,11 @@ class Database:
             Error: a cluster error, as for a commit.
         """
         if self.replication is None:
+            self._admit_ddl(ddl.text, ddl.statement, self.dictionary)
             self.engine.execute_ddl(ddl.statement, ddl.text)
         else:
             self.engine.check_ddl_growth(ddl.statement)
-            extended = self._require_ddl_level(ddl.text, ddl.statement, self.dictionary)
+            extended = self._admit_ddl(ddl.text, ddl.statement, self.dictionary)
             self.replication.execute_ddl(ddl.text, extended=extended)
         if self.storage is not None:
             self.storage.settle()

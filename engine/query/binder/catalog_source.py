@@ -25,6 +25,7 @@ from exdbsql.schema.types.sql_types import TEXT, SqlType
 
 def _query_columns(query: str, dictionary: Dictionary) -> tuple[Column, ...]:
     context = StatementContext.of(parse_statement(query, types=dictionary.types), dictionary, ())
+    context.only_checks = True
     _, plan = QueryBinder(context).bind_text(query, 0)
     return tuple(Column(column.name, column.type or TEXT) for column in output_columns(plan))
 

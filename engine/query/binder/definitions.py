@@ -133,6 +133,7 @@ def check_view(view: View, dictionary: Dictionary) -> list[str]:
     """Bind the query of one view and return its column names; raises what `check_views` raises."""
     parsed = parse_statement(view.query, types=dictionary.types)
     context = StatementContext.of(parsed, dictionary, ())
+    context.only_checks = True
     names = [column.name for column in output_columns(settle(context, QueryBinder(context).bind(parsed.tree, None)))]
     if len(view.columns) > len(names):
         raise ProgrammingError(

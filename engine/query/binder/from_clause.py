@@ -26,12 +26,13 @@ from exdbsql.engine.query.ir.plan import (
     used_rels,
 )
 from exdbsql.engine.query.semantics import operators
-from exdbsql.engine.query.semantics.context import StatementContext, name_of
+from exdbsql.engine.query.semantics.context import StatementContext, name_of, position_of
 from exdbsql.engine.query.semantics.outputs import convert_outputs
 from exdbsql.engine.query.semantics.scope import Scope, Source, Visible, schemas_of, table_source
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.table import View
 from exdbsql.schema.types.sql_types import TEXT
 
@@ -198,6 +199,8 @@ class FromBinder:
         kind, side, method = (str(node.args.get(k) or "").upper() for k in ("kind", "side", "method"))
         if kind not in ("", "INNER", "CROSS", "OUTER") or method not in ("", "NATURAL"):
             raise self.context.unsupported(node, f"{method or kind} JOIN")
+        if not self.context.only_checks:  # Stored and logged views with such a join must stay valid.
+            refuse_nested_join(node, self.context.text)
         before_sources, before_visible = len(self.scope.sources), len(self.scope.visible)
         right = self.relation(node.this)
         left_sources = self.scope.sources[first_source:before_sources]
@@ -288,6 +291,28 @@ class FromBinder:
         ):
             return Visible(name, None, 0, convert(replace(chosen.expr(), nullable=True), target))
         return Visible(name, chosen.source, chosen.index, chosen.merged)
+
+
+def refuse_nested_join(join: exp.Join, text: str | None) -> None:
+    """Raise NotSupportedError for ``a JOIN b JOIN c ON ... ON ...``. `text` is the statement, for the position."""
+    if join.this.args.get("joins") or _has_enclosing_condition(join):
+        raise NotSupportedError(
+            "a nested JOIN without parentheses is not supported",
+            position=None if text is None else position_of(join),
+            statement=text,
+            hint="Write a JOIN (b JOIN c ON ...) ON ...",
+        )
+
+
+def _has_enclosing_condition(join: exp.Join) -> bool:
+    """In ``a JOIN b NATURAL JOIN c ON ...``, sqlglot gives the condition to the second join.
+
+    It does the same for CROSS JOIN, where ON still gives the right rows and USING does not.
+    """
+    is_natural, is_cross = join.method == "NATURAL", join.kind == "CROSS"
+    if not ((is_natural and join.args.get("on")) or ((is_natural or is_cross) and join.args.get("using"))):
+        return False
+    return join.parent is not None and any(map(_is_comma, join.parent.args["joins"][: join.index]))
 
 
 def _is_comma(join: exp.Join) -> bool:

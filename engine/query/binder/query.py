@@ -107,6 +107,7 @@ class QueryBinder:
         parsed = parse_statement(query, types=self.context.dictionary.types)
         inner = StatementContext.of(parsed, self.context.dictionary, ())
         inner.next_rel, inner.next_cte = max(rel, self.context.next_rel), self.context.next_cte
+        inner.only_checks = self.context.only_checks
         return inner, settle(inner, QueryBinder(inner).bind(parsed.tree, None))
 
     # set operations and VALUES

@@ -1,7 +1,7 @@
 """Binds common table expressions (CTEs), including recursive, correlated and data-modifying ones.
 
 A CTE is computed once, with or without MATERIALIZED. An unreferenced CTE is computed only if it modifies data. SEARCH,
-CYCLE and mutual recursion are not supported.
+CYCLE, mutual recursion and a WITH clause of a data-modifying CTE are not supported.
 """
 
 from __future__ import annotations
@@ -106,6 +106,8 @@ class CommonTables:
                 "WITH clause containing a data-modifying statement must be at the top level",
                 sqlstate.FEATURE_NOT_SUPPORTED,
             )
+        if (nested := cte.this.args.get("with_")) is not None:
+            raise self.context.unsupported(nested, "WITH inside a data-modifying common table expression")
         change = self.bind_change(cte.this, inner)
         columns: tuple[OutputColumn, ...] = change.returning.columns if change.returning is not None else ()
         names = cte.args["alias"].args.get("columns") or ()

@@ -67,7 +67,11 @@ class Slot:
 
 @dataclass(slots=True)
 class StatementContext:
-    """The state of binding one statement against one dictionary."""
+    """The state of binding one statement against one dictionary.
+
+    Attributes:
+        only_checks: the plan of a stored view is made only to validate the view or to find its columns.
+    """
 
     text: str
     dictionary: Dictionary
@@ -82,6 +86,7 @@ class StatementContext:
     next_rel: int = 0
     next_cte: int = 0
     pin_literals: bool = False
+    only_checks: bool = False
     runs: Runs = field(default_factory=Runs)
     overriding: str | None = None
     made: dict[str, Any] = field(default_factory=dict)
