@@ -6,6 +6,7 @@ from contextlib import closing, contextmanager, suppress
 
 import psycopg
 import pytest
+from http_client import get
 
 import exdbsql
 from exdbsql.auth.authenticator import AuthPolicy
@@ -13,7 +14,6 @@ from exdbsql.common.address import Address
 from exdbsql.database import login_roles
 from exdbsql.metrics import serve_http
 from exdbsql.server.service import SqlService
-from http_client import get
 from waiting import DEADLINE_S, eventually
 
 from ..real_nodes import nodes
