@@ -9,7 +9,6 @@ from sqlglot import exp
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.query.binder import literal_lists
 from exdbsql.engine.query.binder.dml import ChangeBinder
-from exdbsql.engine.query.binder.locking_clauses import allow_locks
 from exdbsql.engine.query.binder.query import QueryBinder, settle
 from exdbsql.engine.query.binder.with_clause import CHANGES, CommonTables
 from exdbsql.engine.query.ir.expressions import Expr
@@ -30,7 +29,6 @@ _KINDS: dict[type[exp.Expr], str] = {
 
 def bind_statement(tree: exp.Expr, context: StatementContext, database: Catalog) -> BoundStatement:
     """The bound and optimised statement; RecursionError where there is no room for one that is nested deeply (`nesting.deeply`)."""
-    allow_locks(context)
     bound = _bound(tree, context, DatabaseStatistics(database, context))
     literal_lists.settle(context)
     return bound

@@ -176,7 +176,7 @@ class _Printer:
             case Sort():
                 return "Sort", [f"Sort Key: {_sort_keys(plan)}"], [plan.child]
             case Limit(locks=(_, *_)):
-                locks = [f"{one.table} FOR {'SHARE' if one.shared else 'UPDATE'} {one.option}" for one in plan.locks]
+                locks = [f"{one.table} FOR {one.strength} {one.option}" for one in plan.locks]
                 count = "" if plan.limit is None else f"Rows: {show(plan.limit)}"
                 return "LockRows", [f"Lock: {', '.join(map(str.strip, locks))}", count, _offset(plan)], [plan.child]
             case Limit(child=Sort() as sort) if plan.limit is not None:

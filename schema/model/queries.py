@@ -35,8 +35,9 @@ def read_relations(query: str) -> frozenset[str]:
 
 
 def table_nodes(root: exp.Expr) -> list[exp.Table]:
-    """The nodes that name a table or a view."""
+    """The nodes that name a table or a view. The names in a locking clause are aliases."""
     tables = [table for table in root.find_all(exp.Table) if isinstance(table.this, exp.Identifier)]
+    tables = [table for table in tables if not isinstance(table.parent, exp.Lock)]
     return [table for table in tables if table.args.get("db") or not _is_common_table(table)]
 
 

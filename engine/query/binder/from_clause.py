@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from sqlglot import exp
 
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.locking_clauses import InheritedClause, Locking, locked_tables, result_columns
 from exdbsql.engine.query.binder.set_returning import FunctionsInFrom
 from exdbsql.engine.query.binder.system_relations import system_relation
 from exdbsql.engine.query.functions.conversions import common_type, convert
@@ -41,12 +42,15 @@ if TYPE_CHECKING:
 
 
 class FromBinder:
-    """Builds the join tree of one FROM clause, and fills its scope."""
+    """Builds the join tree of one FROM clause, and fills its scope. `locking` has the query's locking clauses."""
 
-    def __init__(self, context: StatementContext, scope: Scope, queries: QueryBinder) -> None:
+    def __init__(
+        self, context: StatementContext, scope: Scope, queries: QueryBinder, locking: Locking | None = None
+    ) -> None:
         self.context = context
         self.scope = scope
         self.queries = queries
+        self._locking = locking
 
     def bind(self, node: exp.Expr) -> Plan:
         """The plan for the FROM clause of a SELECT (or of UPDATE, DELETE); one empty row where there is none."""
@@ -92,7 +96,7 @@ class FromBinder:
             self.context.only(node, ("this", "alias"), "LATERAL")
             return self._subquery(node.this, node, lateral=True)
         if isinstance(node, exp.Values):
-            return self._derived(self.queries.bind(node, self.scope.parent), node, lateral=False)
+            return self._derived(node, node, lateral=False)
         raise self.context.unsupported(node, f"{type(node).__name__.upper()} in FROM")
 
     def _table(self, node: exp.Table) -> Plan:
@@ -144,32 +148,45 @@ class FromBinder:
         query = view.query
         if (view.name, "security_barrier") in self.context.dictionary.access.view_options:
             query = f"SELECT * FROM ({query}) AS barrier OFFSET 0"  # No condition moves below an OFFSET.
-        inner, plan = self.queries.bind_text(query, rel)
+        inherited = self._inherited(alias, is_view=True)
+        inner, plan = self.queries.bind_text(query, rel, inherited)
         plan = convert_outputs(inner, plan, [c.type or TEXT for c in output_columns(plan)])
         self.context.take_over(inner, view)
-        columns = output_columns(plan)
-        source = self.source(alias, rel, columns, view.columns, node)
+        locked_tables(self.context).extend(locked_tables(inner))
+        if inherited is not None:
+            self.context.require(view, "UPDATE")
+        source = self.source(alias, rel, self._result_columns(rel, plan, inherited), view.columns, node)
         source.names = self._renamed(source.names, names, node)
         source.schemas = schemas_of(view)
         self.scope.add(source, node)
-        return Derived(rel, plan, alias, len(columns))
+        return Derived(rel, plan, alias, len(output_columns(plan)))
+
+    def _inherited(self, alias: str, *, is_view: bool) -> InheritedClause | None:
+        return None if self._locking is None else self._locking.for_query(alias, is_view=is_view)
+
+    def _result_columns(self, rel: int, plan: Plan, inherited: InheritedClause | None) -> Sequence[OutputColumn]:
+        """The columns of a view or subquery that names can refer to. The locking clauses get the others."""
+        if self._locking is not None and inherited is not None:
+            self._locking.add_query(rel, plan, inherited)
+        return result_columns(plan, inherited)
 
     def _subquery(self, node: exp.Subquery, outer: exp.Expr, *, lateral: bool) -> Plan:
         inner = node.this
         if isinstance(inner, exp.Table) or (isinstance(inner, exp.Subquery) and inner.args.get("joins")):
             raise self.context.unsupported(node, "an alias for a parenthesized join")
         self.context.only(node, ("this", "alias", "joins"), "a subquery in FROM")
-        parent = self.scope if lateral else self.scope.parent
-        return self._derived(self.queries.bind(inner, parent), outer, lateral=lateral)
+        return self._derived(inner, outer, lateral=lateral)
 
-    def _derived(self, plan: Plan, node: exp.Expr, *, lateral: bool) -> Plan:
+    def _derived(self, query: exp.Expr, node: exp.Expr, *, lateral: bool) -> Plan:
+        inherited = self._inherited(self.alias(node, "")[0], is_view=False)
+        plan = self.queries.bind(query, self.scope if lateral else self.scope.parent, inherited)
         columns = output_columns(plan)
         plan = convert_outputs(self.context, plan, [c.type or TEXT for c in columns])
         columns = output_columns(plan)
         rel = self.context.new_rel()
         alias, names = self.alias(node, f"subquery_{rel}")
         lateral = lateral and bool(used_rels(plan) & self.scope.rels())
-        self.scope.add(self.source(alias, rel, columns, names, node), node)
+        self.scope.add(self.source(alias, rel, self._result_columns(rel, plan, inherited), names, node), node)
         return Derived(rel, plan, alias, len(columns), lateral)
 
     def source(

@@ -1,19 +1,41 @@
 """Binds the locking clauses of a SELECT, at any depth of a statement.
 
-The key of each locked table becomes hidden output columns. FOR NO KEY UPDATE is treated as FOR UPDATE, and FOR
-KEY SHARE as FOR SHARE. DISTRIBUTED tables are rejected, because their unchanged rows would be sent to other nodes. As
-in PostgreSQL, so are grouped queries and the nullable side of an outer join.
+1. The key of each locked table becomes hidden output columns, and the query locks its result rows.
+2. A clause also applies to the views and subqueries in FROM. They inherit it and return their keys as extra columns, so
+   only the rows that the outer query returns are locked.
+3. A subquery with LIMIT locks its own rows if it has a clause of its own or inherits SKIP LOCKED. Its LIMIT then counts
+   the rows that it could lock.
+
+DISTRIBUTED tables are rejected, because their unchanged rows would be sent to other nodes. As in PostgreSQL, so are
+grouped queries and the nullable side of an outer join.
 """
 
 from __future__ import annotations
 
-from dataclasses import replace
-from typing import Final
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from typing import Final, NamedTuple
 
 from sqlglot import exp
 
+from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.ir.expressions import Column
-from exdbsql.engine.query.ir.plan import Filter, Join, Limit, LimitWithTies, Plan, ProjectSet, RowLock, Scan
+from exdbsql.engine.query.ir.plan import (
+    LOCK_STRENGTHS,
+    CteScan,
+    Filter,
+    FunctionScan,
+    Join,
+    Limit,
+    LimitWithTies,
+    OutputColumn,
+    Plan,
+    ProjectSet,
+    RowLock,
+    Scan,
+    output_columns,
+    walk,
+)
 from exdbsql.engine.query.semantics.context import StatementContext, name_of
 from exdbsql.engine.query.semantics.outputs import Output
 from exdbsql.engine.query.semantics.scope import Scope, Source
@@ -22,82 +44,198 @@ from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.table import Table, TableKind
 from exdbsql.schema.types.sql_types import BIGINT
 
-_NOT_WITH: Final = (("group", "GROUP BY clause"), ("having", "HAVING clause"), ("distinct", "DISTINCT clause"))
+_NOT_WITH: Final = (("distinct", "DISTINCT clause"), ("group", "GROUP BY clause"), ("having", "HAVING clause"))
+_OPTIONS: Final = ("", "SKIP LOCKED", "NOWAIT")
 _LOCKED: Final = "locked tables"
 
 
-def allow_locks(context: StatementContext) -> None:
-    """Permit locking clauses. A stored query must not have them."""
-    context.made[_LOCKED] = []
+class Clause(NamedTuple):
+    """The strength and the wait option of a locking clause, as in `RowLock`."""
+
+    strength: str
+    option: str
+
+    @classmethod
+    def of(cls, node: exp.Lock) -> Clause:
+        """The clause that was written."""
+        if node.args.get("update"):
+            strength = "NO KEY UPDATE" if node.args.get("key") else "UPDATE"
+        else:
+            strength = "KEY SHARE" if node.args.get("key") else "SHARE"
+        wait = node.args.get("wait")
+        return cls(strength, "NOWAIT" if wait is True else "SKIP LOCKED" if wait is False else "")
+
+    def __str__(self) -> str:
+        return f"FOR {self.strength}"
+
+
+@dataclass(slots=True)
+class InheritedClause:
+    """The clause that a view or subquery inherits. Binding its query sets the attributes from `hidden` on.
+
+    Attributes:
+        clause: the clause.
+        in_view: the clause has reached this query through a view.
+        hidden: how many columns at the end of the plan are not part of the query's result.
+        locks: what the outer query must lock, with positions in the plan's columns.
+        has_tables: the clause applies to a table.
+    """
+
+    clause: Clause
+    in_view: bool
+    hidden: int = 0
+    locks: tuple[RowLock, ...] = ()
+    has_tables: bool = False
 
 
 def locked_tables(context: StatementContext) -> list[Table]:
     """The tables in which the statement locks rows."""
-    tables: list[Table] = context.made.get(_LOCKED, [])
+    tables: list[Table] = context.made.setdefault(_LOCKED, [])
     return tables
 
 
-def check_lockable(node: exp.Select, *, has_aggregates: bool, has_windows: bool) -> None:
-    """Reject a locking query whose result rows are not table rows."""
-    reasons = [called for name, called in _NOT_WITH if node.args.get(name)]
-    reasons += ["aggregate functions"] * has_aggregates + ["window functions"] * has_windows
-    if reasons:
-        raise NotSupportedError(f"{_clause(node.args['locks'])} is not allowed with {reasons[0]}")
+def result_columns(plan: Plan, inherited: InheritedClause | None) -> tuple[OutputColumn, ...]:
+    """The columns of a query, without those that it has for an inherited clause."""
+    columns = output_columns(plan)
+    return columns if inherited is None else columns[: len(columns) - inherited.hidden]
 
 
-def bind_locks(node: exp.Select, scope: Scope, outputs: list[Output]) -> tuple[RowLock, ...]:
-    """The locks of a query. Appends their key columns to `outputs`."""
-    context, clauses = scope.context, node.args["locks"]
-    if _LOCKED not in context.made:
-        raise NotSupportedError(f"{_clause(clauses)} in a view is not supported")
-    aliases = {source.alias for source in scope.sources}
-    for named in (table.this for clause in clauses for table in clause.expressions):
-        if name_of(named) not in aliases:
-            message = f'relation "{name_of(named)}" in {_clause(clauses)} clause not found in FROM clause'
-            raise context.error(named, message, sqlstate.UNDEFINED_TABLE)
-    locks = []
-    for source in scope.sources:
-        own = [c for c in clauses if not c.expressions or source.alias in {name_of(t.this) for t in c.expressions}]
-        if own and source.table is not None:
-            locks.append(_lock(source, source.table, own, outputs))
-            context.require(source.table, "UPDATE")
-            locked_tables(context).append(source.table)
-        elif own:
-            _check_ignorable(node, source, own, context)
-    return tuple(locks)
+def check_set_operation(node: exp.SetOperation, inherited: InheritedClause | None) -> None:
+    """Reject a clause on a set operation. As in PostgreSQL, one that is inherited through a view locks nothing."""
+    clauses = [Clause.of(lock) for side in (node.this, node.expression) for lock in side.args.get("locks") or ()]
+    if inherited is not None and not inherited.in_view:
+        clauses.append(inherited.clause)
+    if clauses:
+        raise NotSupportedError(f"{clauses[0]} is not allowed with UNION/INTERSECT/EXCEPT")
 
 
-def _lock(source: Source, table: Table, clauses: list[exp.Lock], outputs: list[Output]) -> RowLock:
-    clause = _clause(clauses)
-    if source.optional:
-        raise NotSupportedError(f"{clause} cannot be applied to the nullable side of an outer join")
-    if table.kind is TableKind.DISTRIBUTED:
-        raise NotSupportedError(f'{clause} of the DISTRIBUTED table "{table.name}" is not supported')
-    first = len(outputs)
-    if table.primary_key is None:
-        key = [Column(BIGINT, False, source.rel, len(table.columns), "row id")]
-    else:
-        key = [source.column(table.column_names.index(name)) for name in table.primary_key.columns]
-    outputs += [Output(column.name, column, clauses[0], hidden=True) for column in key]
-    waits = [one.args.get("wait") for one in clauses]
-    option = "NOWAIT" if True in waits else "SKIP LOCKED" if False in waits else ""
-    return RowLock(table.name, tuple(range(first, len(outputs))), clause == "FOR SHARE", option)
+class Locking:
+    """The locking clauses of one SELECT: its own, and the one that it inherits."""
+
+    def __init__(self, node: exp.Select, scope: Scope, inherited: InheritedClause | None) -> None:
+        self._node = node
+        self._scope = scope
+        self._inherited = inherited
+        self._own: Sequence[exp.Lock] = node.args.get("locks") or ()
+        self._below: dict[int, tuple[InheritedClause, tuple[OutputColumn, ...]]] = {}
+        if self._own:
+            refuse_under_old_rules("a locking clause in a view")
+
+    def for_query(self, alias: str, *, is_view: bool) -> InheritedClause | None:
+        """The clause that a view or subquery in FROM inherits. Call `add_query` once it is bound."""
+        clause = self._clause(alias)
+        if clause is None:
+            return None
+        return InheritedClause(clause, is_view or (self._inherited is not None and self._inherited.in_view))
+
+    def add_query(self, rel: int, plan: Plan, inherited: InheritedClause) -> None:
+        """Note the plan of a view or subquery that has inherited a clause."""
+        self._below[rel] = inherited, output_columns(plan)
+
+    def check(self, *, has_aggregates: bool, has_windows: bool, has_sets: bool) -> None:
+        """Reject a locking query whose result rows are not table rows."""
+        reasons = [called for name, called in _NOT_WITH if self._node.args.get(name)]
+        reasons += ["aggregate functions"] * has_aggregates + ["window functions"] * has_windows
+        if self._own:
+            clause = Clause.of(self._own[0])
+        else:
+            assert self._inherited is not None
+            clause = self._inherited.clause
+            reasons += ["set-returning functions in the target list"] * has_sets
+            if self._inherited.in_view and not (self._below or any(s.table for s in self._scope.sources)):
+                return
+        if reasons:
+            raise NotSupportedError(f"{clause} is not allowed with {reasons[0]}")
+
+    def bind(self, plan: Plan, outputs: list[Output]) -> tuple[RowLock, ...]:
+        """The locks of the query whose input is `plan`. Appends their key columns to `outputs`."""
+        self._check_names(plan)
+        locks: list[RowLock] = []
+        for source in self._scope.sources:
+            clause = self._clause(source.alias)
+            if clause is None:
+                continue
+            if source.table is not None:
+                self._use(source, clause)
+                locks.append(self._table_lock(source, source.table, clause, outputs))
+            elif source.rel in self._below:
+                below, columns = self._below[source.rel]
+                if below.has_tables:
+                    self._use(source, clause)
+                for lock in below.locks:
+                    key = [Column(columns[at].type, False, source.rel, at, columns[at].name) for at in lock.key]
+                    locks.append(replace(lock, key=self._hidden(key, outputs)))
+        return tuple(locks)
+
+    def passes_up(self, plan: Plan, locks: tuple[RowLock, ...], hidden: int) -> bool:
+        """Leave the locks to the outer query if possible. `plan` must then keep its `hidden` columns."""
+        inherited = self._inherited
+        if inherited is None or not locks:
+            return False
+        if _has_limit(plan) and (self._own or any(lock.skips for lock in locks)):
+            return False
+        inherited.locks, inherited.hidden = locks, hidden
+        return True
+
+    def _clause(self, alias: str) -> Clause | None:
+        """The combination of the clauses that apply to a relation."""
+        clauses = [Clause.of(one) for one in self._own if not one.expressions or alias in map(name_of, one.expressions)]
+        if self._inherited is not None:
+            clauses.append(self._inherited.clause)
+        if not clauses:
+            return None
+        strengths, options = zip(*clauses, strict=True)
+        return Clause(max(strengths, key=LOCK_STRENGTHS.index), max(options, key=_OPTIONS.index))
+
+    def _check_names(self, plan: Plan) -> None:
+        """A clause without OF ignores functions and common table expressions, but OF must not name them."""
+        context, sources = self._scope.context, self._scope.sources
+        for lock in self._own:
+            clause = Clause.of(lock)
+            for named in (table.this for table in lock.expressions):
+                source = next((source for source in sources if source.alias == name_of(named)), None)
+                if source is None:
+                    message = f'relation "{name_of(named)}" in {clause} clause not found in FROM clause'
+                    raise context.error(named, message, sqlstate.UNDEFINED_TABLE)
+                if source.table is None and source.rel not in self._below:
+                    raise NotSupportedError(f"{clause} cannot be applied to {_kind_of(source, plan)}")
+
+    def _use(self, source: Source, clause: Clause) -> None:
+        if source.optional:
+            raise NotSupportedError(f"{clause} cannot be applied to the nullable side of an outer join")
+        if self._inherited is not None:
+            self._inherited.has_tables = True
+
+    def _table_lock(self, source: Source, table: Table, clause: Clause, outputs: list[Output]) -> RowLock:
+        context = self._scope.context
+        if table.kind is TableKind.DISTRIBUTED:
+            raise NotSupportedError(f'{clause} of the DISTRIBUTED table "{table.name}" is not supported')
+        if table.query is not None:
+            message = f'cannot lock rows in materialized view "{table.name}"'
+            raise context.error(None, message, sqlstate.WRONG_OBJECT_TYPE)
+        context.require(table, "UPDATE")
+        locked_tables(context).append(table)
+        if table.primary_key is None:
+            key = [Column(BIGINT, False, source.rel, len(table.columns), "row id")]
+        else:
+            key = [source.column(table.column_names.index(name)) for name in table.primary_key.columns]
+        return RowLock(table.name, self._hidden(key, outputs), *clause)
+
+    def _hidden(self, key: Iterable[Column], outputs: list[Output]) -> tuple[int, ...]:
+        first = len(outputs)
+        outputs += [Output(column.name, column, self._node, hidden=True) for column in key]
+        return tuple(range(first, len(outputs)))
 
 
-def _check_ignorable(node: exp.Select, source: Source, clauses: list[exp.Lock], context: StatementContext) -> None:
-    """A locking clause ignores functions and common table expressions. Views and subqueries are not supported."""
-    is_rejected = any(clause.expressions for clause in clauses)
-    for item in node.find_all(exp.Table, exp.Subquery):
-        alias = item.args.get("alias")
-        name = item.this if alias is None else alias.this
-        if item.parent_select is node and isinstance(name, exp.Identifier) and name_of(name) == source.alias:
-            if isinstance(item, exp.Subquery):
-                is_rejected = True
-            elif isinstance(item, exp.Table) and isinstance(item.this, exp.Identifier) and context.view(item):
-                raise NotSupportedError(f'{_clause(clauses)} of the view "{name_of(item.this)}" is not supported')
-    if is_rejected:
-        clause = _clause(clauses)
-        raise NotSupportedError(f"{clause} of a subquery is not supported", hint=f"Use {clause} OF to name the tables.")
+def _kind_of(source: Source, plan: Plan) -> str:
+    for item in walk(plan):
+        if isinstance(item, (CteScan, FunctionScan)) and item.rel == source.rel:
+            return "a WITH query" if isinstance(item, CteScan) else "a function"
+    return "a system relation"
+
+
+def _has_limit(plan: Plan) -> bool:
+    return isinstance(plan, (Limit, LimitWithTies)) and plan.limit is not None
 
 
 def with_row_ids(plan: Plan, locks: tuple[RowLock, ...], context: StatementContext) -> Plan:
@@ -120,7 +258,3 @@ def with_locks(plan: Plan, locks: tuple[RowLock, ...]) -> Plan:
         if isinstance(plan, Limit):
             return replace(plan, locks=locks)
     return Limit(plan, None, None, locks)
-
-
-def _clause(clauses: list[exp.Lock]) -> str:
-    return "FOR UPDATE" if any(clause.args.get("update") for clause in clauses) else "FOR SHARE"

@@ -15,6 +15,7 @@ from exdbsql.engine.query.binder import literal_lists, locking_clauses
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.from_clause import FromBinder
 from exdbsql.engine.query.binder.grouping import Grouping
+from exdbsql.engine.query.binder.locking_clauses import InheritedClause, Locking
 from exdbsql.engine.query.binder.order_by import OrderBinder
 from exdbsql.engine.query.binder.set_returning import SetCalls
 from exdbsql.engine.query.binder.windows import WindowCalls
@@ -52,7 +53,6 @@ from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import bind_stored
 from exdbsql.schema.base.recursion import recursive
-from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.types.sql_types import BIGINT, TEXT, SqlType
 from exdbsql.schema.values.session_zone import in_utc
 
@@ -84,44 +84,50 @@ class QueryBinder:
         self.ctes = dict(ctes or {})
 
     @recursive
-    def bind(self, node: exp.Expr, parent: Scope | None) -> Plan:
-        """The plan of a query whose expressions may use the columns of `parent`."""
+    def bind(self, node: exp.Expr, parent: Scope | None, inherited: InheritedClause | None = None) -> Plan:
+        """The plan of a query whose expressions may use the columns of `parent`.
+
+        `inherited` is the locking clause of the query that has this one in its FROM clause.
+        """
         with_ = node.args.get("with_")
         if with_ is not None:
-            return CommonTables(self).bind(node, with_, parent)
+            return CommonTables(self).bind(node, with_, parent, inherited)
         if isinstance(node, exp.Subquery):
-            return self._parenthesised(node, parent)
+            return self._parenthesised(node, parent, inherited)
         if isinstance(node, exp.SetOperation):
+            locking_clauses.check_set_operation(node, inherited)
             return self._set_operation(node, parent)
         if isinstance(node, exp.Select):
-            return self._select(node, parent)
+            return self._select(node, parent, inherited)
         if isinstance(node, exp.Values):
             return self._values(node, parent)
         raise self.context.unsupported(node, f"{type(node).__name__.upper()} as a query")
 
-    def bind_text(self, query: str, rel: int) -> tuple[StatementContext, Plan]:
+    def bind_text(
+        self, query: str, rel: int, inherited: InheritedClause | None = None
+    ) -> tuple[StatementContext, Plan]:
         """The plan of a view's query, whose literals are constants, with relation numbers above `rel`."""
-        return in_utc(lambda: bind_stored(self._bind_text, query, rel))
+        return in_utc(lambda: bind_stored(self._bind_text, query, rel, inherited))
 
-    def _bind_text(self, query: str, rel: int) -> tuple[StatementContext, Plan]:
+    def _bind_text(self, query: str, rel: int, inherited: InheritedClause | None) -> tuple[StatementContext, Plan]:
         parsed = parse_statement(query, types=self.context.dictionary.types)
         inner = StatementContext.of(parsed, self.context.dictionary, ())
         inner.next_rel, inner.next_cte = max(rel, self.context.next_rel), self.context.next_cte
         inner.only_checks = self.context.only_checks
-        return inner, settle(inner, QueryBinder(inner).bind(parsed.tree, None))
+        return inner, settle(inner, QueryBinder(inner).bind(parsed.tree, None, inherited))
 
     # set operations and VALUES
 
-    def _parenthesised(self, node: exp.Subquery, parent: Scope | None) -> Plan:
+    def _parenthesised(self, node: exp.Subquery, parent: Scope | None, inherited: InheritedClause | None) -> Plan:
         self.context.only(node, ("this", "order", "limit", "offset"), "a query in parentheses")
-        plan = self.bind(node.this, parent)
-        return self._ordered_rows(node, plan, parent)
+        plan = self._ordered_rows(node, self.bind(node.this, parent, inherited), parent, inherited)
+        if inherited is not None and node.args.get("limit") and any(lock.skips for lock in inherited.locks):
+            plan, inherited.locks = locking_clauses.with_locks(plan, inherited.locks), ()
+        return plan
 
     def _set_operation(self, node: exp.SetOperation, parent: Scope | None) -> Plan:
         op = _SET_OPERATIONS[type(node)]
         self.context.only(node, ("this", "expression", "distinct", "order", "limit", "offset"), op)
-        if node.this.args.get("locks") or node.expression.args.get("locks"):
-            raise NotSupportedError("FOR UPDATE is not allowed with UNION/INTERSECT/EXCEPT")
         left, right = self.bind(node.this, parent), self.bind(node.expression, parent)
         columns_left, columns_right = output_columns(left), output_columns(right)
         if len(columns_left) != len(columns_right):
@@ -146,10 +152,12 @@ class QueryBinder:
         plan: Plan = SetOperation(op, node.args.get("distinct") is False, left, right, tuple(columns))
         return self._ordered_rows(node, plan, parent)
 
-    def _ordered_rows(self, node: exp.Expr, plan: Plan, parent: Scope | None) -> Plan:
+    def _ordered_rows(
+        self, node: exp.Expr, plan: Plan, parent: Scope | None, inherited: InheritedClause | None = None
+    ) -> Plan:
         order = node.args.get("order")
         if order is not None:
-            keys = OrderBinder(self.context).over_columns(order, output_columns(plan))
+            keys = OrderBinder(self.context).over_columns(order, locking_clauses.result_columns(plan, inherited))
             plan = Sort(plan, tuple(keys))
         return self._limited(node, plan, parent)
 
@@ -176,12 +184,13 @@ class QueryBinder:
 
     # SELECT
 
-    def _select(self, node: exp.Select, parent: Scope | None) -> Plan:
+    def _select(self, node: exp.Select, parent: Scope | None, inherited: InheritedClause | None) -> Plan:
         self.context.only(node, _SELECT_PARTS, "SELECT")
         if not node.expressions:
             refuse_under_old_rules("a SELECT without columns")
         scope = Scope(self.context, parent)
-        plan = FromBinder(self.context, scope, self).bind(node)
+        locking = Locking(node, scope, inherited) if inherited or node.args.get("locks") else None
+        plan = FromBinder(self.context, scope, self, locking).bind(node)
         where = node.args.get("where")
         if where is not None:
             condition = ExpressionBinder(self.context, scope, self, "WHERE").condition(where.this)
@@ -189,11 +198,13 @@ class QueryBinder:
         pinned = self.context.pin_literals
         self.context.pin_literals = pinned or _compares_expressions(node)
         try:
-            return self._project(node, scope, plan, parent)
+            return self._project(node, scope, plan, parent, locking)
         finally:
             self.context.pin_literals = pinned
 
-    def _project(self, node: exp.Select, scope: Scope, plan: Plan, parent: Scope | None) -> Plan:
+    def _project(
+        self, node: exp.Select, scope: Scope, plan: Plan, parent: Scope | None, locking: Locking | None
+    ) -> Plan:
         grouping = Grouping(self.context, scope, self.context.new_rel())
         sets = SetCalls(self.context, self.context.new_rel())
         windows = WindowCalls(self.context, grouping, self.context.new_rel())
@@ -215,8 +226,10 @@ class QueryBinder:
         ordering = OrderBinder(self.context)
         order = ordering.over_outputs(node.args.get("order"), binder, outputs)
         distinct_on = ordering.distinct_on(node.args.get("distinct"), binder, outputs)
-        if node.args.get("locks"):
-            locking_clauses.check_lockable(node, has_aggregates=bool(grouping.calls), has_windows=bool(windows.calls))
+        if locking is not None:
+            locking.check(
+                has_aggregates=bool(grouping.calls), has_windows=bool(windows.calls), has_sets=bool(sets.calls)
+            )
         if group is not None or having is not None or grouping.calls or grouping.mask_used:
             grouping.keys = list(dict.fromkeys(keys))
             exprs = [grouping.over_groups(o.node, o.expr) for o in outputs]
@@ -236,7 +249,7 @@ class QueryBinder:
             plan = Window(windows.rel, plan, tuple(windows.calls))
         if sets.calls:
             plan = ProjectSet(sets.rel, plan, tuple(sets.calls))
-        locks = locking_clauses.bind_locks(node, scope, outputs) if node.args.get("locks") else ()
+        locks = () if locking is None else locking.bind(plan, outputs)
         if locks:
             plan = locking_clauses.with_row_ids(plan, locks, self.context)
         visible = sum(1 for o in outputs if not o.hidden)
@@ -245,6 +258,8 @@ class QueryBinder:
         result = self._finished(
             node, result, visible, len(outputs), ordering.numbered(order, outputs), distinct_on, parent
         )
+        if locking is not None and locking.passes_up(result, locks, len(outputs) - visible):
+            return result
         if locks:
             result = locking_clauses.with_locks(result, locks)
         return Cut(result, visible) if len(outputs) > visible else result

@@ -12,6 +12,7 @@ from typing import Any
 
 from sqlglot import exp
 
+from exdbsql.engine.query.binder.locking_clauses import InheritedClause
 from exdbsql.engine.query.binder.query import CommonTable, QueryBinder, renamed, settle
 from exdbsql.engine.query.ir.expressions import Const
 from exdbsql.engine.query.ir.plan import CteScan, OutputColumn, Plan, Recursive, With, output_columns, used_rels, walk
@@ -49,12 +50,12 @@ class CommonTables:
         """The statement's context."""
         return self.outer.context
 
-    def bind(self, node: exp.Expr, with_: exp.With, parent: Scope | None) -> Plan:
-        """The plan of a query with its WITH."""
+    def bind(self, node: exp.Expr, with_: exp.With, parent: Scope | None, inherited: InheritedClause | None) -> Plan:
+        """The plan of a query with its WITH. An inherited locking clause applies only to the query."""
         inner = self.tables(with_, parent)
         body_node = node.copy()
         body_node.set("with_", None)
-        body = inner.bind(body_node, parent)
+        body = inner.bind(body_node, parent, inherited)
         used = self._used(body)
         kept = [t for t in self.made if t.number in used and t.plan is not None]
         if not kept:

@@ -364,14 +364,26 @@ class Cut(Plan):
     visible: int
 
 
+LOCK_STRENGTHS: Final = ("KEY SHARE", "SHARE", "NO KEY UPDATE", "UPDATE")
+"""The strengths of row locks, the weakest first."""
+
+
 @dataclass(frozen=True, slots=True)
 class RowLock:
-    """A locking clause for one table. `key` has output positions. `option` is NOWAIT, SKIP LOCKED or empty."""
+    """A locking clause for one table.
+
+    `key` has output positions. `strength` is one of `LOCK_STRENGTHS`. `option` is NOWAIT, SKIP LOCKED or empty.
+    """
 
     table: str
     key: tuple[int, ...]
-    shared: bool
+    strength: str
     option: str
+
+    @property
+    def shared(self) -> bool:
+        """Whether the strength is KEY SHARE or SHARE."""
+        return self.strength in ("KEY SHARE", "SHARE")
 
     @property
     def skips(self) -> bool:

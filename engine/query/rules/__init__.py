@@ -18,6 +18,7 @@ from exdbsql.engine.query.rules import (
     join_keys,
     join_order,
     late_subqueries,
+    locking_subqueries,
     pushdown,
     value_lists,
 )
@@ -28,6 +29,7 @@ RULES: Final[tuple[Rule, ...]] = (
     value_lists.apply,
     in_subqueries.apply,
     pushdown.apply,
+    locking_subqueries.apply,
     join_order.apply,
     hashed_exists.apply,
     index_order.apply,

@@ -1,0 +1,98 @@
+"""Moves filters and LIMIT into views and subqueries that lock rows, so that these lock fewer rows.
+
+A filter moves if it uses only columns of the subquery, and the subquery has no LIMIT or OFFSET. A LIMIT is copied if no
+filter, join or sort lies between it and the lock.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from exdbsql.engine.query.ir.expressions import Column, Expr
+from exdbsql.engine.query.ir.plan import (
+    Cut,
+    Derived,
+    Filter,
+    Limit,
+    Plan,
+    Project,
+    Sort,
+    With,
+    rewrite,
+    used_rels,
+    walk,
+)
+from exdbsql.engine.query.ir.volatility import is_volatile
+from exdbsql.engine.query.rules.common import Statistics, map_plans
+from exdbsql.engine.query.rules.pushdown import push
+from exdbsql.schema.base.recursion import recursive
+
+
+def apply(plan: Plan, statistics: Statistics) -> Plan:
+    """Move the filters, which `pushdown` has placed directly above their subqueries, and then the limits."""
+    if not any(isinstance(node, Derived) and _locks_rows(node) for node in walk(plan)):
+        return plan
+    changed: Plan = map_plans(map_plans(plan, _move_filter), _copy_limit)
+    return changed
+
+
+def _locks_rows(plan: Plan) -> bool:
+    return any(isinstance(node, Limit) and node.locks for node in walk(plan))
+
+
+def _move_filter(node: Plan) -> Plan:
+    if not (isinstance(node, Filter) and isinstance(derived := node.child, Derived) and _locks_rows(derived)):
+        return node
+    inner, kept = derived.plan, []
+    for condition in node.conditions:
+        moved = _filtered(inner, condition, derived.rel) if used_rels(condition) <= {derived.rel} else None
+        if moved is None:
+            kept.append(condition)
+        else:
+            inner = moved
+    derived = replace(derived, plan=inner)
+    return Filter(derived, tuple(kept)) if kept else derived
+
+
+@recursive
+def _filtered(plan: Plan, condition: Expr, rel: int) -> Plan | None:
+    """`plan` with a condition on its outputs, which are relation `rel`, applied to its input; None if it cannot be."""
+    match plan:
+        case Cut() | Sort() | Limit(limit=None, offset=None):
+            child = _filtered(plan.child, condition, rel)
+            return None if child is None else replace(plan, child=child)
+        case With():
+            body = _filtered(plan.body, condition, rel)
+            return None if body is None else replace(plan, body=body)
+        case Project(exprs=exprs):
+            used = tuple(exprs[part.index] for part in walk(condition) if isinstance(part, Column) and part.rel == rel)
+            if any(isinstance(part, Plan) for part in walk(used)) or any(map(is_volatile, (condition, *used))):
+                return None
+            if any(isinstance(part, Plan) and rel in used_rels(part) for part in walk(condition)):
+                return None
+            inner = rewrite(condition, lambda e: exprs[e.index] if isinstance(e, Column) and e.rel == rel else None)
+            return replace(plan, child=map_plans(push(plan.child, [inner]), _move_filter))
+    return None
+
+
+def _copy_limit(node: Plan) -> Plan:
+    match node:
+        case Limit(child=Project() as child, limit=Expr() as count, offset=None, locks=()):
+            if not is_volatile(count) and not any(isinstance(part, Plan) for part in walk(count)):
+                return replace(node, child=_limited(child, count))
+    return node
+
+
+@recursive
+def _limited(plan: Plan, count: Expr) -> Plan:
+    """`plan` with a limit on the rows that it locks, if each of them gives one row of its result."""
+    match plan:
+        case Limit(limit=None, offset=None, locks=(_, *_)):
+            return replace(plan, limit=count)
+        case Cut() | Project():
+            return replace(plan, child=_limited(plan.child, count))
+        case Derived():
+            return replace(plan, plan=_limited(plan.plan, count))
+        case With():
+            return replace(plan, body=_limited(plan.body, count))
+    return plan
