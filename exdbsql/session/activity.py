@@ -3,7 +3,7 @@
 import itertools
 import logging
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 from math import inf
 from threading import Thread
@@ -69,6 +69,10 @@ class Activity:
     def blocking_pids(self, pid: int) -> list[int]:
         """``pg_blocking_pids``."""
         return blocking_pids(self._database, pid)
+
+    def is_blocked_by(self, pid: int, pids: Sequence[int | None]) -> bool:
+        """``pg_isolation_test_session_is_blocked``."""
+        return any(blocker in pids for blocker in self.blocking_pids(pid))
 
     def describe(self) -> list[dict[str, object]]:
         """The rows of ``pg_stat_activity``, by column name."""

@@ -43,6 +43,14 @@ def test_ending_an_idle_transaction_frees_its_waiter(admin, client, database):
             ON a.locktype = b.locktype AND a.relation IS NOT DISTINCT FROM b.relation AND a.pid <> b.pid
             AND a.page IS NOT DISTINCT FROM b.page AND a.tuple IS NOT DISTINCT FROM b.tuple WHERE NOT a.granted""")
         assert pairs.fetchall() == [(waiter_pid, holder_pid, "w", True)]
+        for pid, others, is_blocked in (
+            (waiter_pid, f"{{0,{holder_pid}}}", True),
+            (waiter_pid, f"{{{waiter_pid}}}", False),
+            (waiter_pid, "{}", False),
+            (holder_pid, f"{{{waiter_pid}}}", False),
+        ):
+            answer = admin.execute(f"SELECT pg_isolation_test_session_is_blocked({pid}, '{others}')")
+            assert answer.fetchall() == [(is_blocked,)]
         connections = database_status(database).connections
         assert (connections.total, connections.waiting, connections.idle_in_transaction) == (4, 1, 2)
         ended = admin.execute("""
