@@ -58,8 +58,10 @@ class Activity:
     def state(self) -> str:
         """One of "active", "waiting", "idle" and "idle in transaction"."""
         session = self._session
+        if session.coordination.awaited is not None:  # LOCK TABLE waits while `is_running` is false
+            return "waiting"
         if session.is_running or session.copying is not None:
-            return "active" if session.coordination.awaited is None else "waiting"
+            return "active"
         return "idle in transaction" if session.block.is_open else "idle"
 
     def backend_pid(self) -> int:

@@ -28,6 +28,21 @@ def test_the_times_of_a_session(admin, client):
     assert activity(admin, pid, "host(client_addr)") == (None if client.kind == "embedded" else "127.0.0.1",)
 
 
+def test_a_session_that_waits_in_lock_table_is_active(admin, client):
+    (holder, _), (waiter, waiter_pid) = client(), client()
+    for sql in ("BEGIN", "LOCK TABLE w"):
+        holder.execute(sql)
+    for sql in ("SET lock_timeout = '30s'", "BEGIN"):
+        waiter.execute(sql)
+    with ThreadPoolExecutor() as pool:
+        lock = pool.submit(waiter.execute, "LOCK TABLE w")
+        eventually(lambda: activity(admin, waiter_pid, "state, wait_event_type") == ("active", "Lock"))
+        holder.execute("COMMIT")
+        lock.result()
+    assert activity(admin, waiter_pid, "state, wait_event_type") == ("idle in transaction", "Client")
+    waiter.execute("COMMIT")
+
+
 def test_ending_an_idle_transaction_frees_its_waiter(admin, client, database):
     (holder, holder_pid), (waiter, waiter_pid), (other, _) = client(), client(), client()
     for connection, key in ((holder, 1), (other, 2)):
