@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from . import django_suite, report, servers, sqlalchemy_suite
+from . import django_suite, isolation_suite, report, servers, sqlalchemy_suite
 from .suite import Suite, read_outcomes
 
 SUITES = {suite.package: suite for suite in (django_suite.SUITE, sqlalchemy_suite.SUITE)}
@@ -51,15 +51,20 @@ def check(suite: Suite, options: argparse.Namespace) -> bool:
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.conformance", description=__doc__)
-    parser.add_argument("suite", nargs="?", choices=SUITES, help="default: all suites")
-    parser.add_argument("tests", nargs="*", help="modules, classes or tests of the suite")
+    parser.add_argument("suite", nargs="?", choices=[*SUITES, isolation_suite.NAME], help="default: all suites")
+    parser.add_argument("tests", nargs="*", help="modules, classes, tests or specs of the suite")
     parser.add_argument("--failed", action="store_true", help="repeat the failures of the last run, on exdbsql only")
     parser.add_argument("--driver", action="append", choices=sqlalchemy_suite.DRIVERS, help="default: all of the suite")
     parser.add_argument("--nodes", type=int, default=1, help="size of the exdbsql cluster")
     parser.add_argument("--folder", type=Path, default=Path("build/conformance"), help="for sources and results")
+    specs = os.environ.get("EXDBSQL_ISOLATION_SPECS") or None
+    parser.add_argument("--specs", type=Path, default=specs, help="folder of PostgreSQL's isolation specs")
+    parser.add_argument("--timeout", type=float, default=120, help="seconds for each isolation spec")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # The servers must stop too.
     results = [check(suite, options) for name, suite in SUITES.items() if options.suite in (None, name)]
+    if options.suite in (None, isolation_suite.NAME):
+        results.append(isolation_suite.check(options))
     return 0 if all(results) else 1
 
 
