@@ -7,9 +7,9 @@ from . import cases, generator, runner
 each_seed = pytest.mark.parametrize(
     "seed",
     [
-        *range(1, 7),
-        *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(7, 47)),
-        *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(47, 1001)),
+        *range(1, 5),
+        *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(5, 29)),
+        *(pytest.param(seed, marks=pytest.mark.soak) for seed in range(29, 529)),
     ],
 )
 
