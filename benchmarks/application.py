@@ -2,16 +2,22 @@
 
     python benchmarks/application.py --write        writes benchmarks/APPLICATION.md
     python benchmarks/application.py --orders 20000 --only 'TPC-B|upsert' --profile
+    python benchmarks/application.py --modes default,locks
 
+A second table shows the short workloads in each of the `MODES`. Each mode has its own database.
 The databases alternate in each round. The program fails if their answers or their final rows differ.
 """
 
 import argparse
 import cProfile
+import gc
 import platform
 import pstats
 import sqlite3
 import time
+from collections.abc import Iterable, Sequence
+from contextlib import ExitStack, closing
+from dataclasses import dataclass
 from datetime import date
 from pathlib import Path
 from random import Random
@@ -24,6 +30,26 @@ from embedded import Report, processor, shown
 import exdbsql
 
 RESULTS = Path(__file__).parent / "APPLICATION.md"
+
+
+@dataclass(frozen=True)
+class Mode:
+    """A configuration of exdbsql, and one column of the second table."""
+
+    title: str
+    db_segment_size: int | None = None
+    settings: tuple[str, ...] = ()
+
+
+LIMIT_BYTES = 64 * 2**30
+WAITING_LOCKS = ("SET default_transaction_isolation = 'read committed'", "SET row_locks = wait")
+DEFAULT = "default"
+MODES = {
+    DEFAULT: Mode("native defaults"),
+    "limit": Mode("`db_segment_size` set", LIMIT_BYTES),
+    "locks": Mode("READ COMMITTED, `row_locks = wait`", None, WAITING_LOCKS),
+    "both": Mode("`db_segment_size` and waiting locks", LIMIT_BYTES, WAITING_LOCKS),
+}
 
 
 class Side:
@@ -62,28 +88,99 @@ class Side:
         return sorted(self.cursor.execute(f"SELECT * FROM {table}").fetchall())
 
 
+def open_side(name: str, scale: Scale, stack: ExitStack) -> Side:
+    """Open an empty database in the mode `name`. `stack` closes it."""
+    mode = MODES[name]
+    database = exdbsql.open_database(name, exdbsql.load_dictionary(""), db_segment_size=mode.db_segment_size)
+    connection = stack.enter_context(closing(database)).connect()
+    connection.autocommit = True
+    for statement in mode.settings:
+        connection.execute(statement)
+    return Side(connection, scale)
+
+
 def cells(ours: float, theirs: float) -> str:
     """Format two times and their ratio."""
     return f"{shown(ours)} | {shown(theirs)} | {theirs / ours:.2f}"
 
 
-def compare(workload: Workload, ours: Side, theirs: Side, rounds: int) -> str:
-    """Measure a workload and return its line of the table."""
-    times = []
+@dataclass(frozen=True)
+class Result:
+    """The seconds of each round of a workload: those of exdbsql by mode, and those of sqlite3."""
+
+    workload: Workload
+    ours: dict[str, list[float]]
+    theirs: list[float]
+
+    def line(self) -> str:
+        """Return the line of the first table."""
+        ours, theirs = self.ours[DEFAULT], self.theirs
+        return f"| {self.workload.name} | {cells(median(ours[1:]), median(theirs[1:]))} | {cells(ours[0], theirs[0])} |"
+
+    def modes_line(self, modes: Iterable[str]) -> str:
+        """Return the line of the second table."""
+        ratios = [f"{median(self.theirs[1:]) / median(self.ours[name][1:]):.2f}" for name in modes]
+        return f"| {self.workload.name} | {' | '.join(ratios)} |"
+
+
+def compare(workload: Workload, ours: dict[str, Side], theirs: Side, rounds: int) -> Result:
+    """Measure a workload in each mode and in sqlite3, and check the answers."""
+    result = Result(workload, {name: [] for name in ours}, [])
     for _ in range(1 + rounds):
-        (mine, answers), (other, expected) = ours.run(workload), theirs.run(workload)
-        if answers != expected:
-            raise SystemExit(f"the answers differ from those of sqlite3: {workload.name}")
-        times.append((mine, other))
-    return f"| {workload.name} | {cells(*map(median, zip(*times[1:], strict=True)))} | {cells(*times[0])} |"
+        outcomes = {name: side.run(workload) for name, side in ours.items()}
+        seconds, expected = theirs.run(workload)
+        result.theirs.append(seconds)
+        for name, (seconds, answers) in outcomes.items():
+            if answers != expected:
+                raise SystemExit(f"the answers in mode {name} differ from those of sqlite3: {workload.name}")
+            result.ours[name].append(seconds)
+    return result
 
 
-def profile(workload: Workload, ours: Side, theirs: Side) -> None:
-    """Print the profile of one more round."""
-    profiler = cProfile.Profile(time.thread_time)
-    profiler.runcall(ours.prepare(workload))
+def profile(workload: Workload, ours: dict[str, Side], theirs: Side, modes: Sequence[str]) -> None:
+    """Run one more round everywhere, and print its profile for `modes`."""
+    for name, side in ours.items():
+        if name not in modes:
+            side.run(workload)
+            continue
+        profiler = cProfile.Profile(time.thread_time)
+        profiler.runcall(side.prepare(workload))
+        print(f"\n{workload.name}, mode {name}")
+        pstats.Stats(profiler).strip_dirs().sort_stats("tottime").print_stats(25)
     theirs.run(workload)
-    pstats.Stats(profiler).strip_dirs().sort_stats("tottime").print_stats(25)
+
+
+def check_rows(ours: dict[str, Side], theirs: Side) -> None:
+    """Exit if a table differs from that in sqlite3."""
+    for table in TABLES:
+        expected = theirs.rows(table)
+        for name, side in ours.items():
+            if side.rows(table) != expected:
+                raise SystemExit(f"the rows of table {table} in mode {name} differ from those in sqlite3")
+
+
+def modes_table(results: Iterable[Result], modes: Sequence[str]) -> list[str]:
+    """Return the section with a column for each mode."""
+    return [
+        "",
+        "## Short work in each mode",
+        "",
+        "Each figure is the ratio of the medians, as above. Each mode has its own database, and all alternate in each round.",
+        f"Where `db_segment_size` is set, it is {LIMIT_BYTES // 2**30} GiB.",
+        "",
+        f"| work | {' | '.join(MODES[name].title for name in modes)} |",
+        "|---" * (1 + len(modes)) + "|",
+        *(result.modes_line(modes) for result in results),
+    ]
+
+
+def mode_names(text: str) -> list[str]:
+    """Parse the value of ``--modes``."""
+    names = list(dict.fromkeys(name.strip() for name in text.split(",")))
+    for name in names:
+        if name not in MODES:
+            raise argparse.ArgumentTypeError(f"unknown mode {name!r}; choose from {', '.join(MODES)}")
+    return names
 
 
 def heading(orders: int, repeats: int, rounds: int) -> list[str]:
@@ -101,13 +198,64 @@ def heading(orders: int, repeats: int, rounds: int) -> list[str]:
     ]
 
 
+def measure(
+    chosen: list[Workload], orders: int, repeats: int, arguments: argparse.Namespace, stack: ExitStack
+) -> Report:
+    """Load the databases, measure the workloads and print the tables. `stack` closes the databases."""
+    reference = stack.enter_context(closing(sqlite3.connect(":memory:", isolation_level=None)))
+    reference.execute("PRAGMA foreign_keys = ON")
+    ours = {DEFAULT: open_side(DEFAULT, Scale(orders, repeats), stack)}
+    theirs = Side(reference, Scale(orders, repeats))
+    loading = [f"| bulk load of the orders | | | | {cells(ours[DEFAULT].load(), theirs.load())} |"]
+    if AFTER_LOADING in chosen:
+        loading.append(compare(AFTER_LOADING, ours, theirs, arguments.rounds).line())
+
+    report = Report()
+    report.add(*heading(orders, repeats, arguments.rounds))
+
+    def run(workload: Workload, sides: dict[str, Side], profiled: Sequence[str]) -> Result:
+        result = compare(workload, sides, theirs, arguments.rounds)
+        report.add(result.line())
+        if arguments.profile:
+            profile(workload, sides, theirs, profiled)
+        return result
+
+    def run_short(workloads: list[Workload]) -> list[Result]:
+        """The other modes' databases exist only here, so that the garbage collector does not visit them later."""
+        with ExitStack() as short_stack:
+            others = {n: open_side(n, Scale(orders, repeats), short_stack) for n in arguments.modes if n != DEFAULT}
+            for side in others.values():
+                side.load()
+            results = [run(workload, ours | others, arguments.modes) for workload in workloads]
+            check_rows(others, theirs)
+        return results
+
+    short = [workload for workload in chosen if workload.is_repeated]
+    results = run_short(short) if short else []
+    gc.collect()
+    for workload in chosen:
+        if not workload.is_repeated and workload is not AFTER_LOADING:
+            run(workload, ours, [DEFAULT])
+    report.add(*loading)
+    check_rows(ours, theirs)
+    if results:
+        report.add(*modes_table(results, arguments.modes))
+    return report
+
+
 def main() -> None:
-    """Measure the selected workloads and print the table."""
+    """Measure the selected workloads and print the tables."""
     parser = argparse.ArgumentParser(description="application workloads beside sqlite3")
     parser.add_argument("--orders", type=int, default=200_000, help="rows of the largest table")
     parser.add_argument("--repeats", type=int, help="repetitions of short work in a round (default: orders / 200)")
     parser.add_argument("--rounds", type=int, default=5, choices=range(1, 9), help="rounds after the first")
     parser.add_argument("--only", default="", help="parts of workload names, separated by |")
+    parser.add_argument(
+        "--modes",
+        type=mode_names,
+        default=list(MODES),
+        help=f"columns of the second table, separated by commas (default: {','.join(MODES)})",
+    )
     parser.add_argument("--profile", action="store_true", help="print a profile of each workload")
     parser.add_argument("--write", action="store_true", help=f"write benchmarks/{RESULTS.name}")
     arguments = parser.parse_args()
@@ -118,26 +266,9 @@ def main() -> None:
     if not chosen:
         parser.error(f"no workload matches {arguments.only!r}")
 
-    reference = sqlite3.connect(":memory:", isolation_level=None)
-    reference.execute("PRAGMA foreign_keys = ON")
-    connection = exdbsql.connect()
-    connection.autocommit = True
-    ours = Side(connection, Scale(orders, repeats))
-    theirs = Side(reference, Scale(orders, repeats))
-    loading = [f"| bulk load of the orders | | | | {cells(ours.load(), theirs.load())} |"]
-    if AFTER_LOADING in chosen:
-        loading.append(compare(chosen.pop(), ours, theirs, arguments.rounds))
-
-    report = Report()
-    report.add(*heading(orders, repeats, arguments.rounds))
-    for workload in chosen:
-        report.add(compare(workload, ours, theirs, arguments.rounds))
-        if arguments.profile:
-            profile(workload, ours, theirs)
-    report.add(*loading)
-    for table in TABLES:
-        if ours.rows(table) != theirs.rows(table):
-            raise SystemExit(f"the rows of table {table} differ from those in sqlite3")
+    exdbsql.init_runtime()
+    with ExitStack() as stack:
+        report = measure(chosen, orders, repeats, arguments, stack)
     if arguments.write:
         RESULTS.write_text("\n".join(report.lines) + "\n", encoding="utf-8")
 
