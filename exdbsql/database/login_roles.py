@@ -3,42 +3,47 @@
 1. The superuser exists everywhere, so its login never waits.
 2. Any other name needs a node that has synchronised with its cluster since it started. Before that, the node has no
    roles, or those of an older state on its disk.
-3. While the superuser is the only role, a trusted client's name means the superuser. The cluster must confirm this,
-   because the node may not have applied the first CREATE ROLE yet.
-4. A detached node does not wait for its cluster, and uses the roles that it has. If it has never synchronised, other
-   names do not mean the superuser.
+3. While the superuser is the only role, a trusted client's name means the superuser. The node first asks its cluster,
+   because it may not have applied the first CREATE ROLE yet. Without a prompt answer it uses the roles that it has,
+   because local reads and LOCAL tables need no quorum.
+4. A detached node does not wait for its cluster, and uses the roles that it has.
 """
+
+from contextlib import suppress
+from typing import Final
 
 from exdbsql.database.database import Database
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import Error, OperationalError
 from exdbsql.schema.model.access import SUPERUSER
 
+REFRESH_TIMEOUT_S: Final = 1.0
+"""The longest wait for the cluster's answer. A node notices silent peers only later."""
+
 
 def has_roles(database: Database, user: str | None) -> bool:
     """Whether the node has received the roles that a login as `user` needs. This function does not block."""
     replication = database.replication
-    if replication is None or not user or user == SUPERUSER or replication.has_synchronised:
+    if replication is None or not user or user == SUPERUSER:
         return True
-    return replication.is_detached and len(database.dictionary.access.roles) > 1
+    return replication.has_synchronised or replication.is_detached
 
 
-def needs_confirmation(database: Database, user: str | None) -> bool:
-    """Whether `confirm_roles` must succeed before a trusted client logs in as `user`."""
+def needs_refresh(database: Database, user: str | None) -> bool:
+    """Whether to call `refresh_roles` before a trusted client logs in as `user`."""
     replication = database.replication
     if replication is None or replication.is_detached or not user or user == SUPERUSER:
         return False
     return len(database.dictionary.access.roles) == 1
 
 
-def confirm_roles(database: Database, timeout_s: float) -> bool:
-    """Wait until the node has applied all that its cluster has committed. Return False if that is not known in time."""
+def refresh_roles(database: Database, timeout_s: float = REFRESH_TIMEOUT_S) -> None:
+    """Wait until the node has applied all that its cluster has committed. Return at once if it has no quorum."""
     assert database.replication is not None
-    try:
-        database.replication.node.read_mark(timeout_s)
-    except Error:
-        return False
-    return True
+    node = database.replication.node
+    with suppress(Error):
+        node.require_quorum()
+        node.read_mark(timeout_s)
 
 
 def roles_unavailable() -> OperationalError:

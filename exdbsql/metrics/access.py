@@ -18,7 +18,6 @@ from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.dictionary import Dictionary
 
 _CHALLENGE: Final = {"WWW-Authenticate": 'Basic realm="exdbsql", charset="UTF-8"'}
-_CONFIRMATION_TIMEOUT_S: Final = 1.0
 
 
 class AccessRules:
@@ -73,12 +72,11 @@ class AccessRules:
     def _check_roles(self, peer: Peer, user: str | None) -> None:
         """Refuse a login that the node cannot check. A request does not wait for a node to join: workers are few."""
         database = self._database
-        is_current = login_roles.has_roles(database, user)
-        if is_current and self._authenticator.trusts(peer) and login_roles.needs_confirmation(database, user):
-            is_current = login_roles.confirm_roles(database, _CONFIRMATION_TIMEOUT_S)
-        if not is_current:
+        if not login_roles.has_roles(database, user):
             error = login_roles.roles_unavailable()
             raise web.HTTPServiceUnavailable(text=f"{error.message}\n{error.hint}\n")
+        if self._authenticator.trusts(peer) and login_roles.needs_refresh(database, user):
+            login_roles.refresh_roles(database)
 
     def _check_cleartext(self, peer: Peer) -> None:
         """Refuse without a challenge, so that a browser does not ask for the password."""

@@ -146,39 +146,40 @@ class Login(asyncio.Protocol):
     def _wait_for_roles(self, user: str | None) -> Generator[None, None, None]:
         """Wait until the node's roles are recent enough for `user`. Raises OperationalError 57P03 otherwise."""
         database, now = self.service.database, asyncio.get_running_loop().time
-        deadline = now() + ROLES_WAIT_SHARE * self._authenticator.policy.timeout_s
+        wait_s = ROLES_WAIT_SHARE * self._authenticator.policy.timeout_s
+        deadline = now() + wait_s
         while not login_roles.has_roles(database, user):
-            yield from self._pause(deadline)
-        while self._authenticator.trusts(self.peer) and login_roles.needs_confirmation(database, user):
-            if (yield from self._confirm_roles(deadline)):
-                return
-            yield from self._pause(deadline)
+            if now() >= deadline:
+                raise login_roles.roles_unavailable()
+            yield from self._pause()
+        if self._authenticator.trusts(self.peer) and login_roles.needs_refresh(database, user):
+            yield from self._refresh_roles(min(wait_s, login_roles.REFRESH_TIMEOUT_S))
 
-    def _confirm_roles(self, deadline: float) -> Generator[None, None, bool]:
-        """Ask the cluster in a thread of the pool."""
-        outcome: list[bool] = []
-        timeout_s = max(deadline - asyncio.get_running_loop().time(), ROLES_POLL_S)
+    def _refresh_roles(self, timeout_s: float) -> Generator[None, None, None]:
+        """Ask the cluster in a thread of the pool, and wait for at most `timeout_s`."""
+        now = asyncio.get_running_loop().time
+        deadline = now() + timeout_s
+        is_waiting = True
 
-        def finish(is_confirmed: bool) -> None:
-            outcome.append(is_confirmed)
-            if is_confirmed and self._poll is not None:
+        def finish() -> None:
+            nonlocal is_waiting
+            was_waiting, is_waiting = is_waiting, False
+            if was_waiting and self._poll is not None:
                 self._resume()
 
-        def confirm() -> None:
-            self.service.in_loop(finish, login_roles.confirm_roles(self.service.database, timeout_s))
+        def refresh() -> None:
+            login_roles.refresh_roles(self.service.database, timeout_s)
+            self.service.in_loop(finish)
 
-        self.service.run_later(confirm, may_wait=True)
-        while not outcome:
-            yield from self._pause(deadline)
-        return outcome[0]
+        self.service.run_later(refresh, may_wait=True)
+        while is_waiting and now() < deadline:
+            yield from self._pause()
+        is_waiting = False
 
-    def _pause(self, deadline: float) -> Generator[None, None, None]:
-        loop = asyncio.get_running_loop()
-        if loop.time() >= deadline:
-            raise login_roles.roles_unavailable()
+    def _pause(self) -> Generator[None, None, None]:
         if len(self.buffer) > messages.HANDSHAKE_LIMIT:
             raise ProtocolError("received too much data before the end of the login")
-        self._poll = loop.call_later(ROLES_POLL_S, self._resume)
+        self._poll = asyncio.get_running_loop().call_later(ROLES_POLL_S, self._resume)
         yield
         while self.transport.is_closing():  # a refused or expired login must not continue
             yield

@@ -1,6 +1,7 @@
 """A login under a name gets the rights of that role in the cluster, also on a node that is behind."""
 
 import socket
+import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager, suppress
 
@@ -134,25 +135,61 @@ def test_a_role_on_disk_that_the_cluster_has_dropped(tmp_path):
 def test_any_name_is_the_only_role_once_the_cluster_confirms_it(tmp_path, log_in, monkeypatch):
     with nodes(tmp_path, (2, 1), SCHEMA) as cluster, serving(cluster.databases[1]) as service:
         assert log_in(service, "ann") == "exdb"
-        confirm = login_roles.confirm_roles
+        refresh = login_roles.refresh_roles
 
         def create_first(database, timeout_s):
             cluster.connect(0).execute("CREATE USER ann")
-            return confirm(database, timeout_s)
+            refresh(database, timeout_s)
 
-        monkeypatch.setattr(login_roles, "confirm_roles", create_first)
+        monkeypatch.setattr(login_roles, "refresh_roles", create_first)
+        monkeypatch.setattr(login_roles, "REFRESH_TIMEOUT_S", LONG_S)
         assert log_in(service, "ann") == "ann"
 
 
-def test_a_node_without_a_quorum_cannot_confirm_that_there_are_no_roles(tmp_path):
-    with nodes(tmp_path, (2, 1), SCHEMA) as cluster, serving(cluster.databases[1], timeout_s=2) as service:
+@both_protocols
+def test_a_node_that_lost_its_quorum_admits_any_name_without_asking(tmp_path, log_in, monkeypatch):
+    with nodes(tmp_path, (2, 1), SCHEMA) as cluster, serving(cluster.databases[1]) as service:
         cluster.crash(0)
-        with pytest.raises(exdbsql.OperationalError, match=NO_ROLES):
-            native(service, "ann")
-        assert native(service, "exdb") == "exdb"
+        eventually(lambda: not cluster.node(1)._runtime.status.has_quorum, "node 1 notices the loss")
+        asked = []
+        monkeypatch.setattr(cluster.node(1), "read_mark", asked.append)
+        monkeypatch.setattr(login_roles, "REFRESH_TIMEOUT_S", LONG_S)
+        assert log_in(service, "ann") == "exdb"
+        with closing(serve_http(cluster.databases[1], "127.0.0.1:0")) as http:
+            assert get(http.url + "status.json", "ann:").status == 200
+        assert not asked
+
+
+def test_a_node_admits_any_name_before_it_notices_silent_peers(tmp_path, monkeypatch):
+    answer = threading.Event()
+    with nodes(tmp_path, (2, 1), SCHEMA) as cluster, serving(cluster.databases[1]) as service:
+        monkeypatch.setattr(cluster.node(1), "read_mark", lambda timeout_s: answer.wait(LONG_S))
+        try:
+            assert native(service, "ann") == "exdb"
+        finally:
+            answer.set()
+
+
+def test_a_node_that_lost_its_quorum_keeps_its_roles(tmp_path):
+    with nodes(tmp_path, (2, 1), SCHEMA) as cluster, serving(cluster.databases[1]) as service:
+        cluster.connect(1).execute("CREATE USER ann")
+        cluster.crash(0)
+        assert native(service, "ann") == "ann"
+        with pytest.raises(exdbsql.OperationalError, match='role "bob" does not exist'):
+            native(service, "bob")
 
 
 def test_a_detached_node_uses_its_own_roles(tmp_path):
     with nodes(tmp_path, (2, 1), SCHEMA) as cluster, serving(cluster.databases[1]) as service:
         cluster.connect(1).detach()
         assert native(service, "ann") == "exdb"
+
+
+@both_protocols
+@pytest.mark.parametrize("is_disk", [False, True], ids=["memory", "disk"])
+def test_a_node_that_started_detached_admits_any_name(tmp_path, log_in, is_disk):
+    with nodes(tmp_path, (2, 1), SCHEMA, start=False, is_disk=is_disk) as cluster:
+        database = cluster.start(1, mode_mask=exdbsql.ModeMask.START_DETACHED)
+        with serving(database) as service, closing(serve_http(database, "127.0.0.1:0")) as http:
+            assert log_in(service, "ann") == "exdb"
+            assert get(http.url + "status.json", "ann:").status == 200
