@@ -12,6 +12,7 @@ from exdbsql.engine.query.binder import variadic
 from exdbsql.engine.query.binder.whole_rows import to_document
 from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
+from exdbsql.engine.query.ir.volatility import differs_per_call
 from exdbsql.engine.query.library.datetime_values import age_today
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import name_of
@@ -113,8 +114,13 @@ def pg_typeof(binder: ExpressionBinder, node: exp.Anonymous) -> Expr:
         raise binder.context.error(node, "function pg_typeof takes one argument", sqlstate.UNDEFINED_FUNCTION)
     arg = binder.bind(node.expressions[0])
     if arg.type is not None and (enum := enum_of(arg.type)) is not None:
-        return Const(TEXT, False, binder.context.names.shown(enum.name) + ("" if enum is arg.type else "[]"))
-    return Const(TEXT, False, "unknown" if arg.type is None else arg.type.name)
+        name = binder.context.names.shown(enum.name) + ("" if enum is arg.type else "[]")
+    else:
+        name = "unknown" if arg.type is None else arg.type.name
+    result = Const(TEXT, False, name)
+    if differs_per_call(arg):
+        return Call(TEXT, False, "pg_typeof", "({0}, {1})[1]", (arg, result), strict=False)
+    return result
 
 
 def count_nulls(binder: ExpressionBinder, node: exp.Anonymous) -> Expr:

@@ -12,6 +12,7 @@ from exdbsql.engine.query.codegen.scans import key_of
 from exdbsql.engine.query.functions.aggregates import find_aggregate
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import Aggregate, AggregateCall, OrderColumn, Scan, SortKey, walk
+from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.schema.types.sql_types import NUMERIC
 
 if TYPE_CHECKING:
@@ -150,7 +151,7 @@ class AggregateCompiler:
             self.module.numeric = True
         tests = [f"if {compiler.true(call.condition)}"] if call.condition is not None else []
         if call.name == "count" and not call.distinct:
-            if call.args and call.args[0].nullable:
+            if _counts_values(call):
                 if not tests and _is_bare(pattern, compiler):
                     return f"len({members}) - {members}.count(None)"
                 tests.append(
@@ -172,16 +173,11 @@ class AggregateCompiler:
         value = pattern if is_bare else compiler.value(call.args[0])
         if is_bare and not call.distinct and (call.nulls == "keep" or not call.args[0].nullable):
             return members
-        tests = [*tests, *self._other_tests(call, compiler)]
-        if call.args[0].nullable and call.nulls != "keep":
-            if ":=" in value or "(" in value:
-                name = self.module.temporary()
-                tests = [*tests, f"if ({name} := {value}) is not None"]
-                value = name
-            else:
-                tests = [*tests, f"if {value} is not None"]
-        if len(call.args) > 1:
-            value = f"({', '.join([value, *[compiler.value(a) for a in call.args[1:]]])})"
+        if len(call.args) > 1 and not gives_the_same(call.args):
+            value, own_tests = self._volatile_arguments(call, value, compiler)
+        else:
+            value, own_tests = self._arguments(call, value, compiler)
+        tests = [*tests, *own_tests]
         tail = " ".join([f"for {pattern} in {members}", *tests])
         if call.order and not call.distinct:
             return self._ordered(call.order, value, tail, compiler)
@@ -197,6 +193,29 @@ class AggregateCompiler:
             return f"list(set({values}))"
         reverse = ", reverse=True" if call.order and call.order[0].descending else ""
         return f"sorted(set({values}){reverse})"
+
+    def _arguments(self, call: AggregateCall, value: str, compiler: ExpressionCompiler) -> tuple[str, list[str]]:
+        """Source of one row's input, and the clauses that skip NULLs. `value` is the source of the first argument."""
+        tests = self._other_tests(call, compiler)
+        if call.args[0].nullable and call.nulls != "keep":
+            if ":=" in value or "(" in value:
+                name = self.module.temporary()
+                tests.append(f"if ({name} := {value}) is not None")
+                value = name
+            else:
+                tests.append(f"if {value} is not None")
+        if len(call.args) > 1:
+            value = f"({', '.join([value, *[compiler.value(a) for a in call.args[1:]]])})"
+        return value, tests
+
+    def _volatile_arguments(
+        self, call: AggregateCall, value: str, compiler: ExpressionCompiler
+    ) -> tuple[str, list[str]]:
+        """Like `_arguments`, but evaluates each of several arguments exactly once, also in a row that is skipped."""
+        name = self.module.temporary()
+        values = ", ".join([value, *map(compiler.value, call.args[1:])])
+        tests = [f"if {name}[{i}] is not None" for i in null_tested(call)]
+        return name, [f"if ({name} := ({values}))", *tests]
 
     def _other_tests(self, call: AggregateCall, compiler: ExpressionCompiler) -> list[str]:
         """Tests of arguments after the first, where a NULL in any keeps a row out."""
@@ -241,7 +260,7 @@ class ColumnTotals:
         return frame.assign("grouped", f"[({', '.join(codes)},)]")
 
     def _call(self, call: AggregateCall, lists: dict[int, str], counted: str) -> str:
-        if call.name == "count" and not call.distinct and call.condition is None and not _may_be_null(call):
+        if call.name == "count" and not call.distinct and call.condition is None and not _counts_values(call):
             return f"len({counted})"
         rel = self.found.scan.rel
         used = sorted({c.index for c in walk(call) if isinstance(c, Column) and c.rel == rel})
@@ -255,8 +274,15 @@ class ColumnTotals:
         return self.aggregates.call(call, members, pattern, self.frame)
 
 
-def _may_be_null(call: AggregateCall) -> bool:
-    return any(a.nullable for a in call.args)
+def _counts_values(call: AggregateCall) -> bool:
+    """Whether `count` must evaluate its argument, because that may be NULL or is volatile."""
+    return any(a.nullable for a in call.args) or not gives_the_same(call.args)
+
+
+def null_tested(call: AggregateCall) -> list[int]:
+    """The positions of the arguments in which a NULL can occur and keeps the row out of the aggregate."""
+    tested = call.args if call.nulls == "skip_any" else call.args[:1] if call.nulls == "skip" else ()
+    return [i for i, arg in enumerate(tested) if arg.nullable]
 
 
 def is_row_count(plan: Aggregate) -> bool:
@@ -285,8 +311,10 @@ def _only_argument(calls: tuple[AggregateCall, ...]) -> Expr | None:
     """The expression that all aggregates are over, if it is but one: then groups hold its bare values."""
     if any(c.condition is not None or c.order or len(c.args) > 1 for c in calls):
         return None
-    arguments = {c.args[0] for c in calls if c.args}
-    return arguments.pop() if len(arguments) == 1 else None
+    arguments = [c.args[0] for c in calls if c.args]
+    if len(set(arguments)) != 1:
+        return None
+    return arguments[0] if len(arguments) == 1 or gives_the_same(arguments[0]) else None
 
 
 def _is_bare(pattern: str, compiler: ExpressionCompiler) -> bool:

@@ -2,7 +2,8 @@
 
 ``value`` produces the SQL value, with None for NULL. ``true`` produces code that is truthy exactly when the value is
 TRUE, and ``false`` when it is FALSE. A filter needs only ``true``, and NOT swaps the two modes. Operands that cannot be
-NULL are not tested.
+NULL are not tested. An operand with a volatile call is evaluated even if the result is known without it, except where
+PostgreSQL skips it too: in AND, OR, CASE and COALESCE, and beside the constant NULL.
 
 Assignment expressions name operands that are used twice. Python forbids them in the iterable of a comprehension, so
 `streams` moves such code into a function.
@@ -11,7 +12,7 @@ Assignment expressions name operands that are used twice. Python forbids them in
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.codegen import constants, deep
@@ -44,6 +45,7 @@ from exdbsql.engine.query.ir.expressions import (
     ScalarSubquery,
 )
 from exdbsql.engine.query.ir.plan import used_rels
+from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.runtime.arithmetic import INT_LIMITS
 from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
 from exdbsql.schema.base.recursion import recursive
@@ -136,7 +138,7 @@ class ExpressionCompiler:
                 test, name = self._tested(expr.arg)
                 return f"(None if {test} is None else not {name})"
             case IsNull():
-                if not expr.arg.nullable:
+                if not expr.arg.nullable and gives_the_same(expr.arg):
                     return str(expr.negated)
                 return f"({self.value(expr.arg)} is {'not ' if expr.negated else ''}None)"
             case IsTruth():
@@ -187,6 +189,12 @@ class ExpressionCompiler:
         code = self.value(expr)
         return code, code
 
+    def _all_tested(self, args: Sequence[Expr]) -> tuple[str, list[str]]:
+        """Source that evaluates every operand and tells whether one is NULL, and the sources of their values."""
+        tests, codes = zip(*map(self._tested, args), strict=True)
+        used = [test for test in tests if not test.lstrip("-").isdigit()]  # Python warns of ``1 is None``
+        return " | ".join(f"({test} is None)" for test in used), list(codes)
+
     def _call(self, expr: Call) -> str:
         if expr.template in _TO_FLOAT and isinstance(expr.args[0], Param):
             return self._hoisted_float(expr.args[0], expr.template)
@@ -202,6 +210,22 @@ class ExpressionCompiler:
             return self._like(expr)
         if expr.template == "substring({0}, {1}, {2})" and all(map(_is_fixed, expr.args[1:])):
             return self._substring(expr)
+        tests, codes = self._arguments(expr)
+        operands = []
+        if expr.checked and expr.known_type.is_float:  # an infinite result is no overflow if an operand is infinite
+            for i, code in enumerate(codes):
+                if expr.args[i].known_type.is_float:
+                    operands.append(code if _SIMPLE.fullmatch(code) else self.module.temporary())
+                    codes[i] = code if operands[-1] == code else f"({operands[-1]} := {code})"
+        result = self._checked(expr, self.module.fill(expr.template, codes, expr.names), operands)
+        return f"(None if {' or '.join(tests)} else {result})" if tests else result
+
+    def _arguments(self, expr: Call) -> tuple[list[str], list[str]]:
+        """The NULL tests of a strict call, and the sources of its arguments after these tests."""
+        is_unused = any(f"{{{i}}}" not in expr.template for i in range(len(expr.args)))
+        if (is_unused or any(a.nullable for a in expr.args)) and _needs_all(expr.args):
+            test, codes = self._all_tested(expr.args)
+            return [test], codes
         tests, codes = [], []
         for i, arg in enumerate(expr.args):
             repeated = expr.template.count(f"{{{i}}}") > 1
@@ -212,14 +236,7 @@ class ExpressionCompiler:
             else:
                 code = self.value(arg)
             codes.append(code)
-        operands = []
-        if expr.checked and expr.known_type.is_float:  # an infinite result is no overflow if an operand is infinite
-            for i, code in enumerate(codes):
-                if expr.args[i].known_type.is_float:
-                    operands.append(code if _SIMPLE.fullmatch(code) else self.module.temporary())
-                    codes[i] = code if operands[-1] == code else f"({operands[-1]} := {code})"
-        result = self._checked(expr, self.module.fill(expr.template, codes, expr.names), operands)
-        return f"(None if {' or '.join(tests)} else {result})" if tests else result
+        return tests, codes
 
     def _hoisted_float(self, param: Param, template: str) -> str:
         """A parameter as a float, made once before the loops."""
@@ -287,6 +304,9 @@ class ExpressionCompiler:
     def _comparison(self, expr: Compare) -> str:
         if not expr.nullable:
             return f"({self.value(expr.left)} {expr.op} {self.value(expr.right)})"
+        if _needs_all((expr.left, expr.right)):
+            test, (left, right) = self._all_tested((expr.left, expr.right))
+            return f"(None if {test} else {left} {expr.op} {right})"
         tests, (left, right) = self._null_tests(expr)
         return f"(None if {' or '.join(f'{t} is None' for t in tests)} else {left} {expr.op} {right})"
 
@@ -309,7 +329,7 @@ class ExpressionCompiler:
                 return "(" + f" {expr.op} ".join(self.true(a) for a in expr.args) + ")"
             case Not():
                 return self.false(expr.arg)
-            case InList():
+            case InList() if not _is_volatile_list(expr):
                 return self._in_true(expr)
             case InSubquery():
                 return self.subqueries.membership_true(expr, self)
@@ -326,7 +346,7 @@ class ExpressionCompiler:
                 return "(" + f" {other} ".join(self.false(a) for a in expr.args) + ")"
             case Not():
                 return self.true(expr.arg)
-            case InList():
+            case InList() if gives_the_same((expr.arg, expr.items)):
                 return self._in_false(expr)
             case InSubquery() if not used_rels(expr.plan):
                 found = self.subqueries.membership_false(expr, self)
@@ -340,6 +360,9 @@ class ExpressionCompiler:
         if not expr.nullable or (op == "==" and not both):
             # one side that is never NULL makes == false where the other is
             return f"({self.value(expr.left)} {op} {self.value(expr.right)})"
+        if _needs_all((expr.left, expr.right)):
+            test, (left, right) = self._all_tested((expr.left, expr.right))
+            return f"(not ({test}) and {left} {op} {right})"
         if op == "==":
             test, left = self._tested(expr.left)
             return f"({test} is not None and {left} == {self.value(expr.right)})"
@@ -349,6 +372,9 @@ class ExpressionCompiler:
     # IN (list)
 
     def _in_list(self, expr: InList) -> str:
+        if _is_volatile_list(expr):
+            arg, items = self.value(expr.arg), ", ".join(map(self.value, expr.items))
+            return f"quantified({arg}, [{items}], lambda a, b: a == b, False)"
         name = self._item_set(expr)
         if name is None:
             return self.value(_as_comparisons(expr))
@@ -417,6 +443,16 @@ class ExpressionCompiler:
 def _is_fixed(expr: Expr) -> bool:
     """Whether an expression has one value, not NULL, for the whole statement."""
     return isinstance(expr, (Const, Param)) and not expr.nullable
+
+
+def _needs_all(args: Sequence[Expr]) -> bool:
+    """Whether all operands of a strict operation must be evaluated, even after one was NULL."""
+    return not any(isinstance(a, Const) and a.value is None for a in args) and not gives_the_same(tuple(args))
+
+
+def _is_volatile_list(expr: InList) -> bool:
+    """Whether all items must be evaluated. PostgreSQL builds an array of them unless they read columns."""
+    return not gives_the_same(expr.items) and not used_rels(expr.items)
 
 
 def _as_comparisons(expr: InList) -> Expr:

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from exdbsql.engine.query.codegen.aggregates import null_tested
 from exdbsql.engine.query.codegen.column_scan import MOST_COLUMNS, ColumnScan, column_lists, column_scan, enter
 from exdbsql.engine.query.codegen.fast_path_eligibility import is_harmless
 from exdbsql.engine.query.codegen.module import Frame, Module
@@ -27,6 +28,7 @@ from exdbsql.engine.query.ir.plan import (
     WindowSpec,
     walk,
 )
+from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.library.growing_aggregates import GROWING
 from exdbsql.schema.types.sql_types import NUMERIC
 
@@ -267,10 +269,13 @@ class _Ordering:
         else:
             codes = [self.expressions.value(a) for a in call.args]
             value = f"({', '.join(codes)})"
-            tested = call.args if call.nulls == "skip_any" else call.args[:1] if call.nulls == "skip" else ()
-            tests = [f"{c} is None" for c, a in zip(codes, tested, strict=False) if a.nullable]
-            if tests:
-                value = f"(None if {' or '.join(tests)} else {value})"
+            tested = null_tested(call)
+            if tested and not gives_the_same(call.args):
+                name = self.module.temporary()
+                tests = " and ".join(f"{name}[{i}] is not None" for i in tested)
+                value = f"({name} if ({name} := {value}) and {tests} else None)"
+            elif tested:
+                value = f"(None if {' or '.join(f'{codes[i]} is None' for i in tested)} else {value})"
         if call.condition is None:
             return value
         return f"({value} if {self.expressions.true(call.condition)} else SKIPPED)"

@@ -29,6 +29,9 @@ VOLATILE: Final = frozenset(
 )
 """Functions that need not give the same twice within a statement; besides them there are those that use the transaction."""
 
+_WITH_EFFECTS: Final = ("nextval", "setval", "pg_notify", "pg_advisory_", "pg_try_advisory_")
+"""Prefixes of the functions that change state through the transaction."""
+
 
 def gives_the_same(value: Any) -> bool:
     """Whether all functions that are called in a plan or an expression give the same for the same."""
@@ -43,3 +46,11 @@ def gives_the_same(value: Any) -> bool:
 def is_volatile(value: Any) -> bool:
     """Whether one of ours is called that need not; the program's functions are taken to give the same."""
     return any(isinstance(item, Call) and (item.name in VOLATILE or "txn." in item.template) for item in walk(value))
+
+
+def differs_per_call(value: Any) -> bool:
+    """Like `is_volatile`, but without the functions that only read the session's state, such as ``current_user``."""
+    return any(
+        isinstance(item, Call) and (item.name in VOLATILE or item.name.startswith(_WITH_EFFECTS))
+        for item in walk(value)
+    )

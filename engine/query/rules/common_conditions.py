@@ -3,13 +3,14 @@
 ``(a = b AND x) OR (a = b AND y)`` becomes ``a = b AND (x OR y)``, so the equality can be a join key (TPC-H Q19). ``(r.x
 = 1 AND s.y = 2) OR (r.x = 3 AND s.y = 4)`` is kept, and ``r.x = 1 OR r.x = 3`` is applied before the join, as is the
 filter for s (Q7). Both rewrites hold in three-valued logic: the first is distributivity, and the second adds only
-implied conditions.
+implied conditions. A volatile condition is factored out, as in PostgreSQL, but never copied.
 """
 
 from __future__ import annotations
 
 from exdbsql.engine.query.ir.expressions import Expr, Logical, conjunction, conjuncts
 from exdbsql.engine.query.ir.plan import Filter, Join, Plan, used_rels, walk
+from exdbsql.engine.query.ir.volatility import differs_per_call
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.schema.types.sql_types import BOOLEAN
 
@@ -56,15 +57,15 @@ def _of_single_relations(branches: list[list[Expr]]) -> list[Expr]:
     if len(rels) < 2:
         return found
     for rel in sorted(rels):
-        own = [[part for part in branch if used_rels(part) == {rel} and not _has_plan(part)] for branch in branches]
+        own = [[part for part in branch if used_rels(part) == {rel} and _may_be_copied(part)] for branch in branches]
         if all(own):
             found.append(_either(own))
     return found
 
 
-def _has_plan(condition: Expr) -> bool:
-    """Whether there is a subquery in it, which is not worth running twice."""
-    return any(isinstance(item, Plan) for item in walk(condition))
+def _may_be_copied(condition: Expr) -> bool:
+    """Whether a condition may run twice: it is not volatile, and has no subquery, which would cost too much."""
+    return not differs_per_call(condition) and not any(isinstance(item, Plan) for item in walk(condition))
 
 
 def _either(branches: list[list[Expr]]) -> Expr:

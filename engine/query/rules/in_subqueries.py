@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from exdbsql.engine.query.ir.expressions import Compare, Exists, Expr, InSubquery, conjuncts
 from exdbsql.engine.query.ir.plan import Aggregate, Filter, Plan, Project, used_rels
+from exdbsql.engine.query.ir.volatility import differs_per_call
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 from exdbsql.schema.types.sql_types import BOOLEAN
 
@@ -23,6 +24,8 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
 
 def _as_exists(condition: Expr) -> Expr:
     if not isinstance(condition, InSubquery) or not used_rels(condition.plan):
+        return condition
+    if differs_per_call(condition.args):  # it would run for each inner row
         return condition
     inner = condition.plan
     if not isinstance(inner, Project) or isinstance(inner.child, Aggregate):

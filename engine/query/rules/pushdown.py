@@ -2,6 +2,7 @@
 
 A filter above an outer join moves only into the non-nullable side. A left join condition that uses only the right side
 moves into that side. A filter that rejects null-extended rows turns a left join into an inner join.
+A volatile condition that reads no column of a join stays at that join, because it must run for each joined row.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from dataclasses import replace
 
 from exdbsql.engine.query.ir.expressions import Column, Compare, Expr, InList, Logical, conjuncts
 from exdbsql.engine.query.ir.plan import Filter, Join, Plan, Scan, provided_rels, used_rels
+from exdbsql.engine.query.ir.volatility import differs_per_call
 from exdbsql.engine.query.rules.common import Statistics, map_plans
 
 
@@ -34,6 +36,8 @@ def push(plan: Plan, conditions: list[Expr]) -> Plan:
     """`plan` with the conditions applied as deep inside as they may be."""
     if not conditions:
         return plan
+    if isinstance(plan, Join) and (staying := [c for c in conditions if _stays_at(plan, c)]):
+        return Filter(push(plan, [c for c in conditions if c not in staying]), tuple(staying))
     match plan:
         case Scan():
             return replace(plan, filters=(*plan.filters, *conditions))
@@ -44,6 +48,10 @@ def push(plan: Plan, conditions: list[Expr]) -> Plan:
         case Join(kind="left"):
             return _push_left(plan, conditions)
     return Filter(plan, tuple(conditions))
+
+
+def _stays_at(join: Join, condition: Expr) -> bool:
+    return differs_per_call(condition) and not used_rels(condition) & provided_rels(join)
 
 
 def _push_inner(plan: Join, conditions: list[Expr]) -> Plan:
@@ -79,8 +87,8 @@ def _push_left(plan: Join, conditions: list[Expr]) -> Plan:
 def _into_right(plan: Join) -> Plan:
     left_rels = provided_rels(plan.left)
     parts = [p for c in plan.conditions for p in conjuncts(c)]
-    right = [c for c in parts if not used_rels(c) & left_rels]
-    rest = tuple(c for c in parts if used_rels(c) & left_rels)
+    right = [c for c in parts if not (used_rels(c) & left_rels or _stays_at(plan, c))]
+    rest = tuple(c for c in parts if c not in right)
     return replace(plan, right=push(plan.right, right), conditions=rest)
 
 

@@ -24,6 +24,7 @@ from exdbsql.engine.query.ir.expressions import (
     Quantified,
 )
 from exdbsql.engine.query.ir.plan import Plan, rewrite, used_rels
+from exdbsql.engine.query.ir.volatility import differs_per_call
 from exdbsql.engine.query.rules.common import Statistics
 from exdbsql.schema.types.sql_types import BOOLEAN
 
@@ -38,9 +39,9 @@ def apply(plan: Plan, statistics: Statistics) -> Plan:
 
 def _changed(expr: Expr) -> Expr | None:
     match expr:
-        case Logical(op="or"):
+        case Logical(op="or") if not differs_per_call(expr):
             return _with_lists(expr)
-        case Call(name=name, args=(arg, array)) if name == _ANY and not used_rels(array):
+        case Call(name=name, args=(arg, array)) if name == _ANY and not (used_rels(array) or differs_per_call(array)):
             return InArray(BOOLEAN, True, arg, array)
         case Quantified(op="==", every=False) | Quantified(op="!=", every=True):
             found: Expr = InSubquery(BOOLEAN, True, (rewrite(expr.arg, _changed),), rewrite(expr.plan, _changed))
