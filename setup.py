@@ -27,7 +27,7 @@ COMPILED = {
     "exdbsql/replication": "commit_ids detachment replicator state_machine",
     "exdbsql/schema/base": "gc_untracking packers",
     "exdbsql/schema/types": "codec",
-    "exdbsql/session": "commits concurrency_guard consistency definitions execution session transaction_block",
+    "exdbsql/session": "commits concurrency_guard consistency pipeline plans transaction_block utilities",
 }
 """Modules by folder. Modules that declare named tuples validated by their annotations are not compiled. Neither are
 modules with classes that applications subclass."""

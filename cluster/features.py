@@ -26,7 +26,10 @@ NOTIFICATIONS: Final = 1
 CURRENT_RULES: Final = 1
 """Log entries whose expressions are evaluated under the current :mod:`exdbsql.schema.base.coercion_rules`."""
 
-SUPPORTED_LEVEL: Final = EXTENDED_DDL
+TABLE_LOCKS: Final = 2
+"""Lock messages with weak table locks and four row lock modes. They need no activation in the log."""
+
+SUPPORTED_LEVEL: Final = TABLE_LOCKS
 """The highest level of this version. A level includes all lower ones."""
 
 VERSION: Final = f"{version('exdbsql')}+level{SUPPORTED_LEVEL}"

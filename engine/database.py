@@ -16,8 +16,8 @@ from exdbsql.engine.replication.distributed import Exchange
 from exdbsql.engine.txn import commits, constraints
 from exdbsql.engine.txn.certification import certify, proven_changes, resolve
 from exdbsql.engine.txn.commits import Changes, PreparedCommit
+from exdbsql.engine.txn.read_set import ReadSet
 from exdbsql.engine.txn.serializable import (
-    SERIALIZABLE,
     SerializableTransaction,
     check_pending,
     check_reads,
@@ -89,8 +89,10 @@ class Database(EngineState):
             # If nothing was committed since the snapshot, the checks of the statements still hold.
             is_valid = (
                 version == transaction.snapshot
-                and (transaction.is_plain or self._has_only_statement_checks(transaction))
-                and not self.code.has_deferrable
+                and transaction.is_plain
+                and transaction.has_one_snapshot
+                and not (self.code.has_deferrable or self.in_cluster)
+                and (self.memory_limit is None or self.memory_used + transaction.bytes_bound <= self.memory_ceiling)
             )
             for store in by_table:
                 writes = by_table[store].writes
@@ -107,16 +109,6 @@ class Database(EngineState):
         transaction.is_open = False  # `publish` has released the snapshot
         if self.prune_wanted:
             self.prune()
-
-    def _has_only_statement_checks(self, transaction: Transaction) -> bool:
-        """Whether validation on the transaction's snapshot would only repeat the checks of its statements."""
-        return (
-            transaction.has_one_snapshot
-            and transaction.isolation != SERIALIZABLE
-            and transaction.temporary is None
-            and self.memory_limit is None
-            and not self.in_cluster
-        )
 
     def _validate(self, transaction: Transaction, changes: Changes) -> None:
         if self.in_cluster and any(store.kind is TableKind.REPLICATED for store, _ in changes):
@@ -151,12 +143,15 @@ class Database(EngineState):
                 transaction.end()
         changes = commits.changes_of(transaction)
         replicated, local = commits.split_by_kind(changes)
+        reads: ReadSet | None
         if isinstance(transaction, SerializableTransaction):
-            write_set = write_set_of(replicated, transaction.position, serialize_reads(transaction.reads))
-            prepared = PreparedCommit(write_set, local, local_part(transaction.reads))
+            reads, local_reads = transaction.reads, local_part(transaction.reads)
         else:
-            shared = () if transaction.shared is None else serialize_reads(transaction.shared)
-            prepared = PreparedCommit(write_set_of(replicated, transaction.position, shared), local)
+            reads, local_reads = transaction.shared, None
+        if transaction.emptied:
+            reads = commits.with_replaced_tables(reads or {}, transaction)
+        write_set = write_set_of(replicated, transaction.position, serialize_reads(reads) if reads else ())
+        prepared = PreparedCommit(write_set, local, local_reads)
         if announce is not None:
             announce(prepared)
         try:

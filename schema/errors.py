@@ -78,6 +78,8 @@ class Error(Exception):
     default_sqlstate: ClassVar[str] = states.INTERNAL_ERROR
     code: ClassVar[int] = 0
     default_retryable: ClassVar[bool] = False
+    _table_ids: tuple[int, ...] = ()
+    """For lock waits: the tables of a statement that could not be planned."""
 
     def __init__(self, message: str, **details: Unpack[ErrorDetails]) -> None:
         message, detail, hint = STORED_PREFIX.sub("", message), details.get("detail"), details.get("hint")
@@ -147,6 +149,8 @@ class IntegrityError(DatabaseError):
     """The column of a not-null violation. A remote connection does not receive it."""
     schema: str | None = None
     """The schema of `table`. A remote connection does not receive it."""
+    _subject: tuple[str, object] | None = None
+    """For lock waits: the value of `constraint`, and whether it is "taken", "missing" or "referenced"."""
 
     def __init__(
         self,

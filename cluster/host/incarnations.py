@@ -5,6 +5,7 @@ from collections.abc import Callable
 from exdbsql.cluster.core.ready import Saved
 from exdbsql.cluster.host.peer_calls import PeerService
 from exdbsql.cluster.host.runtime import Runtime
+from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.parameters import ClusterParams
 from exdbsql.cluster.replica.disk import LogDisk
 from exdbsql.cluster.replica.machine import CountedMachine
@@ -45,6 +46,7 @@ class RuntimeFactory:
         self._has_read = False
         self._restored = restored
         self._peer_service = peer_service
+        self.weak_locks = WeakLocks()
 
     def begin(
         self, on_change: Callable[[], None], resumed: Runtime | None = None, *, founds: bool | None = None
@@ -60,6 +62,7 @@ class RuntimeFactory:
             self._marker_file,
             self._schema_text,
             on_change,
+            self.weak_locks,
             resumed,
             self._debug,
             self._disk,

@@ -6,13 +6,15 @@ from typing import cast
 from exdbsql.cluster.host.listener import Listener
 from exdbsql.cluster.locks.client import LockClient
 from exdbsql.cluster.locks.table import LockInfo, LockRequest, Owner
+from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.threads.request_queue import Call, Request
 
 
 class LockCalls:
     """Only `listing` blocks."""
 
-    def __init__(self, listener: Listener, require_quorum: Callable[[], None]) -> None:
+    def __init__(self, listener: Listener, require_quorum: Callable[[], None], weak: WeakLocks) -> None:
+        self.weak = weak
         self._listener = listener
         self._require_quorum = require_quorum
 
@@ -21,10 +23,10 @@ class LockCalls:
         """The lock client of the current runtime."""
         return self._listener.runtime.locks.service.client
 
-    def acquire(self, request: LockRequest) -> Call | int:
+    def acquire(self, *requests: LockRequest) -> Call | int:
         """Return the outcome, or a call that will have it or an error. The caller must be shielded from cancellation."""
-        call = self._request(lambda: self.client.acquire(request))
-        request.notify = call.settle
+        call = self._request(lambda: self.client.acquire(*requests))
+        requests[0].notify = call.settle
         self._listener.run_or_put(call)
         return call.result if isinstance(call.result, int) else call
 

@@ -3,10 +3,11 @@
 import time
 from typing import Any
 
-from exdbsql.cluster.features import MemberLevels
+from exdbsql.cluster.features import TABLE_LOCKS, MemberLevels
 from exdbsql.cluster.host.ready_loop import ReadyLoop
 from exdbsql.cluster.locks.messages import LOCK_LEVEL
 from exdbsql.cluster.locks.service import LockService
+from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.transport.frames import LOCKS
 from exdbsql.schema.errors import ClusterStoppedError
 
@@ -14,12 +15,12 @@ from exdbsql.schema.errors import ClusterStoppedError
 class NodeLockHost:
     """The :class:`~exdbsql.cluster.locks.service.LockHost` of one runtime."""
 
-    def __init__(self, ready_loop: ReadyLoop, levels: MemberLevels) -> None:
+    def __init__(self, ready_loop: ReadyLoop, levels: MemberLevels, weak: WeakLocks) -> None:
         self._ready_loop = ready_loop
         self._core = ready_loop.replica.core
         self._levels = levels
         self._term = self._term_start = 0
-        self.service = LockService(self._core.id, self)
+        self.service = LockService(self._core.id, self, weak)
         ready_loop.lock_client = self.service.client
 
     def follow(self) -> None:
@@ -41,6 +42,10 @@ class NodeLockHost:
 
     def _supports_locks(self, node_id: int) -> bool:
         return self._levels.known.get(node_id, 0) >= LOCK_LEVEL
+
+    def has_weak_locks(self, node_id: int) -> bool:
+        """Whether a node knows weak table locks and all row lock modes."""
+        return self._levels.known.get(node_id, 0) >= TABLE_LOCKS
 
     def now(self) -> float:
         """A monotonic time in seconds."""

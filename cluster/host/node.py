@@ -129,7 +129,7 @@ class ClusterNode:
         self._machine.committed = self._machine.rolled_back = 0  # what the disk held was counted in former lives
         self._attachment = Attachment(self._listener, self._machine, self._runtimes, first_state)
         self.exchange = ExchangeCalls(self._listener, self.wait_applied_everywhere)
-        self.locks = LockCalls(self._listener, self.require_quorum)
+        self.locks = LockCalls(self._listener, self.require_quorum, self._runtimes.weak_locks)
         self.operator = OperatorCalls(self._listener)
         self._trace_if_told()
 

@@ -261,7 +261,7 @@ class ReadyLoop:
         if ready.outcomes:
             self._settle(ready.outcomes)
         self._apply_wait.advance()
-        if self.lock_client is not None and self.lock_client.unapplied:
+        if self.lock_client is not None and self.lock_client.awaits_position:
             self.lock_client.advance()
         if ready.events:
             if self.io_lock.is_inline:

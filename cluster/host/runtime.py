@@ -31,6 +31,7 @@ from exdbsql.cluster.host.proposal_timeout import ProposalTimeout
 from exdbsql.cluster.host.proposals import CLOSE, Proposals
 from exdbsql.cluster.host.ready_loop import TICK_S, ReadyLoop
 from exdbsql.cluster.information import NodeInfo
+from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow
 from exdbsql.cluster.replica.disk import DiskWriter, LogDisk
 from exdbsql.cluster.replica.machine import CountedMachine
@@ -125,6 +126,7 @@ class Runtime:
         marker_file: MembershipFile,
         schema_text: str,
         on_change: Callable[[], None],
+        weak_locks: WeakLocks,
         resumed: "Runtime | None" = None,
         debug: bool = False,
         disk: LogDisk | None = None,
@@ -179,7 +181,7 @@ class Runtime:
         self.admission = Admission(self.replica, machine, schema_text, self.levels, self.finish, on_change)
         self.progress = MemberProgress(self.node_id, self.levels, self.send_control)
         self.departure = Departure(self)
-        self.locks = NodeLockHost(self.ready_loop, self.levels)
+        self.locks = NodeLockHost(self.ready_loop, self.levels, weak_locks)
         self.proposal_timeout = ProposalTimeout(self.ready_loop)
         self.contention_transfer = ContentionTransfer(self)
         self.reachability_transfer = ReachabilityTransfer(self)

@@ -4,11 +4,12 @@ A grant carries the server's commit index. The session learns of the grant once 
 it sees what the previous holder committed.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection, Hashable
 
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.channel import Message
 from exdbsql.cluster.locks.table import GRANTED, LockInfo, LockRequest, LockTable, Owner, Space, describe
+from exdbsql.cluster.locks.weak import WeakLocks
 
 
 class LockClient:
@@ -16,30 +17,46 @@ class LockClient:
 
     Attributes:
         guarded: the spaces in which optimistic commits must take locks. Any thread may read it.
-        unapplied: the grants that wait for a log position.
+        has_level_1_server: whether the server knows neither weak locks nor requests of several parts.
     """
 
-    def __init__(self, node_id: int, send: Callable[[Message], None], applied: Callable[[], int]) -> None:
+    def __init__(
+        self, node_id: int, send: Callable[[Message], None], applied: Callable[[], int], weak: WeakLocks
+    ) -> None:
         self.guarded: frozenset[Space] = frozenset()
-        self.unapplied: dict[Owner, tuple[int, LockRequest]] = {}
+        self.has_level_1_server = False
         self._node_id = node_id
         self._send = send
         self._applied = applied
+        self._weak = weak
         self._count = 0
-        self._pending: dict[Owner, tuple[int, LockRequest]] = {}
+        self._pending: dict[Owner, tuple[int, tuple[LockRequest, ...]]] = {}
+        self._unapplied: dict[Owner, tuple[int, tuple[LockRequest, ...]]] = {}
+        self._contested: tuple[int, Collection[Hashable]] | None = None
         self._held = LockTable()
 
-    def acquire(self, request: LockRequest) -> None:
-        """Request a lock. `request.notify` receives the outcome."""
+    @property
+    def awaits_position(self) -> bool:
+        """Whether `advance` may have work."""
+        return bool(self._unapplied) or self._contested is not None
+
+    def acquire(self, *requests: LockRequest) -> None:
+        """Request locks of one owner in one message. `notify` of the first request receives the outcome."""
         self._count += 1
-        self._pending[request.owner] = (self._count, request)
-        self._send((messages.ACQUIRE, self._count, messages.to_wire(request)))
+        self._pending[requests[0].owner] = (self._count, requests)
+        if len(requests) == 1 or self.has_level_1_server:
+            self._send((messages.ACQUIRE, self._count, self._encode(requests[0])))
+        else:
+            self._send((messages.ACQUIRE_ALL, self._count, tuple(map(self._encode, requests))))
+
+    def _encode(self, request: LockRequest) -> Message:
+        return messages.to_wire(request, for_level_1=self.has_level_1_server)
 
     def unlock(self, request: LockRequest) -> None:
         """See :meth:`LockTable.unlock`."""
         self._withdraw(request.owner)
         self._held.unlock(request)
-        self._send((messages.UNLOCK, messages.to_wire(request), self._applied()))
+        self._send((messages.UNLOCK, self._encode(request), self._applied()))
 
     def release(self, owner: Owner, session_ends: bool = False) -> None:
         """See :meth:`LockTable.release`."""
@@ -49,7 +66,7 @@ class LockClient:
 
     def _withdraw(self, owner: Owner) -> None:
         self._pending.pop(owner, None)
-        self.unapplied.pop(owner, None)
+        self._unapplied.pop(owner, None)
 
     def holds(self, request: LockRequest) -> bool:
         """Whether a granted lock is neither released nor known to be lost. Any thread may call it."""
@@ -57,24 +74,29 @@ class LockClient:
 
     def listing(self) -> list[LockInfo]:
         """The locks that this node's sessions hold or await, except granted leases."""
-        return self._held.listing() + describe((request for _, request in self._pending.values()), granted=False)
+        awaited = (request for _, requests in self._pending.values() for request in requests)
+        return self._held.listing() + describe(awaited, granted=False)
 
-    def connect(self) -> None:
+    def connect(self, *, to_level_1: bool = False) -> None:
         """Send the held locks and the pending requests to a new server."""
-        while self.unapplied:  # the new leader's log may never reach their positions
-            owner, (_, request) = self.unapplied.popitem()
-            self._held.unlock(request)
-            self._count += 1
-            self._pending[owner] = (self._count, request)
-        self._send((messages.RECLAIM, tuple(map(messages.to_wire, self._held.held())), self._applied()))
-        for number, request in list(self._pending.values()):
-            self._send((messages.ACQUIRE, number, messages.to_wire(request)))
+        self.has_level_1_server, self._contested = to_level_1, None
+        if to_level_1:
+            self._weak.keep_contested((), cluster_wide=True)
+        while self._unapplied:  # the new leader's log may never reach their positions
+            owner, entry = self._unapplied.popitem()
+            self._pending[owner] = entry
+            for request in entry[1]:
+                self._held.unlock(request)
+        self._send((messages.RECLAIM, tuple(map(self._encode, self._held.held())), self._applied()))
+        for _, requests in list(self._pending.values()):
+            self.acquire(*requests)
 
     def close(self, error: Exception) -> None:
         """End all waits with an error, because the node leaves its cluster."""
         self.guarded = frozenset()
-        for _, request in (*self._pending.values(), *self.unapplied.values()):
-            request.notify(error)
+        self._weak.keep_contested((), cluster_wide=True)
+        for _, requests in (*self._pending.values(), *self._unapplied.values()):
+            requests[0].notify(error)
 
     def receive(self, message: Message) -> None:
         """Handle the server's message. A malformed one raises TypeError or ValueError."""
@@ -85,23 +107,38 @@ class LockClient:
                     self._settle(self._pending.pop(owner)[1], outcome, position)
             case (messages.GUARDED, spaces):
                 self.guarded = frozenset(spaces)
+            case (messages.CONTESTED, int(serial), tables, int(position)):
+                self._report(serial, frozenset(tables), position)
             case (messages.LOST, fields):
                 self._held.unlock(messages.from_wire(self._node_id, fields))
             case _:
                 raise ValueError("unknown kind of message")
 
-    def _settle(self, request: LockRequest, outcome: int, position: int) -> None:
-        if outcome == GRANTED and not request.lease_s:
+    def _report(self, serial: int, tables: Collection[Hashable], position: int) -> None:
+        """The other tables stay contested until this node has applied what their last holders committed."""
+        held = self._weak.contest(tables, cluster_wide=True)
+        for request in held:
             self._held.grant(request)
+        self._send((messages.REPORT, serial, tuple(map(self._encode, held)), self._applied()))
+        self._contested = position, tables
+        self.advance()
+
+    def _settle(self, requests: tuple[LockRequest, ...], outcome: int, position: int) -> None:
+        for request in requests if outcome == GRANTED else ():
+            if not request.lease_s:
+                self._held.grant(request)
         if position > self._applied():
-            self.unapplied[request.owner] = (position, request)
+            self._unapplied[requests[0].owner] = (position, requests)
         else:
-            request.notify(outcome)
+            requests[0].notify(outcome)
 
     def advance(self) -> None:
-        """Report the grants whose position has been applied."""
+        """Report the grants, and end the contests, whose position has been applied."""
         applied = self._applied()
-        for position, request in list(self.unapplied.values()):
+        if self._contested is not None and self._contested[0] <= applied:
+            self._weak.keep_contested(self._contested[1], cluster_wide=True)
+            self._contested = None
+        for owner, (position, requests) in list(self._unapplied.items()):
             if position <= applied:
-                del self.unapplied[request.owner]
-                request.notify(GRANTED)
+                del self._unapplied[owner]
+                requests[0].notify(GRANTED)

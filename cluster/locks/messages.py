@@ -3,8 +3,19 @@
 from typing import Final
 
 from exdbsql.cluster.locks.channel import Message
-from exdbsql.cluster.locks.modes import CONFLICTS
 from exdbsql.cluster.locks.table import LockRequest
+from exdbsql.schema.base.lock_modes import (
+    ACCESS_SHARE_LOCK,
+    COMMIT,
+    COMMIT_REPLACE,
+    CONFLICTS,
+    EXCLUSIVE,
+    FOR_UPDATE,
+    KEY_SHARE,
+    NO_KEY_UPDATE,
+    REPLACED,
+    UPDATED,
+)
 
 LOCK_LEVEL: Final = 1
 """The feature level from which a node understands these messages. They need no activation in the log."""
@@ -24,11 +35,26 @@ OUTCOME: Final = 6
 LOST: Final = 7
 """From the server: a reclaimed lock that another session has acquired."""
 
+# These messages need the feature level TABLE_LOCKS.
+ACQUIRE_ALL: Final = 8
+"""A request number and several requests of one session."""
+CONTESTED: Final = 9
+"""From the server: a serial number, all tables with strong locks, and the position to apply before others are free."""
+REPORT: Final = 10
+"""The answer: the serial number, the weak locks on those tables, and the applied position."""
 
-def to_wire(request: LockRequest) -> Message:
-    """Encode a request without its node id."""
-    options = (request.mode, request.waits, request.for_session, request.lease_s)
-    return (request.owner[1], request.space, tuple(request.keys), *options)
+_LEVEL_1_MODES: Final = {
+    **dict.fromkeys((NO_KEY_UPDATE, FOR_UPDATE, UPDATED, REPLACED), EXCLUSIVE),
+    COMMIT_REPLACE: COMMIT,
+}
+
+
+def to_wire(request: LockRequest, *, for_level_1: bool = False) -> Message:
+    """Encode a request without its node id. A server of level 1 gets the nearest mode that it knows, or no keys."""
+    mode, keys = request.mode, request.order if len(request.order) == len(request.keys) else request.keys
+    if for_level_1 and mode >= KEY_SHARE:
+        mode, keys = (_LEVEL_1_MODES[mode], keys) if mode in _LEVEL_1_MODES else (ACCESS_SHARE_LOCK, ())
+    return (request.owner[1], request.space, tuple(keys), mode, request.waits, request.for_session, request.lease_s)
 
 
 def from_wire(node_id: int, fields: Message) -> LockRequest:
@@ -37,4 +63,4 @@ def from_wire(node_id: int, fields: Message) -> LockRequest:
     if mode not in CONFLICTS:
         raise ValueError(f"unknown lock mode {mode!r}")
     owner = (node_id, int(session))
-    return LockRequest(owner, tuple(space), set(keys), int(mode), bool(waits), bool(for_session), float(lease_s))
+    return LockRequest(owner, tuple(space), tuple(keys), int(mode), bool(waits), bool(for_session), float(lease_s))

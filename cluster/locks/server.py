@@ -2,16 +2,19 @@
 
 A new server starts with a grace period, in which the connected nodes reclaim the locks of their sessions. The locks of
 a node that disconnects are released.
+
+The first strong request for a table asks all nodes for their weak locks on it (:mod:`.weak`). Until a node answers, a
+placeholder lock in its name blocks the request.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Hashable, Iterable
 from functools import partial
 from typing import Final
 
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.channel import Message
-from exdbsql.cluster.locks.modes import OBJECT_LOCKS
-from exdbsql.cluster.locks.table import GRANTED, WAITING, LockTable, Space
+from exdbsql.cluster.locks.table import GRANTED, LockRequest, LockTable, Space
+from exdbsql.schema.base.lock_modes import OBJECT_LOCKS, RELATIONS, UNREPORTED
 
 GRACE_S: Final = 2.0
 """The longest wait for the nodes to reclaim their locks."""
@@ -38,13 +41,21 @@ class LockServer:
         self._awaited = set(nodes)
         self._deferred: list[tuple[int, Message]] = []
         self._announced: tuple[Space, ...] = ()
+        self._reporters: set[int] = set()
+        self._contested: set[Hashable] = set()
+        self._serial = 0
 
-    def connect(self, node_id: int) -> None:
-        """Send the first message to a node."""
+    def connect(self, node_id: int, *, has_weak_locks: bool = True) -> None:
+        """Send the first messages to a node."""
         self._send(node_id, (messages.GUARDED, self._announced))
+        if has_weak_locks:
+            self._reporters.add(node_id)
+            if not self._awaited:
+                self._ask([node_id], self._contested)
 
     def disconnect(self, node_id: int) -> None:
         """Release the locks of a node."""
+        self._reporters.discard(node_id)
         self._deferred = [entry for entry in self._deferred if entry[0] != node_id]
         self.table.release_node(node_id)
         self._stop_awaiting({node_id})
@@ -54,6 +65,26 @@ class LockServer:
         if self.table.now >= self._grace_ends:
             self._stop_awaiting(set(self._awaited))
         self.table.expire()
+
+    def end_contests(self) -> None:
+        """Tell the nodes if a table has lost its last strong lock."""
+        if self._contested and (tables := self.table.strong_tables()) != self._contested:
+            self._contested = tables
+            self._ask(self._reporters, ())
+
+    def _contest(self, requests: Iterable[LockRequest]) -> None:
+        new = {table for request in requests if request.is_strong for table in request.keys} - self._contested
+        if new:
+            self._contested |= new
+            self._ask(self._reporters, new)
+
+    def _ask(self, nodes: Collection[int], unreported: Collection[Hashable]) -> None:
+        self._serial += 1
+        for node_id in sorted(nodes):
+            if unreported:
+                self.table.grant(LockRequest((node_id, -self._serial), RELATIONS, set(unreported), UNREPORTED))
+            position = max(self._position(node_id), self._released_at)
+            self._send(node_id, (messages.CONTESTED, self._serial, tuple(self._contested), position))
 
     def announcement(self) -> Message | None:
         """The message for all nodes, if the guarded spaces have changed."""
@@ -77,11 +108,14 @@ class LockServer:
             case _ if self._awaited:
                 self._deferred.append((node_id, message))
             case (messages.ACQUIRE, number, fields):
-                request = messages.from_wire(node_id, fields)
-                outcome = self.table.acquire(request)
-                request.notify = partial(self._answer, *request.owner, number)
-                if outcome != WAITING:
-                    request.notify(outcome)
+                self._acquire(number, [messages.from_wire(node_id, fields)])
+            case (messages.ACQUIRE_ALL, number, (first, *rest)):
+                self._acquire(number, [messages.from_wire(node_id, fields) for fields in (first, *rest)])
+            case (messages.REPORT, int(serial), held, applied):
+                self._note_applied(applied)
+                for fields in held:
+                    self.table.grant(messages.from_wire(node_id, fields))
+                self.table.release((node_id, -serial))
             case (messages.UNLOCK, fields, applied):
                 self._note_applied(applied)
                 self.table.unlock(messages.from_wire(node_id, fields))
@@ -90,6 +124,10 @@ class LockServer:
                 self.table.release((node_id, session), session_ends)
             case _:
                 raise ValueError("unknown kind of message")
+
+    def _acquire(self, number: int, requests: list[LockRequest]) -> None:
+        self._contest(requests)
+        self.table.acquire_all(requests, partial(self._answer, *requests[0].owner, number))
 
     def _note_applied(self, position: int) -> None:
         """A follower can know of a commit before the leader does."""
@@ -100,6 +138,10 @@ class LockServer:
         self._send(node_id, (messages.OUTCOME, session, number, outcome, position))
 
     def _stop_awaiting(self, nodes: set[int]) -> None:
+        was_waiting = bool(self._awaited)
         self._awaited -= nodes
+        if was_waiting and not self._awaited:
+            self._contested = self.table.strong_tables()
+            self._ask(self._reporters, self._contested)
         while self._deferred and not self._awaited:
             self.receive(*self._deferred.pop(0))

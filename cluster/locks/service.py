@@ -12,6 +12,7 @@ from typing import Any, Protocol
 from exdbsql.cluster.locks.channel import Channel, Message
 from exdbsql.cluster.locks.client import LockClient
 from exdbsql.cluster.locks.server import LockServer
+from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.schema.errors import ProtocolError
 
 
@@ -27,6 +28,9 @@ class LockHost(Protocol):
     def position_for(self, node_id: int) -> int:
         """Return the commit index, and make sure that the node learns it soon."""
 
+    def has_weak_locks(self, node_id: int) -> bool:
+        """Whether a node knows weak table locks and all row lock modes."""
+
     def transmit(self, node_id: int, packet: list[Any]) -> None:
         """Send a packet, which may be lost."""
 
@@ -34,8 +38,8 @@ class LockHost(Protocol):
 class LockService:
     """One node's part in the lock protocol. Call `flush` after using `client`."""
 
-    def __init__(self, node_id: int, host: LockHost) -> None:
-        self.client = LockClient(node_id, self._to_server, host.applied)
+    def __init__(self, node_id: int, host: LockHost, weak: WeakLocks) -> None:
+        self.client = LockClient(node_id, self._to_server, host.applied, weak)
         self.server: LockServer | None = None
         self._node_id = node_id
         self._host = host
@@ -66,7 +70,7 @@ class LockService:
             if peer not in self._clients:
                 self._serial += 1
                 self._clients[peer] = Channel((term, self._serial), partial(self._host.transmit, peer))
-                self.server.connect(peer)
+                self.server.connect(peer, has_weak_locks=self._host.has_weak_locks(peer))
         self.flush()
 
     def _stop_server(self, term: int) -> None:
@@ -116,7 +120,7 @@ class LockService:
             self._upstream = Channel(epoch, partial(self._host.transmit, sender))
             for message in self._upstream.receive(*content):
                 self.client.receive(message)
-            self.client.connect()
+            self.client.connect(to_level_1=not self._host.has_weak_locks(sender))
         elif self._upstream is not None and epoch == self._upstream.epoch:
             for message in self._upstream.receive(*content):
                 self.client.receive(message)
@@ -127,8 +131,10 @@ class LockService:
         if server is None:
             return
         server.table.now = self._host.now()
+        server.end_contests()
         while self._own_messages:
             server.receive(self._node_id, self._own_messages.popleft())
+            server.end_contests()
         announcement = server.announcement()
         if announcement is not None:
             for node_id in (self._node_id, *self._clients):

@@ -3,14 +3,29 @@
 A resource is a key in a *space*, such as the rows of one table. A request names a set of keys and is granted as a
 whole, so locking many rows costs a few set operations. The key `ALL` stands for every key of its space.
 
-Conflicting requests are granted in arrival order, unless that order would cause a deadlock. An owner waits for one
-request at a time. A cycle can therefore only form when a wait begins, and it is detected then.
+Conflicting requests are granted in arrival order, unless that order would cause a deadlock. Row locks follow
+PostgreSQL, which takes them one by one: a waiting request delays later ones only on its keys before the first busy one.
+
+An owner waits for one request at a time. A cycle is detected when a wait begins. The few cycles that form later, when
+a waiting request advances or a node reports its weak locks, are detected by `expire`.
 """
 
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator
+from itertools import takewhile
 from typing import Any, Final, NamedTuple
 
-from exdbsql.cluster.locks.modes import CONFLICTS, EXPLICIT, GUARDING, IMPLICIT, PRIORITY
+from exdbsql.schema.base.lock_modes import (
+    CONFLICTS,
+    EXPLICIT,
+    GUARDING,
+    IMPLICIT,
+    PRIORITY,
+    PROBE,
+    RELATIONS,
+    ROW_LOCKS,
+    STRONG,
+    UNREPORTED,
+)
 
 Owner = tuple[int, int]
 """A node id and a session number."""
@@ -54,6 +69,8 @@ class LockRequest:
     """A request for keys of one space.
 
     Attributes:
+        order: the keys in the order in which the statement met them.
+        reserved: while it waits for rows, the keys before the first busy one.
         waits: whether to queue. Otherwise a conflict gives BUSY.
         for_session: whether the lock outlasts the transaction.
         lease_s: the time after which the granted lock expires, or 0.
@@ -61,7 +78,8 @@ class LockRequest:
     """
 
     blocker: Owner | None = None
-    overtakes = False
+    overtakes = is_overdue = False
+    reserved: Collection[Hashable] = ()
     since = 0.0
     notify: Callable[[object], object]
 
@@ -69,7 +87,7 @@ class LockRequest:
         self,
         owner: Owner,
         space: Space,
-        keys: set[Hashable],
+        keys: Collection[Hashable],
         mode: int,
         waits: bool = True,
         for_session: bool = False,
@@ -77,7 +95,8 @@ class LockRequest:
     ) -> None:
         self.owner = owner
         self.space = space
-        self.keys = keys
+        self.keys = keys if isinstance(keys, set) else set(keys)
+        self.order = keys
         self.mode = mode
         self.waits = waits
         self.for_session = for_session
@@ -87,7 +106,21 @@ class LockRequest:
         """Whether another owner's lock in the same space excludes this request."""
         if not CONFLICTS[self.mode] & mode or (mode == PRIORITY and not self.waits):
             return False
+        if mode == UNREPORTED and self.is_overdue:
+            return False
         return not keys.isdisjoint(self.keys) or ALL in keys or ALL in self.keys
+
+    def queues_behind(self, other: "LockRequest") -> bool:
+        """Whether an earlier request, which waits, must be granted first."""
+        if other.space != self.space or not self.conflicts(other.mode, other.keys):
+            return False
+        are_rows = self.mode & (ROW_LOCKS | PROBE) and other.mode & (ROW_LOCKS | PROBE)
+        return not are_rows or not self.keys.isdisjoint(other.reserved)
+
+    @property
+    def is_strong(self) -> bool:
+        """Whether it is a table lock that conflicts with weak ones."""
+        return bool(self.mode & STRONG) and self.space == RELATIONS
 
 
 class LockInfo(NamedTuple):
@@ -106,6 +139,7 @@ class LockTable:
 
     Attributes:
         now: the time in seconds, which the caller sets.
+        spaces: the spaces in which locks are held.
         guarded: the guards (see `is_guarded`), with the time at which they end unless a lock still needs them.
     """
 
@@ -113,6 +147,7 @@ class LockTable:
         self.now = 0.0
         self.guarded: dict[Space, float] = {}
         self._held: dict[Space, dict[Hold, set[Hashable]]] = {}
+        self.spaces: Collection[Space] = self._held
         self._owned: dict[Owner, dict[tuple[Space, Hold], None]] = {}
         self._waiting: dict[Owner, LockRequest] = {}
         self._leases: dict[tuple[Space, Hold], float] = {}
@@ -121,20 +156,40 @@ class LockTable:
         """Return GRANTED, BUSY, DEADLOCK or WAITING. After WAITING, the caller sets `request.notify`."""
         if request.mode == PRIORITY:
             self._guard_priority(request.space, request.keys)
-        elif request.mode & GUARDING:
+        elif request.mode & GUARDING or (request.is_strong and request.mode & EXPLICIT):
             self.guarded[request.space] = self.now + GUARD_S
         if self._waiting or request.space in self._held:
+            self._waiting.pop(request.owner, None)  # `acquire_all` continues while the last request is being granted
             request.blocker = self._blocker(request)
         if request.blocker is None:
             self.grant(request)
             return GRANTED
-        if not request.waits:
+        if self._is_busy(request):
             return BUSY
         outcomes: list[Any] = [WAITING]
         request.since, request.notify = self.now, outcomes.append
         self._waiting[request.owner] = request
         self._resolve_cycles(request)
         return int(outcomes[-1])
+
+    def acquire_all(self, requests: list[LockRequest], notify: Callable[[object], object]) -> None:
+        """Acquire locks in turn, and report GRANTED or the first other outcome. The earlier locks then stay."""
+        for done, request in enumerate(requests, 1):
+            outcome = self.acquire(request)
+            if outcome == WAITING:
+                rest = requests[done:]
+                request.notify = lambda late: self.acquire_all(rest, notify) if late == GRANTED else notify(late)  # noqa: B023 - the loop ends here
+                return
+            if outcome != GRANTED:
+                notify(outcome)
+                return
+        notify(GRANTED)
+
+    def _is_busy(self, request: LockRequest) -> bool:
+        """Whether a blocked request is refused. One that must not wait still awaits the reports of the nodes."""
+        if request.waits:
+            return False
+        return any(hold[1] != UNREPORTED for hold in self._holders(request)) or bool(self._ahead(request))
 
     def _guard_priority(self, space: Space, keys: set[Hashable]) -> None:
         by_key = ALL not in keys and len(self.guarded) + len(keys) <= MAX_KEY_GUARDS
@@ -144,6 +199,8 @@ class LockTable:
     def grant(self, request: LockRequest) -> None:
         """Record a lock without checking for conflicts."""
         owner, space = request.owner, request.space
+        if request.mode == PROBE:
+            return
         hold = (owner, request.mode, request.for_session)
         self._owned.setdefault(owner, {})[space, hold] = None  # first, so that `release` cleans up after an interrupt
         if request.lease_s:
@@ -185,8 +242,15 @@ class LockTable:
                 self._wake(hold[0])
         for request in list(self._waiting.values()):
             is_due = request.mode & IMPLICIT and request.since + IMPLICIT_WAIT_S <= now
-            if is_due and request.owner in self._waiting and self._awaits_explicit(request):
+            if self._waiting.get(request.owner) is not request:
+                continue
+            if is_due and self._awaits_explicit(request):
                 self._refuse(request, BUSY)
+            elif is_due and request.is_strong:  # an optimistic commit does not wait for a silent node
+                request.is_overdue = True
+                self.try_again(request)
+            elif request.is_strong or request.reserved:
+                self._resolve_cycles(request)
         for guard, end in list(self.guarded.items()):
             if end <= now:
                 if self._is_needed(guard):
@@ -194,12 +258,24 @@ class LockTable:
                 else:
                     del self.guarded[guard]
 
+    def strong_tables(self) -> set[Hashable]:
+        """The tables on which a strong lock is held or awaited."""
+        held = [keys for hold, keys in self._held.get(RELATIONS, {}).items() if hold[1] & STRONG]
+        return set().union(*held, *(request.keys for request in self._waiting.values() if request.is_strong))
+
+    def blockers(self, owner: Owner) -> list[Owner]:
+        """The owners that hold a lock for which an owner waits, or wait for one ahead of it."""
+        request = self._waiting.get(owner)
+        if request is None:
+            return []
+        return [hold[0] for hold in self._holders(request)] + [other.owner for other in self._ahead(request)]
+
     def _is_needed(self, guard: Space) -> bool:
         """Whether a held or awaited lock depends on a guard."""
         is_of_key = isinstance(guard[0], tuple)
         space = guard[0] if is_of_key else guard
-        locked = [keys for hold, keys in self._held.get(space, {}).items() if hold[1] & GUARDING]
-        locked += [one.keys for one in self._waiting.values() if one.space == space and one.mode & GUARDING]
+        locked = [keys for hold, keys in self._held.get(space, {}).items() if hold[1] & (GUARDING | STRONG)]
+        locked += [one.keys for one in self._waiting.values() if one.space == space and one.mode & (GUARDING | STRONG)]
         if is_of_key:
             return any(guard[1] in keys for keys in locked)
         return any((space, key) not in self.guarded for keys in locked for key in keys)
@@ -239,20 +315,22 @@ class LockTable:
     def _ahead(self, request: LockRequest) -> list[LockRequest]:
         """The earlier requests that must be granted first."""
         ahead = []
-        if request.waits and not request.overtakes:
+        if (request.waits or request.space == RELATIONS) and not request.overtakes:
             for other in self._waiting.values():
                 if other is request:
                     break
-                if other.space == request.space and request.conflicts(other.mode, other.keys):
+                if request.queues_behind(other):
                     ahead.append(other)
         return ahead
 
     def _blocker(self, request: LockRequest) -> Owner | None:
         """An owner that the request waits for. Choosing the last in the queue makes a release examine one request."""
-        if self._waiting and (ahead := self._ahead(request)):
-            return ahead[-1].owner
-        holders = self._holders(request)
-        return holders[0][0] if holders else None
+        ahead, holders = self._ahead(request) if self._waiting else [], self._holders(request)
+        if (ahead or holders) and request.mode & ROW_LOCKS and len(request.keys) > 1:
+            busy = [self._held[request.space][hold] for hold in holders] + [other.reserved for other in ahead]
+            taken = set().union(*map(request.keys.intersection, busy))
+            request.reserved = set(takewhile(lambda key: key not in taken, request.order)) if taken else ()
+        return ahead[-1].owner if ahead else holders[0][0] if holders else None
 
     def _awaits_explicit(self, request: LockRequest) -> bool:
         return any(hold[1] & EXPLICIT for one in (request, *self._ahead(request)) for hold in self._holders(one))
@@ -269,7 +347,12 @@ class LockTable:
         if request.blocker is None:
             self.grant(request)
             request.notify(GRANTED)
-            del self._waiting[request.owner]
+            if self._waiting.get(request.owner) is request:
+                del self._waiting[request.owner]
+            if request.mode == PROBE:
+                self._wake(request.owner)
+        elif self._is_busy(request):
+            self._refuse(request, BUSY)
 
     def _refuse(self, request: LockRequest, outcome: int) -> None:
         del self._waiting[request.owner]
@@ -280,7 +363,11 @@ class LockTable:
 
     def _resolve_cycles(self, request: LockRequest) -> None:
         """Break each cycle through a new request, by reordering a queue if possible."""
-        while request.owner in self._waiting and self._is_awaited(request.owner) and (cycle := self._cycle(request)):
+        while (
+            self._waiting.get(request.owner) is request
+            and self._is_awaited(request)
+            and (cycle := self._cycle(request))
+        ):
             for waiter, awaited in zip(cycle, [*cycle[1:], request], strict=True):
                 if all(hold[0] != awaited.owner for hold in self._holders(waiter)):
                     waiter.overtakes = True
@@ -289,10 +376,10 @@ class LockTable:
             else:
                 self._refuse(next((one for one in cycle if one.mode & IMPLICIT), request), DEADLOCK)
 
-    def _is_awaited(self, owner: Owner) -> bool:
-        return any(
+    def _is_awaited(self, request: LockRequest) -> bool:
+        return next(reversed(self._waiting)) != request.owner or any(
             other.space == space and other.conflicts(hold[1], self._held[space][hold])
-            for space, hold in self._owned.get(owner, ())
+            for space, hold in self._owned.get(request.owner, ())
             for other in self._waiting.values()
         )
 
@@ -300,8 +387,7 @@ class LockTable:
         """A shortest cycle of requests from `start`, each waiting for the owner of the next; empty if there is none."""
         paths, seen = [[start]], {start.owner}
         for path in paths:
-            last = path[-1]
-            for owner in [hold[0] for hold in self._holders(last)] + [one.owner for one in self._ahead(last)]:
+            for owner in self.blockers(path[-1].owner):
                 if owner == start.owner:
                     return path
                 if owner not in seen and owner in self._waiting:

@@ -5,6 +5,9 @@ against the resulting tables. Nothing is published until all checks have passed.
 
 Rows identify tables by id, and new ids are reproducible only from the same starting dictionary. Concurrent DDL
 therefore aborts a transaction that also wrote rows. A DDL-only transaction commits if its statements are still valid.
+
+A transaction may have copied the rows of a table that it alters or drops. Such a table counts as scanned, so a
+concurrent write to it aborts the transaction (`Transaction.replaced_tables`).
 """
 
 import contextlib
@@ -104,7 +107,9 @@ def prepare_with_ddl(
     reads = public_reads(catalog, transaction.reads) if isinstance(transaction, SerializableTransaction) else {}
     base = fingerprint(catalog.base) if changes or catalog.moved_sequences else ""
     prepared = PreparedCommit(
-        write_set_of(replicated, transaction.position, serialize_reads(reads)),
+        write_set_of(
+            replicated, transaction.position, serialize_reads(commits.with_replaced_tables(reads, transaction))
+        ),
         local,
         local_part(reads) or None,
         definitions=DefinitionChange(
@@ -171,6 +176,7 @@ def _checked(
     """What the commit would put into force, once all checks against the newest state are passed."""
     if (changes or catalog.moved_sequences) and database.dictionary is not catalog.base:
         raise definitions_conflict()
+    commits.check_replaced_tables(transaction)
     statements = [step.statement for step in catalog.steps]
     written = {store.definition.id: writes for store, writes in changes}
     schema_change = prepare_schema_change(database, statements, written=written, in_log=database.in_cluster)
@@ -205,7 +211,7 @@ def _install(database: "EngineState", schema_change: SchemaChange, sequences: Ma
 def _check_origin(store: TableStore, writes: Mapping[object, object], catalog: PrivateCatalog, snapshot: int) -> None:
     """First committer wins, on the table of the database that the transaction's own one was made from."""
     origin = catalog.copied.get(store, store)
-    if origin.dropped:
+    if origin.dropped or origin.renamed_at > snapshot:
         raise constraints.missing_table_conflict(origin.name)
     if origin.changed_at <= snapshot:
         return

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from exdbsql.schema.errors import DdlNotSupportedError
-from exdbsql.schema.model.ddl_actions import RenameColumn, RenameConstraint, RenameTable
+from exdbsql.schema.model.ddl_actions import RenameColumn, RenameConstraint, RenameTable, ValidateConstraint
 from exdbsql.schema.model.ddl_statements import AlterDatabase, AlterSchema, AlterTable, DdlStatement, SetSchema
 from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.table import Column, IndexDef, Table
@@ -67,6 +67,11 @@ def only_renames(step: DdlStatement) -> bool:
     return isinstance(step, AlterTable) and all(
         isinstance(action, RenameColumn | RenameConstraint | RenameTable) for action in step.actions
     )
+
+
+def only_validates(step: DdlStatement) -> bool:
+    """Whether an action is VALIDATE CONSTRAINT."""
+    return isinstance(step, AlterTable) and all(isinstance(action, ValidateConstraint) for action in step.actions)
 
 
 def refuse_by_rows(

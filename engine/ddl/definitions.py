@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from typing import Final, Protocol
 
 from exdbsql.engine.ddl.alterations import check_expressions, check_first_values, row_change, single_steps
-from exdbsql.engine.ddl.definition_changes import needs_rebuild, only_renames, refuse_by_rows
+from exdbsql.engine.ddl.definition_changes import needs_rebuild, only_renames, only_validates, refuse_by_rows
 from exdbsql.engine.ddl.new_columns import computes_values, refuse_at_commit, volatile_column
 from exdbsql.engine.ddl.node_local_rows import another_origin, followed, former_table
 from exdbsql.engine.mvcc.catalog import Definitions
@@ -82,6 +82,7 @@ class SchemaChange:
         indexes: the new index sets of retained tables.
         restarted: the next values of restarted sequences, by id.
         rebuilt_tables: the replaced tables, with their replacements and row conversions (None for unchanged rows).
+        validated: the retained tables whose rows must satisfy all valid foreign keys.
     """
 
     made: Dictionary
@@ -89,6 +90,7 @@ class SchemaChange:
     indexes: dict[TableStore, dict[str, Index]] = field(default_factory=dict)
     restarted: dict[int, int] = field(default_factory=dict)
     rebuilt_tables: dict[TableStore, tuple[TableStore, RowChange | None]] = field(default_factory=dict)
+    validated: set[TableStore] = field(default_factory=set)
 
     @property
     def tables(self) -> dict[str, TableStore]:
@@ -218,7 +220,7 @@ def _check_new_references(database: SchemaOwner, schema_change: SchemaChange) ->
     """Rows that are there must fulfil the foreign keys of tables that were rebuilt."""
     there = set(database.tables.values())
     for child, references in schema_change.links.outgoing.items():
-        if child not in there:
+        if child not in there or child in schema_change.validated:
             for reference in references:
                 violation = validate_rows(reference) if reference.key.is_valid else None
                 if violation is not None:
@@ -272,7 +274,9 @@ def _single_step(
             not index.is_plain for index in indexes
         )
         is_changed = needs_rebuild(old, table) or has_functions
-        if table.id in written or is_changed or own_values:
+        if table.id not in written and store in database.tables.values() and only_validates(statement):
+            _validate_in_place(schema_change, store, row_change(statement, before, old, made, table))
+        elif table.id in written or is_changed or own_values:
             schema_change.indexes.pop(store, None)
             change = row_change(statement, before, old, made, table) if is_changed else None
             rows = _not_written(store, written.get(table.id, ()), same_key(old, table))
@@ -286,6 +290,13 @@ def _single_step(
             schema_change.indexes[store] = _indexes_for(store, table, made, known, may_fail=not rows_differ)
     schema_change.stores = {table.id: stores[table.id] for table in made.tables.values()}
     schema_change.made = made
+
+
+def _validate_in_place(schema_change: SchemaChange, store: TableStore, check: RowChange) -> None:
+    """VALIDATE CONSTRAINT keeps the table, because open transactions have checked their rows against the constraint."""
+    for row in store.rows.values():
+        check(row)
+    schema_change.validated.add(store)
 
 
 def _not_written(store: TableStore, written: Collection[Key], same_keys: bool) -> Mapping[Key, Row]:
@@ -346,6 +357,8 @@ def _replace(database: SchemaOwner, schema_change: SchemaChange, *, advances: bo
     tables: dict[str, TableStore] = {}
     for name, table in made.tables.items():
         store = tables[name] = schema_change.stores[table.id]
+        if store.name != table.name:
+            store.renamed_at = version
         _redefine(store, table)
         indexes = schema_change.indexes.get(store)
         if indexes is not None:

@@ -7,7 +7,7 @@ Each statement produces a new immutable catalog, so a rollback only restores an 
 
 At commit, the statements are re-executed against the current definitions (:mod:`exdbsql.engine.ddl.definitions`), and
 rows go to the tables with the same ids. If rows were written, the starting dictionary must be unchanged, or an id could
-refer to a different table.
+refer to a different table. With waiting locks, :mod:`exdbsql.engine.ddl.rebase` follows concurrent DDL instead.
 """
 
 from collections.abc import Mapping
@@ -16,7 +16,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.ddl.alterations import check_expressions, check_now, row_change, single_steps
-from exdbsql.engine.ddl.definition_changes import needs_rebuild
+from exdbsql.engine.ddl.definition_changes import needs_rebuild, only_validates
 from exdbsql.engine.ddl.new_columns import (
     computes_values,
     fill,
@@ -73,6 +73,7 @@ def _single_step(
     stores = {store.definition.id: store for store in catalog.tables.values()}
     tables: dict[str, TableStore] = {}
     copied = dict(catalog.copied)
+    old_tables = {table.id: table for table in before.tables.values()}
     old_indexes, new_indexes = before.indexes_by_table(), made.indexes_by_table()
     for name, table in made.tables.items():
         store = stores.get(table.id)
@@ -80,11 +81,17 @@ def _single_step(
         if store is None:
             tables[name] = TableStore(table, 0, sized=transaction.counts_memory)
         elif (
-            store.definition == table
+            old_tables[table.id] == table
             and indexes == old_indexes.get(store.definition.name, [])
             and not computes_values(statement, before, store.definition)
         ):
             tables[name] = store
+        elif store.changed_at > 0 and only_validates(statement):  # others may write to the table meanwhile
+            tables[name] = store
+            check = row_change(statement, before, store.definition, made, table)
+            for row in transaction.rows(store):
+                check(row)
+            check_now(store.definition, made, table, partial(transaction.rows, store), transaction)
         else:
             is_new = not table.is_temporary and table.id >= catalog.base.next_table_id
             private = tables[name] = _copy(transaction, store, statement, before, made, table, is_new=is_new)
@@ -99,7 +106,27 @@ def _single_step(
     known = {sequence.id for sequence in before.sequences.values()}
     made_here = {sequence.id for sequence in made.sequences.values()} - known
     own = catalog.own_sequences | made_here | restarted.keys()
-    return replace(catalog, dictionary=made, tables=tables, copied=copied, links=links, own_sequences=own)
+    reshaped = _reshaped(catalog, statement, made)
+    return replace(
+        catalog, dictionary=made, tables=tables, copied=copied, reshaped=reshaped, links=links, own_sequences=own
+    )
+
+
+def _reshaped(catalog: PrivateCatalog, statement: DdlStatement, made: Dictionary) -> dict[TableStore, bool]:
+    """`PrivateCatalog.reshaped` after one more step."""
+    reshaped, tables = dict(catalog.reshaped), {table.id: table for table in made.tables.values()}
+    for store in catalog.tables.values():
+        origin, old = catalog.copied.get(store, store), store.definition
+        new = tables.get(old.id)
+        if not origin.changed_at:
+            continue
+        if new is None or new.name != old.name or computes_values(statement, catalog.dictionary, old):
+            reshaped[origin] = True
+        elif (columns := [(c.name, c.type) for c in new.columns]) != (
+            former := [(c.name, c.type) for c in old.columns]
+        ):
+            reshaped[origin] = reshaped.get(origin, False) or columns[: len(former)] != former
+    return reshaped
 
 
 def _copy(
@@ -128,7 +155,7 @@ def _copy(
         private = rebuilt(store, table, made, {}, 0)
         live = {key: row for key, row in own.items() if row is not None}
         checked = row_change(statement, before, old, made, table)
-        _move_writes(transaction, private, rekeyed(store, private, live, checked), None)
+        move_writes(transaction, private, rekeyed(store, private, live, checked), None)
         return private
     if own and not same_key(old, table):
         raise NotSupportedError(
@@ -137,32 +164,32 @@ def _copy(
         )
     if added is not None:
         private = rebuilt(store, table, made, {}, 0)
-        _move_writes(transaction, private, {**rows, **own}, without_value(old, table, added))
+        move_writes(transaction, private, {**rows, **own}, without_value(old, table, added))
         return private
     if (rows or own) and computes_values(statement, before, old):
         refuse_computed_key(statement, old)
         private = rebuilt(store, table, made, {}, 0)
         computed = row_change(statement, before, old, made, table, transaction)
-        _move_writes(transaction, private, {**rows, **own}, computed)
+        move_writes(transaction, private, {**rows, **own}, computed)
         return private
     change = row_change(statement, before, old, made, table) if needs_rebuild(old, table) else None
     others = {key: row for key, row in rows.items() if key not in own} if own else rows
     private = rebuilt(store, table, made, others, 0, change)
     if own:
-        _move_writes(transaction, private, own, change)
+        move_writes(transaction, private, own, change)
     return private
 
 
 def _check_new_references(transaction: "Transaction", links: ForeignKeyGraph, catalog: PrivateCatalog) -> None:
     """Rows that the transaction sees must fulfil foreign keys that are new."""
-    known = {store.definition.id: set(store.definition.foreign_keys) for store in catalog.tables.values()}
+    known = {table.id: set(table.foreign_keys) for table in catalog.dictionary.tables.values()}
     for child, references in links.outgoing.items():
         for reference in references:
             if reference.key.is_valid and reference.key not in known.get(child.definition.id, set()):
                 check_parents(transaction, reference, transaction.rows(child))
 
 
-def _move_writes(
+def move_writes(
     transaction: "Transaction",
     private: TableStore,
     own: Mapping[Key, Row | None],

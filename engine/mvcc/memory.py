@@ -40,7 +40,8 @@ def row_size_function(table: Table) -> Callable[[Row], int]:
         return lambda row: fixed
     if len(long) == 1:
         (at,) = long
-        return lambda row: fixed + byte_length(row[at] or "")
+        if table.columns[at].type.is_text:
+            return lambda row: fixed + (len(text) if (text := row[at] or "").isascii() else byte_length(text))
     return lambda row: fixed + sum(byte_length(row[at] or "") for at in long)
 
 

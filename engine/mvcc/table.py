@@ -81,6 +81,7 @@ class TableStore:
         dropped: whether the table is gone.
         rebuilt_at: version at which it took the place of a table of other definitions; 0 for never. It has nothing for
             older snapshots.
+        renamed_at: version at which it got its name; 0 if that is its first.
         row_functions: a definition and its row functions, compiled on first use (:mod:`exdbsql.engine.txn.row_rules`).
         size_of: estimated bytes of a row; None without a memory limit.
         reserved: what prepared commits have reserved.
@@ -109,6 +110,7 @@ class TableStore:
         "positions_of_key",
         "primary",
         "rebuilt_at",
+        "renamed_at",
         "reserved",
         "retired",
         "row_functions",
@@ -137,7 +139,7 @@ class TableStore:
         self.has_gone = False
         self.swept_floor = -1
         self.dropped = False
-        self.rebuilt_at = 0
+        self.rebuilt_at = self.renamed_at = 0
         self.deep: list[Key] = []
         self.row_functions: Any = None
         self.retired: list[weakref.ref[Index]] = []

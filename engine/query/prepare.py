@@ -11,18 +11,20 @@ for one mapping of tables. DDL replaces that mapping, which empties the cache.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from time import perf_counter
 from typing import Any, Final, NamedTuple, TypeVar
 
+from exdbsql.engine.ddl.table_locks import locks_of_change
 from exdbsql.engine.mvcc.catalog import Catalog, definitions_in_force
 from exdbsql.engine.mvcc.definition_compiler import register_compiler
 from exdbsql.engine.query.bind_statement import bind_statement
 from exdbsql.engine.query.binder.locking_clauses import locked_tables
 from exdbsql.engine.query.codegen.bulk import BulkChange, compile_bulk
+from exdbsql.engine.query.codegen.changes import assigned_columns
 from exdbsql.engine.query.codegen.function import compile_statement
 from exdbsql.engine.query.codegen.inline_binding import Signature
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath, compile_read
@@ -32,7 +34,7 @@ from exdbsql.engine.query.explain import plan_lines
 from exdbsql.engine.query.functions.reals import with_shortest_reals
 from exdbsql.engine.query.functions.user_functions import UserFunctions
 from exdbsql.engine.query.ir.plan import OutputColumn
-from exdbsql.engine.query.ir.statements import BoundStatement
+from exdbsql.engine.query.ir.statements import BoundStatement, Change, Delete, Insert, Update
 from exdbsql.engine.query.lazy import Lazy
 from exdbsql.engine.query.parser.explain_options import ExplainOptions, as_document, read_explain
 from exdbsql.engine.query.parser.lexical import LiftedText, Literal, lift_literals
@@ -46,12 +48,13 @@ from exdbsql.engine.query.semantics.parameter_types import ParameterTypes, gener
 from exdbsql.engine.query.semantics.parameters import Converter, Parameters, bind_values, converter
 from exdbsql.engine.query.short_statements import is_index_read, is_short, sequence_demand
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, ROW_SHARE_LOCK, TableLocks
 from exdbsql.schema.base.stored_names import without_prefixes
 from exdbsql.schema.errors import DataError, Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import Requirement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import DEFAULT_PATH, Names, SearchPath
-from exdbsql.schema.model.table import TableKind
+from exdbsql.schema.model.table import Table, TableKind
 from exdbsql.schema.types.sql_types import JSON, TEXT, SqlType
 from exdbsql.schema.values import date_style
 
@@ -96,7 +99,8 @@ class PreparedStatement:
         generic_converters: the same, but raise NeedsTypedPlan; see `parameter_types`.
         prepare_typed: plans a text with given parameter types, for the same definitions.
         read: the fast path of a small query.
-        write, buffer: the fast paths of a short change, for autocommit and for a transaction.
+        short: generates the short form of a change with the given steps, if it has one.
+        table_locks: the weak locks that it takes.
         bulk: the fast path of an INSERT, or an UPDATE by key, for many rows of parameters.
         is_short: whether it finishes quickly and never blocks.
         sequence_demand: for a short change, the number of values that it takes, by sequence ID.
@@ -121,8 +125,8 @@ class PreparedStatement:
     literal_types: tuple[SqlType | None, ...] = field(repr=False)
     call: Callable[[Any, tuple[Any, ...]], Any] = field(repr=False)
     read: Lazy[ReadFastPath] = field(repr=False, default_factory=Lazy)
-    write: Lazy[WriteFastPath] = field(repr=False, default_factory=Lazy)
-    buffer: Lazy[WriteFastPath] = field(repr=False, default_factory=Lazy)
+    short: Callable[[int], WriteFastPath | None] = field(repr=False, default=lambda steps: None)
+    table_locks: Lazy[TableLocks] = field(repr=False, default_factory=Lazy)
     bulk: Lazy[BulkChange] = field(repr=False, default_factory=Lazy)
     is_index_read: Lazy[bool] = field(repr=False, default_factory=Lazy)
     sequence_demand: Lazy[dict[int, int]] = field(repr=False, default_factory=Lazy)
@@ -325,8 +329,14 @@ class _Plans:
             literal_types=tuple(slot.type for slot in context.slots[:count]),
             call=with_row_locks(call) if locked_tables(context) else call,
             read=self._fast_path(_read_fast_path, bound, parsed.placeholders, context.slots, count, self.database),
-            write=self._fast_path(compile_write, bound, signature, self.database, self.catalog, False),
-            buffer=self._fast_path(compile_write, bound, signature, self.database, self.catalog, True),
+            short=lambda steps: self._fast_path(
+                compile_write, bound, signature, self.database, self.catalog, steps
+            ).get(),
+            table_locks=Lazy(
+                partial(
+                    _table_locks, bound, [*context.tables.values()], locked_tables(context), self.database.dictionary
+                )
+            ),
             bulk=self._fast_path(
                 compile_bulk,
                 None if bound.tables else bound.change,
@@ -360,7 +370,11 @@ class _Plans:
         for slot, t in zip(context.slots[len(lifted.literals) :], types, strict=False):
             slot.type, slot.given = t, t is not None
         context.functions, context.aggregates = self.user_functions.functions, self.user_functions.aggregates
-        return parsed, context, bind_statement(parsed.tree, context, self.database)
+        try:
+            return parsed, context, bind_statement(parsed.tree, context, self.database)
+        except ProgrammingError as error:
+            error._table_ids = tuple(table.id for table in context.tables.values())
+            raise
 
     def names(self) -> frozenset[str]:
         """The functions that the parser reads as plain calls."""
@@ -431,6 +445,7 @@ class _Plans:
             prepare_typed=self.prepare,
             literal_types=inner.statement.literal_types,
             call=explained,
+            table_locks=inner.statement.table_locks,
         )
         return Bound(statement, inner.literals, sql)
 
@@ -462,6 +477,30 @@ def _literal_values(statement: PreparedStatement, literals: Sequence[Literal], s
         else:
             values.append(literal.value)
     return tuple(values)
+
+
+def _table_locks(bound: BoundStatement, read: list[Table], locked: list[Table], dictionary: Dictionary) -> TableLocks:
+    locks = {(table.id, ROW_SHARE_LOCK) for table in locked}
+    for change in bound.changes:
+        table = change.row.table
+        for assigned, deletes in _effects(change):
+            names = None if assigned is None else [table.columns[at].name for at in assigned]
+            locks |= locks_of_change(dictionary, table, names, deletes=deletes)
+    stronger = {table for table, _ in locks}
+    locks |= {(table.id, ACCESS_SHARE_LOCK) for table in read if table.id not in stronger}
+    return frozenset(lock for lock in locks if lock[0] > 0)  # temporary tables have negative ids
+
+
+def _effects(change: Change) -> list[tuple[Collection[int] | None, bool]]:
+    """For each thing that a change may do to a row: the assigned columns (None: an insert), and whether it deletes."""
+    match change:
+        case Insert(conflict=conflict) if conflict is not None and conflict.new_row is not None:
+            return [(None, False), (assigned_columns(conflict.new_row, conflict.old_rel), False)]
+        case Insert():
+            return [(None, False)]
+        case Update():
+            return [(assigned_columns(change.new_row, change.target_rel), False)]
+    return [((), True)] if isinstance(change, Delete) else [(None, True)]
 
 
 def _written(bound: BoundStatement, context: StatementContext) -> str | None:

@@ -37,6 +37,7 @@ class PrivateCatalog:
         tables: the tables by name. Unchanged ones are shared with the database.
         steps: the statements, in order.
         copied: maps private tables to their originals.
+        reshaped: the originals whose name or columns have changed, and whether more than added columns.
         links: the foreign keys between the tables.
         own_sequences: the ids of created or restarted sequences, which are private.
         sequence_values: the positions of those sequences.
@@ -47,6 +48,7 @@ class PrivateCatalog:
     tables: Mapping[str, TableStore]
     steps: tuple[Step, ...] = ()
     copied: Mapping[TableStore, TableStore] = field(default_factory=dict)
+    reshaped: Mapping[TableStore, bool] = field(default_factory=dict)
     links: ForeignKeyGraph = NO_LINKS
     own_sequences: frozenset[int] = frozenset()
     sequence_values: SequenceValues = field(default_factory=SequenceValues)

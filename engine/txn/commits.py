@@ -15,10 +15,10 @@ from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_key_checks import reference_violation, relied_on
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
-from exdbsql.engine.txn.read_set import ReadSet
+from exdbsql.engine.txn.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.rebuilds import RowChange, changed_rows
 from exdbsql.engine.txn.table_code import SchemaCode
-from exdbsql.engine.txn.transaction import READ_COMMITTED, Transaction
+from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import REPLICATED
@@ -114,11 +114,13 @@ def check_commit(
     if transaction.shared is not None:
         for store, reads in transaction.shared.items():
             check_first_committer(store, dict.fromkeys(reads.keys), transaction.snapshot)
-    snapshot, has_one_snapshot = transaction.snapshot, transaction.isolation != READ_COMMITTED
+    if transaction.emptied:
+        check_replaced_tables(transaction)
+    snapshot, has_one_snapshot = transaction.snapshot, transaction.has_one_snapshot
     is_proven = (snapshot == version and has_one_snapshot and not code.has_deferrable) or code.proves(changes)
     has_node_local_rows = False
     for store, writes in changes:
-        if store.dropped:
+        if store.dropped or store.renamed_at > snapshot:
             raise constraints.missing_table_conflict(store.name)
         if store.changed_at > snapshot:
             check_first_committer(store, writes, snapshot)
@@ -133,6 +135,20 @@ def check_commit(
     # Conflicts come first, as in certification, because a retry may meet no violation.
     if (has_node_local_rows or not is_proven) and links.outgoing:
         check_references(links, changes, snapshot if has_one_snapshot else None, holder)
+
+
+def check_replaced_tables(transaction: Transaction) -> None:
+    """Raise ConflictError if one of `Transaction.replaced_tables` has changed since it was read or locked."""
+    for store, version in transaction.replaced_tables().items():
+        if store.dropped or store.changed_at > version:
+            raise constraints.changed_source_conflict(store.name)
+
+
+def with_replaced_tables(reads: ReadSet, transaction: Transaction) -> ReadSet:
+    """Add scans of `Transaction.replaced_tables` to a read set, so that certification repeats their check."""
+    scan = TableReads()
+    scan.read_all()
+    return {**reads, **dict.fromkeys(transaction.replaced_tables(), scan)}
 
 
 def check_references(

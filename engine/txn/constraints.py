@@ -50,13 +50,20 @@ def _value_text(value: Any) -> str:
 
 def unique_violation(store: TableStore, index: Index, value: Any) -> IntegrityError:
     """Two rows would share `value` in `index`."""
-    return IntegrityError(
+    error = IntegrityError(
         f'duplicate key value violates unique constraint "{index.name}"',
         sqlstate=UNIQUE_VIOLATION,
         detail=f"Key {index_value_text(index, value)} already exists.",
         table=store.name,
         constraint=index.name,
     )
+    return about(error, "taken", value)
+
+
+def about(error: IntegrityError, state: str, value: Any) -> IntegrityError:
+    """Name the value that violates a constraint, so that a statement can wait for an open change of it."""
+    error._subject = (state, value)
+    return error
 
 
 def was_looked_for(violation: IntegrityError, arbiters: Iterable[tuple[str, tuple[str, ...]]]) -> bool:
@@ -124,6 +131,15 @@ def altered_table_conflict(name: str) -> ConflictError:
     return ConflictError(
         f"table {name} was altered by another transaction after this transaction's snapshot",
         hint="Run the transaction again.",
+        table=name,
+    )
+
+
+def changed_source_conflict(name: str) -> ConflictError:
+    """A table changed after a transaction read it, and the transaction empties, rewrites or drops it."""
+    return ConflictError(
+        f"another transaction changed table {name}, which this transaction has read and then altered, emptied or dropped",
+        hint="Run the transaction again, or use SET row_locks = wait.",
         table=name,
     )
 

@@ -114,7 +114,7 @@ def _violation(
         for value, deleted in gone.items():  # in the order of the entry, not of the rows: the same on every node
             if value in left:
                 return (
-                    _left_behind(reference, value, deleted=deleted) if runs_again else reference.remaining_child(value)
+                    left_behind(reference, value, deleted=deleted) if runs_again else reference.remaining_child(value)
                 )
     return None
 
@@ -133,7 +133,8 @@ def _gone(reference: Reference, parents: Mapping[Key, Row | None], made: set[Val
     return gone
 
 
-def _left_behind(reference: Reference, value: Value, *, deleted: bool) -> IntegrityError | ConflictError:
+def left_behind(reference: Reference, value: Value, *, deleted: bool) -> IntegrityError | ConflictError:
+    """The error for a row that is newer than the snapshot and references a value that the transaction removes."""
     action = reference.key.on_delete if deleted else reference.key.on_update
     if action in (ReferentialAction.NO_ACTION, ReferentialAction.RESTRICT):
         return reference.remaining_child(value)

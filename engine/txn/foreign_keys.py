@@ -16,7 +16,7 @@ from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.keys import has_null, value_reader
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.txn.constraints import altered_table_conflict
+from exdbsql.engine.txn.constraints import about, altered_table_conflict
 from exdbsql.engine.txn.reads import Reads
 from exdbsql.schema.errors import ConflictError, IntegrityError, InternalError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -111,6 +111,13 @@ class Reference:
             return reads.get(self.parent, wanted) is not None
         return bool(reads.seek_items(index, wanted))
 
+    def parent_key_seen(self, reads: Reads, value: Value) -> Key | None:
+        """The key of the referenced row that the transaction sees, or None."""
+        index, wanted = self.parents.index, self.parents.value(value)
+        if index.is_primary:
+            return None if reads.get(self.parent, wanted) is None else wanted
+        return next((key for key, _ in reads.seek_items(index, wanted)), None)
+
     def children_seen(self, reads: Reads, values: Mapping[Value, object]) -> list[tuple[Value, Key, Row]]:
         """(value, key, row) of the referencing rows that the transaction sees."""
         _refuse_made_anew(self.child, reads)
@@ -156,18 +163,19 @@ class Reference:
 
     def missing_parent(self, value: Value) -> IntegrityError:
         """Return the error for a reference to a missing row."""
-        return IntegrityError(
+        error = IntegrityError(
             f'insert or update on table "{self.child.name}" violates foreign key constraint "{self.key.name}"',
             sqlstate=FOREIGN_KEY_VIOLATION,
             detail=f'Key {self._text(self.key.columns, value)} is not present in table "{self.parent.name}".',
             table=self.child.name,
             constraint=self.key.name,
         )
+        return about(error, "missing", value)
 
     def remaining_child(self, value: Value) -> IntegrityError:
         """Return the error for removing a referenced row."""
         columns = [self.parent.definition.columns[at].name for at in self.parent_positions]
-        return IntegrityError(
+        error = IntegrityError(
             f'update or delete on table "{self.parent.name}" violates foreign key constraint "{self.key.name}" '
             f'on table "{self.child.name}"',
             sqlstate=FOREIGN_KEY_VIOLATION,
@@ -175,6 +183,7 @@ class Reference:
             table=self.child.name,
             constraint=self.key.name,
         )
+        return about(error, "referenced", value)
 
     def new_child(self, value: Value) -> ConflictError:
         """Return the conflict for a concurrently added row that references a removed one."""

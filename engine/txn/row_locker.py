@@ -1,6 +1,6 @@
 """The interface between SELECT ... FOR UPDATE and a session's row locks."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING, Protocol
 
 from exdbsql.engine.mvcc.snapshots import SnapshotRegistry
@@ -15,29 +15,28 @@ class RowLocker(Protocol):
     """The row locks of a session.
 
     Attributes:
-        selected: the rows that the running statement has selected for locking, and whether FOR SHARE.
+        selected: the rows that the running statement has selected for locking, and their lock modes.
     """
 
-    selected: list[tuple[TableStore, Sequence[Key], bool]]
+    selected: list[tuple[TableStore, Sequence[Key], int]]
 
     def begin_statement(self) -> None:
         """Prepare for the requests of a new statement."""
 
-    def claim(
-        self, transaction: "Transaction", store: TableStore, keys: Sequence[Key], shared: bool, skips: bool
-    ) -> bool:
+    def claim(self, transaction: "Transaction", store: TableStore, keys: Sequence[Key], mode: int, skips: bool) -> bool:
         """Lock all the rows without waiting, or return False and lock none. `skips` means SKIP LOCKED."""
 
-    def share(self, transaction: "Transaction", store: TableStore, keys: Sequence[Key]) -> None:
+    def share(self, transaction: "Transaction", store: TableStore, keys: Collection[Key]) -> None:
         """Require that the rows stay unchanged until the commit."""
 
 
 def is_written_by_others(
     snapshots: SnapshotRegistry, transaction: "Transaction", store: TableStore, keys: Sequence[Key]
 ) -> bool:
-    """Whether another open transaction on this node has changed one of the rows. Optimistic writers hold no locks."""
+    """Whether another optimistic transaction on this node, which holds no locks, has changed one of the rows."""
     for other in list(snapshots.holders):
         overlay = getattr(other, "by_table", {}).get(store)
-        if overlay is not None and other is not transaction and not overlay.writes.keys().isdisjoint(keys):
+        is_optimistic = other is not transaction and not getattr(other, "takes_locks", False)
+        if overlay is not None and is_optimistic and not overlay.writes.keys().isdisjoint(keys):
             return True
     return False

@@ -12,6 +12,8 @@ from exdbsql.engine.mvcc.generated_code import indented
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference
+from exdbsql.engine.txn.lock_needs import key_columns, rows_of, unique_values_of
+from exdbsql.schema.base.lock_modes import EXCLUSIVE, KEY_SHARE, REPLACED, UPDATED
 from exdbsql.schema.model.table import REPLICATED, ReferentialAction
 
 _MOST_CASCADED: Final = 32
@@ -26,6 +28,7 @@ class RowProof:
         give_up: the statement to execute if a proof fails.
         in_transaction: whether the checks see the transaction ``txn``, whose buffers are ``own``. Otherwise they see
             the newest rows and run under the commit lock.
+        locks: whether the lines also add the locks that the row needs to the list ``needs``.
     """
 
     store: TableStore
@@ -33,10 +36,16 @@ class RowProof:
     bind: Callable[[str, Any], str]
     give_up: str
     in_transaction: bool
+    locks: bool
+
+    def need(self, store: TableStore, key: str, mode: int | str) -> list[str]:
+        """Lines that add a row lock to ``needs``."""
+        return [f"needs.append((({self.bind('rows', rows_of(store))}, {key}), {mode}))"] if self.locks else []
 
     def of_insert(self) -> list[str]:
         """The checks of a row whose primary key is free."""
-        lines = [line for index in self.store.checked_indexes for line in self._is_unique(index)]
+        lines = [] if self.store.primary is None else self.need(self.store, "key", REPLACED)
+        lines += [line for index in self.store.checked_indexes for line in self._is_unique(index)]
         return lines + [line for one in self.links.outgoing.get(self.store, ()) for line in self._has_parent(one)]
 
     def of_update(self, old: str, assigned: Collection[int]) -> list[str]:
@@ -46,7 +55,8 @@ class RowProof:
             changed = " or ".join(f"{old}[{at}] != row[{at}]" for at in positions if at in assigned)
             return [f"if {changed}:", *indented(lines)] if changed else []
 
-        lines = []
+        rekeyed = " or ".join(f"{old}[{at}] != row[{at}]" for at in key_columns(self.store) if at in assigned)
+        lines = self.need(self.store, "key", f"{REPLACED} if {rekeyed} else {UPDATED}" if rekeyed else UPDATED)
         for reference in self.links.incoming.get(self.store, ()):
             lines += if_changed(reference.parent_positions, [self.give_up])
         for index in self.store.checked_indexes:
@@ -61,7 +71,7 @@ class RowProof:
 
         Their keys go into the dictionary that `deleted_from` names for their table.
         """
-        lines = []
+        lines = self.need(self.store, "key", REPLACED)
         for reference in self.links.incoming.get(self.store, ()):
             lookup, child = reference.children, self.bind("child", reference.child)
             if lookup is None or lookup.reorder is not None or reference.child.kind is not REPLICATED:
@@ -83,6 +93,10 @@ class RowProof:
     def unless(self, doubt: str) -> list[str]:
         """Lines that give up if a condition is true."""
         return [f"if {doubt}:", f"    {self.give_up}"]
+
+    def unless_rebuilt(self, store: TableStore) -> list[str]:
+        """Lines that give up if a table is newer than the snapshot."""
+        return self.unless(f"{self.bind('table', store)}.rebuilt_at > txn.snapshot") if self.in_transaction else []
 
     def read(self, store: TableStore, key: str, into: str) -> list[str]:
         """Lines that assign the visible row of a key, or None. They inline the usual case of `Reads.get`."""
@@ -115,18 +129,31 @@ class RowProof:
         taken = f"{name}.buckets.get(value, key) != key"
         if self.in_transaction:  # concurrent readers must read the bucket first
             taken += f" or value in {name}.gone or ({table} in own and own[{table}].own_keys({name}, value))"
-        return self.if_comparable(index, self.unless(taken))
+        lines = self.unless(taken)
+        if self.locks:
+            space, value = self.bind("values", unique_values_of(self.store)), f"({name}.name, value)"
+            lines.append(f"needs.append((({space}, {value}), {EXCLUSIVE}))")
+        return self.if_comparable(index, lines)
 
     def _has_parent(self, reference: Reference) -> list[str]:
         present = _present(reference.child_positions)
         value = f"{self.bind('referencing', reference.child_value)}(row)"
         if not reference.is_to_key:
-            search = "parent_is_seen(txn, value)" if self.in_transaction else "parent_keys(value)"
-            lines = self.unless(f"not {self.bind('reference', reference)}.{search}")
+            name = self.bind("reference", reference)
+            search = (
+                f"{name}.parent_key_seen(txn, value)"
+                if self.in_transaction
+                else f"next(iter({name}.parent_keys(value)), None)"
+            )
+            lines = self.unless_rebuilt(reference.parent) + self.unless(f"(value := {search}) is None")
         else:
             if not reference.parents.index.order.may_be_nan:
                 value = _columns(reference.child_positions)
             lines = [*self.read(reference.parent, "value", "parent"), *self.unless("parent is None")]
+        need = self.need(reference.parent, "value", KEY_SHARE)
+        if need and reference.key.deferrable and self.in_transaction:  # a deferred check locks at the commit
+            need = [f"if not txn.deferral.is_deferred({self.bind('constraint', reference.key)}):", *indented(need)]
+        lines += need
         lines = [f"if {' and '.join(present)}:", *indented([f"value = {value}", *lines])]
         if reference.key.match_full:
             lines += [f"elif {' or '.join(present)}:", f"    {self.give_up}"]

@@ -117,6 +117,12 @@ class SessionValues:
         """Make nextval return these (sequence id, value) again, for a statement that restarts."""
         self.former = {one: iter([value for other, value in drawn if other == one]) for one, _ in drawn}
 
+    def run_again(self) -> None:
+        """Make a statement that was undone reuse the values that it recorded."""
+        if self.statement:
+            self.former = {one: iter(values) for one, values in self.statement.items()}
+            self.statement.clear()
+
     def random_uuid(self) -> UUID:
         """gen_random_uuid(): a statement that runs again gets the same ones, as from a sequence."""
         value: UUID = next(self.former.get(_UUIDS, _NONE), None) or uuid4()
@@ -128,6 +134,11 @@ class SessionValues:
         """Set the result of currval."""
         self.by_id[sequence_id] = value
         self.last_copy = None
+
+    def renumber(self, ids: dict[int, int]) -> None:
+        """Follow uncommitted sequences to their new ids."""
+        self.by_id.update({new: self.by_id.pop(old) for old, new in ids.items() if old in self.by_id})
+        self.last, self.last_copy = self.last and ids.get(self.last, self.last), None
 
     def settings_changed(self) -> None:
         """The next copy must have the new settings."""

@@ -59,6 +59,7 @@ class EngineState:
         commit_lock: held while a commit validates and publishes. Readers never wait for it.
         node_id: this node's id in its cluster, or 0.
         memory_limit: the limit on estimated row bytes, or None.
+        memory_ceiling: `memory_limit` less the scan caches, or 0 if they may have grown since they were measured.
         memory_used: estimated row bytes, counted only if there is a limit.
         state_replaced_at: the version of the last snapshot installation, or 0.
         rebuilt_at: the version of the last table rebuild, or 0.
@@ -94,7 +95,7 @@ class EngineState:
         self.commit_lock = new_lock()
         self.node_id = node_id
         self.memory_limit = memory_limit
-        self.memory_used = 0
+        self.memory_used = self.memory_ceiling = 0
         self.row_ids = RowIds()
         self.certification = CertificationHistory()
         self.in_cluster = False
@@ -129,7 +130,7 @@ class EngineState:
         if self._closed:
             raise InterfaceError("the database is closed")
         if isolation in _SNAPSHOT_LEVELS:
-            transaction = Transaction(self, read_only, isolation)
+            transaction = Transaction(self, read_only, isolation, is_plain=True)
         elif isolation == SERIALIZABLE:
             transaction = (Transaction if read_only else SerializableTransaction)(self, read_only, isolation)
         else:
@@ -245,9 +246,10 @@ class EngineState:
         limit.
         """
         limit = self.memory_limit
-        if limit is None:
+        if limit is None or self.memory_used + bound <= self.memory_ceiling:
             return
-        if self.memory_used + bound + self.scan_bytes > limit:
+        self.memory_ceiling = limit - self.scan_bytes
+        if self.memory_used + bound > self.memory_ceiling:
             self.forget_scans()
         if self.memory_used + bound <= limit:
             return
@@ -267,6 +269,7 @@ class EngineState:
     def room_for_scans(self) -> int:
         """Return the bytes still available to scan caches. Requires a memory limit."""
         assert self.memory_limit is not None
+        self.memory_ceiling = 0
         return self.memory_limit - self.memory_used - self.scan_bytes
 
     def forget_scans(self) -> None:

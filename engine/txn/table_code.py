@@ -106,7 +106,7 @@ class SchemaCode(dict[TableStore, TableCode]):
 def free_columns(store: TableStore) -> frozenset[int]:
     """The positions of the columns that no key constrains. Referenced columns always belong to a unique key."""
     table, indexes = store.definition, store.checked_indexes
-    if store.size_of or any(index.is_computed for index in indexes) or not all(k.is_valid for k in table.foreign_keys):
+    if any(index.is_computed for index in indexes) or not all(k.is_valid for k in table.foreign_keys):
         return frozenset()
     return frozenset(range(len(table.columns))).difference(
         table.key_positions,
@@ -132,8 +132,8 @@ class _Generator:
     def code(self) -> TableCode:
         code = TableCode()
         code.holds = define_cached("holds", self._holds(), self.scope)
-        # A memory limit and a NOT VALID foreign key need all rows of a statement.
-        if self.store.size_of is None and all(one.key.is_valid for one in self.outgoing):
+        # A NOT VALID foreign key needs all rows of a statement.
+        if all(one.key.is_valid for one in self.outgoing):
             code.write = define_cached("write", self._write(), self.scope)
             code.free_columns = free_columns(self.store)
         return code

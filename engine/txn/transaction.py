@@ -7,8 +7,9 @@ by `end_statement`, so ``UPDATE t SET k = k + 1`` may create transient duplicate
 One thread at a time may use a transaction; any number of transactions may run on any number of threads.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, datetime
+from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from exdbsql.engine.mvcc.definition_compiler import RowFunctions
@@ -37,6 +38,7 @@ from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.sqlstate import NO_ACTIVE_SQL_TRANSACTION, READ_ONLY_SQL_TRANSACTION
 
 if TYPE_CHECKING:
+    from exdbsql.engine.txn.lock_needs import LockNeeds
     from exdbsql.engine.txn.state import EngineState
 READ_COMMITTED: Final = "read committed"
 REPEATABLE_READ: Final = "repeatable read"
@@ -52,6 +54,7 @@ class Savepoint(NamedTuple):
     deferral: Deferral = AS_DEFINED
     catalog: PrivateCatalog | None = None
     temporary: PrivateCatalog | None = None
+    emptied: frozenset[TableStore] = frozenset()
 
 
 class Transaction(Reads):
@@ -70,8 +73,14 @@ class Transaction(Reads):
         given_values: the session's sequence values and settings.
         arbiters: the tables and unique constraints that ON CONFLICT consulted. No names means all constraints.
         began_at: the value of now(); None until first use.
-        is_plain: set by a session for a writable REPEATABLE READ transaction of a standalone database, without a memory
-            limit, temporary tables or waiting locks. DDL, an error, or a change of modes or settings clears it.
+        is_plain: whether statements may use their short forms. DDL, temporary tables and SERIALIZABLE exclude them.
+        takes_locks: whether its session uses waiting locks.
+        needs: with waiting locks, collects the locks of the running statement.
+        log: under READ COMMITTED, the statements that a conflict would run again.
+        emptied: the tables that TRUNCATE has emptied.
+        read_at: by table id, the snapshot of the first statement that has used the table since the first DDL.
+        has_unlisted_reads: whether statements may have run before the first DDL.
+        first_snapshot: its first snapshot, once `refresh` has moved it.
         began_during_ddl: whether its snapshot may have constraints that its plans do not know.
         has_one_snapshot: whether `refresh` has never moved the snapshot.
         has_savepoints: whether completed statements may be undone. Otherwise a fast path need not log its write.
@@ -86,7 +95,13 @@ class Transaction(Reads):
     deferral = AS_DEFINED
     bytes_bound = 0
     has_one_snapshot = True
-    began_during_ddl = False
+    began_during_ddl = takes_locks = False
+    needs: "LockNeeds | None" = None
+    log: list[Any] | None = None
+    emptied: frozenset[TableStore] = frozenset()
+    read_at: Mapping[int, int] = MappingProxyType({})
+    has_unlisted_reads = True
+    first_snapshot = 0
     _moves: list[tuple[TableStore, Key, Row]] | None = None
     _moved: dict[tuple[TableStore, Key], Key] | None = None
     _statement_start = 0
@@ -176,10 +191,13 @@ class Transaction(Reads):
 
     def end_with_row(self, store: TableStore, key: Key, row: Row | None) -> None:
         """Buffer the only change of a statement, which is known to preserve all keys, and end the statement."""
-        if self.is_read_only or not self.is_open or self.catalog is not None or self.began_during_ddl:
+        if not self.is_plain or self.is_read_only or not self.is_open or store.size_of is not None:
             self.put(store, key, row)
             self.end_statement()
-            return
+        else:
+            self._end_with_proven(store, key, row)
+
+    def _end_with_proven(self, store: TableStore, key: Key, row: Row | None) -> None:
         if store in self.by_table:
             overlay = self.by_table[store]
         else:
@@ -199,7 +217,7 @@ class Transaction(Reads):
         """Like `end_with_row`, for several rows. The transaction takes ownership of the dictionary."""
         if self.has_savepoints:
             for key, row in rows.items():
-                self.end_with_row(store, key, row)
+                self._end_with_proven(store, key, row)
         else:
             self._writable(store).put_many(rows)
 
@@ -296,6 +314,8 @@ class Transaction(Reads):
         """
         if self._checks_wanted:
             self._check_statement()
+        if self._database.memory_limit is not None:
+            self._check_memory()
         self._statement_start = len(self._undo)
 
     def _check_statement(self) -> None:
@@ -311,8 +331,6 @@ class Transaction(Reads):
                     if overlay.store.checked_indexes:
                         deferred = self.deferral.deferred_of(overlay.store) if overlay.store.deferrable_keys else ()
                         constraints.check_statement(overlay, list(keys), self.snapshot, deferred)
-            if self._database.memory_limit is not None:
-                self._check_memory()
         except BaseException:
             self.abort_statement()
             raise
@@ -323,10 +341,16 @@ class Transaction(Reads):
             size_of = overlay.store.size_of
             if size_of is not None:
                 self.bytes_bound += sum(size_of(row) for key in keys if (row := overlay.writes.get(key)) is not None)
-        self._database.check_memory(self.overlays, self.bytes_bound)
+        try:
+            self._database.check_memory(self.overlays, self.bytes_bound)
+        except BaseException:
+            self.abort_statement()
+            raise
 
     def abort_statement(self) -> None:
         """Undo what was written since the last `end_statement`."""
+        if self.needs is not None:
+            self.needs.add_attempted(self.written_since(self._statement_start))
         self._undo_to(self._statement_start)
 
     def place_moved_rows(self) -> None:
@@ -348,17 +372,17 @@ class Transaction(Reads):
             written.setdefault(overlay, {}).update(dict.fromkeys(keys))
         return written
 
-    def written_since(self, mark: Savepoint) -> dict[TableStore, set[Key]]:
-        """The keys written since a savepoint, by table."""
-        written: dict[TableStore, set[Key]] = {}
-        for overlay, keys, _ in self._undo[mark.length :]:
-            written.setdefault(overlay.store, set()).update(keys)
+    def written_since(self, length: int) -> dict[TableStore, dict[Key, None]]:
+        """The keys written since the undo log had this length, in order, by table."""
+        written: dict[TableStore, dict[Key, None]] = {}
+        for overlay, keys, _ in self._undo[length:]:
+            written.setdefault(overlay.store, {}).update(dict.fromkeys(keys))
         return written
 
     def savepoint(self) -> Savepoint:
         """A mark that `rollback_to` can go back to; take it between statements."""
         self.has_savepoints = True
-        return Savepoint(len(self._undo), self.deferral, self.catalog, self.temporary)
+        return Savepoint(len(self._undo), self.deferral, self.catalog, self.temporary, self.emptied)
 
     def rollback_to(self, mark: Savepoint) -> None:
         """Undo everything written since `mark`; the mark stays valid."""
@@ -366,7 +390,8 @@ class Transaction(Reads):
         self.deferral = mark.deferral
         if self.catalog is not mark.catalog:
             self.discard_writes_outside(mark.catalog)
-        self.catalog = mark.catalog
+        self.catalog, self.emptied = mark.catalog, mark.emptied
+        self.has_unlisted_reads |= mark.catalog is None
         self.temporary = mark.temporary
 
     def discard_writes_outside(self, catalog: PrivateCatalog | None) -> None:
@@ -491,6 +516,31 @@ class Transaction(Reads):
         self.is_plain = False
         self._database.execute_ddl_in(self, statement, text)
 
+    def is_shared(self, store: TableStore) -> bool:
+        """Whether other transactions know a table, or the one that it was copied from."""
+        table = store.definition
+        return not table.is_temporary and (self.catalog is None or table.id < self.catalog.base.next_table_id)
+
+    def note_reads(self, names: Iterable[str]) -> None:
+        """Record the tables of a statement; see `replaced_tables`."""
+        tables = self.dictionary.tables
+        self.read_at = {**{tables[name].id: self.snapshot for name in names if name in tables}, **self.read_at}
+
+    def replaced_tables(self) -> dict[TableStore, int]:
+        """The committed tables that must not change after a version, or the commit would lose a write.
+
+        The transaction has emptied them, or it may have copied their rows and has altered, renamed or dropped them.
+        As in PostgreSQL, a READ COMMITTED transaction with waiting locks answers only for the time since its lock.
+        """
+        found = dict.fromkeys(self.emptied, self.snapshot)
+        is_current = self.takes_locks or self.has_one_snapshot
+        for store, loses_values in () if self.catalog is None else self.catalog.reshaped.items():
+            if loses_values and self.has_unlisted_reads:
+                found[store] = self.snapshot if is_current else self.first_snapshot
+            elif store.definition.id in self.read_at:
+                found[store] = self.snapshot if is_current else self.read_at[store.definition.id]
+        return found
+
     def drop_temporary(self) -> None:
         """Drop all temporary tables."""
         self._database.drop_temporary_in(self)
@@ -523,12 +573,13 @@ class Transaction(Reads):
     def use_temporary(self, temporary: PrivateCatalog | None) -> None:
         """Set the visible temporary tables, before the first statement."""
         self.temporary = self.temporary_before = temporary
+        self.is_plain = False
 
     def refresh(self) -> None:
         """Take a new snapshot, for the next statement under READ COMMITTED; own writes stay.
 
-        Where others have changed a table that this transaction has altered, it keeps its snapshot: its copy of the
-        table is of that, and a change of the same row must be found at the commit.
+        If others have changed a table that this transaction has altered, emptied or dropped, it keeps its snapshot, so
+        that its commit finds the change.
 
         Raises:
             ConflictError: a row that this transaction has written was changed by another commit meanwhile, or a unique
@@ -537,16 +588,18 @@ class Transaction(Reads):
         database = self._database
         if database.head[0] == self.snapshot:
             return
-        if not self.has_writes:
+        if not (self.has_writes or self.emptied):
             self._move_snapshot()
             return
         with database.commit_lock:  # no commit may slip in between the check and the new snapshot
             copied = () if self.catalog is None else self.catalog.copied.values()
-            if any(origin.dropped or origin.changed_at > self.snapshot for origin in copied):
+            if any(
+                origin.dropped or origin.changed_at > self.snapshot for origin in (*copied, *self.replaced_tables())
+            ):
                 return
             for overlay in self.overlays:
                 store = overlay.store
-                if store.dropped and overlay.writes:
+                if store.dropped or store.renamed_at > self.snapshot:
                     raise constraints.missing_table_conflict(store.name)
                 if store.changed_at > self.snapshot:
                     for key in overlay.writes:
@@ -559,7 +612,8 @@ class Transaction(Reads):
 
     def _move_snapshot(self) -> None:
         holders = self._database.snapshots.holders
-        self.has_one_snapshot = self.is_plain = False
+        if self.has_one_snapshot:
+            self.has_one_snapshot, self.first_snapshot = False, self.snapshot
         del holders[self]
         self.open_snapshot()
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 from exdbsql.schema.model.search_path import Names
@@ -20,9 +20,12 @@ if TYPE_CHECKING:
     from exdbsql.engine.database import Database as Engine
     from exdbsql.engine.mvcc.catalog import Catalog
     from exdbsql.engine.mvcc.table import TableStore
+    from exdbsql.engine.txn.catalogs import PrivateCatalog
     from exdbsql.engine.txn.session_sequences import SessionValues
     from exdbsql.engine.txn.transaction import Transaction
     from exdbsql.replication.replicator import Replication
+    from exdbsql.schema.base.lock_modes import TableLocks
+    from exdbsql.schema.model.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase
     from exdbsql.schema.model.dictionary import Dictionary
     from exdbsql.schema.model.table import Table
 
@@ -45,6 +48,11 @@ class CommandBlock(Protocol):
     failed: bool
     cursors: dict[str, DeclaredCursor]
     given_values: SessionValues
+    transaction: Transaction | None
+
+    @property
+    def temporary_catalog(self) -> PrivateCatalog | None:
+        """The temporary tables that the session sees."""
 
     @property
     def modes(self) -> CommandModes:
@@ -89,6 +97,22 @@ class CommandBlock(Protocol):
 
 class CommandCoordination(Protocol):
     """The table locks, advisory locks and notifications of a session."""
+
+    waits: bool
+
+    @property
+    def meets_locks(self) -> bool:
+        """Whether this session takes waiting locks, or another one may hold some."""
+
+    @property
+    def has_read(self) -> bool:
+        """Whether a statement of the transaction may have used a table."""
+
+    def lock_weakly(self, wanted: TableLocks) -> bool:
+        """Take weak table locks."""
+
+    def lock_deferred(self, transaction: Transaction) -> None:
+        """Take the row locks of the deferred checks."""
 
     def begin_statement(self) -> None:
         """Prepare for the lock requests of a statement."""
@@ -183,16 +207,28 @@ class CommandSession(Protocol):
     def is_logged(self, sql: str, parameters: Parameters = None) -> bool:
         """Whether the statement commits through the replicated log."""
 
-    def insert_rows(self, planned: PlannedStatement, rows: Sequence[Any], insert: Callable[..., int]) -> int:
-        """Insert rows as one statement and return their count."""
+    def run_batch(self, planned: PlannedStatement, rows: Sequence[Any], call: Callable[[Transaction, Any], Any]) -> int:
+        """Run a function of the rows as one statement and return its row count."""
 
-    def execute_ddl(self, ddl: DdlText) -> None:
-        """Execute a DDL statement."""
+    def run_nested(self, transaction: Transaction, planned: PlannedStatement, values: tuple[Any, ...]) -> Any:
+        """Run a plan within the running statement."""
+
+    def lock_tables(self, wanted: Mapping[int, int], names: Collection[str] = ()) -> None:
+        """With waiting locks, lock tables by id, and the names of new relations."""
+
+    def commit_ddl(self, ddl: DdlText, tables: Collection[int]) -> None:
+        """Execute DDL on these tables as a transaction of its own."""
+
+    def check_roles(self) -> object:
+        """Raise an error if the session has lost its roles."""
+
+    def check_database_statement(self, statement: CreateDatabase | AlterDatabase | DropDatabase) -> None:
+        """Raise an error if this session cannot run the statement now."""
 
     def run_cancellable(self, work: Callable[..., Any], *arguments: Any) -> Any:
         """Run a cancellable function under the concurrency guard."""
 
-    def change_atomically(self, change: Callable[[Transaction], None], *, replicated: bool = True) -> None:
+    def perform(self, change: Callable[[Transaction], None], *, replicated: bool = True) -> None:
         """Apply a change as one atomic statement."""
 
     def enter_statement(self, *, replicated: bool) -> Transaction:
@@ -206,9 +242,6 @@ class CommandSession(Protocol):
 
     def forget_plans(self) -> None:
         """Discard cached plans."""
-
-    def drop_temporary_tables(self) -> None:
-        """Drop all temporary tables of the session."""
 
 
 class CommandDatabase(Protocol):

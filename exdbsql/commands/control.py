@@ -30,7 +30,6 @@ other statements go to the SQL parser. Two-phase commit is rejected as unsupport
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from exdbsql.cluster.locks.modes import ACCESS_EXCLUSIVE_LOCK, KEYWORDS
 from exdbsql.commands.cluster_statements import AlterCluster, read_alter_cluster
 from exdbsql.commands.copy.statement import Copy, read_copy
 from exdbsql.commands.declared_cursors import Close, Declare, Fetch, read_close, read_declare, read_fetch, read_move
@@ -44,6 +43,7 @@ from exdbsql.commands.no_effect import (
 from exdbsql.commands.prepared import Deallocate, Execute, Prepare, read_deallocate, read_execute, read_prepare
 from exdbsql.commands.roles import AccessText, access_text
 from exdbsql.schema.base.identifiers import quote_names
+from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK, KEYWORDS
 from exdbsql.schema.base.tokens import TokenKind, scan, tokenize
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
 from exdbsql.schema.ddl.table import accept_temporary, read_on_commit

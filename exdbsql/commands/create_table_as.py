@@ -31,11 +31,10 @@ def create_table_as(
     if len(statement.columns) > len(columns):
         raise ProgrammingError("too many column names were specified", sqlstate=SYNTAX_ERROR)
     names = [*statement.columns, *[column.name for column in columns[len(statement.columns) :]]]
-    transaction.check_tables(query.tables)
     if statement.on_commit is None:
         schema = require_schema(transaction.below, schema_of(statement.name))
         transaction.below.access.require(session.settings.current_user, schema, "CREATE")
-    rows = session.run_cancellable(query.statement.call, transaction, query.bind(None)) if statement.with_data else []
+    rows = session.run_nested(transaction, query, query.bind(None)) if statement.with_data else []
     types = [
         str(planned.type) if enum_of(planned.type) else _type_text(column)
         for column, planned in zip(columns, query.statement.columns or (), strict=True)

@@ -1,11 +1,12 @@
 """Executes LOCK TABLE. It takes no snapshot, so the next statement sees what the previous holder committed."""
 
-from exdbsql.cluster.locks.modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.control import LockTables, Modes
+from exdbsql.commands.statement_cache import DefinitionsChanged
 from exdbsql.commands.truncate import named_table
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, ROW_EXCLUSIVE_LOCK
 from exdbsql.schema.errors import OperationalError
 
 
@@ -21,13 +22,23 @@ def lock_tables(session: CommandSession, statement: LockTables) -> None:
     privileges = ["SELECT"] if mode == ACCESS_SHARE_LOCK else []
     privileges += ["INSERT"] if mode <= ROW_EXCLUSIVE_LOCK else []
     session.coordination.begin_statement()
+    transaction, dictionary = block.transaction, session.engine.dictionary
     for name, text in statement.tables:
         for store in _tables_of(session, name, text):
             session.require_privilege(store.definition, *privileges, "UPDATE", "DELETE", "TRUNCATE")
-            if not (store.definition.is_temporary or session.coordination.lock_table(store, mode, statement.waits)):
+            is_shared = not store.definition.is_temporary if transaction is None else transaction.is_shared(store)
+            if is_shared and not session.coordination.lock_table(store, mode, statement.waits):
                 raise OperationalError(
                     f'could not obtain lock on relation "{store.name}"', sqlstate=sqlstate.LOCK_NOT_AVAILABLE
                 )
+            if session.engine.dictionary is not dictionary:  # the name may mean another table now
+                raise DefinitionsChanged
+            if (
+                transaction is not None
+                and store.rebuilt_at > transaction.snapshot
+                and not session.coordination.has_read
+            ):
+                transaction.refresh()  # the old snapshot could not read the table, and has read no other
 
 
 def _tables_of(session: CommandSession, name: str, text: str) -> list[TableStore]:

@@ -17,6 +17,7 @@ class Materialize:
     with_data: bool
     columns: tuple[str, ...] = ()
     if_not_exists: bool = False
+    concurrently: bool = False
 
 
 def read_create_materialized(reader: TokenReader) -> Materialize | None:
@@ -35,7 +36,7 @@ def read_create_materialized(reader: TokenReader) -> Materialize | None:
 
 
 def read_refresh(reader: TokenReader) -> Materialize:
-    """What follows REFRESH. No refresh blocks readers, so CONCURRENTLY changes nothing."""
+    """What follows REFRESH. CONCURRENTLY only selects a table lock that admits readers."""
     reader.expect("materialized", "view")
-    reader.accept("concurrently")
-    return Materialize(reader.dotted_name(), None, read_with_data(reader))
+    concurrently = reader.accept("concurrently")
+    return Materialize(reader.dotted_name(), None, read_with_data(reader), concurrently=concurrently)

@@ -9,6 +9,7 @@ from exdbsql.engine.query.catalog.view_text import column_positions
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK, EXCLUSIVE_LOCK
 from exdbsql.schema.changes.materialized_views import require_materialized_view
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.ddl.resolution import resolved_ddl
@@ -37,7 +38,14 @@ def materialize(session: CommandSession, statement: Materialize) -> tuple[str, i
             _execute(session, transaction, _definition(session, statement, statement.query))
         count = _refresh(session, transaction, name, statement.with_data)
 
-    session.change_atomically(change)
+    if statement.query is not None:
+        _plan(session, statement.query)
+    elif (view := session.permanent_dictionary.tables.get(name)) is not None and view.query is not None:
+        session.permanent_dictionary.access.require_owner(session.settings.current_user, ObjectKey("table", name))
+        session.lock_tables({view.id: EXCLUSIVE_LOCK if statement.concurrently else ACCESS_EXCLUSIVE_LOCK})
+        if statement.with_data:
+            _query_of(session, view)
+    session.perform(change)
     return ("SELECT", count) if is_new and statement.with_data else (tag, -1)
 
 
@@ -92,21 +100,25 @@ def _refresh(session: CommandSession, transaction: Transaction, name: str, with_
     return len(rows)
 
 
+def _query_of(session: CommandSession, view: Table) -> PlannedStatement:
+    """Plan the query of a view, which takes its table locks."""
+    qualifying = Names(session.permanent_dictionary, session.names.path._replace(schemas=()))
+    return _plan(session, shown_text(view.query or "", qualifying, query=True))
+
+
 def _query_rows(session: CommandSession, transaction: Transaction, view: Table) -> list[tuple[Any, ...]]:
     """Run the query with the privileges of the view's owner. Its calls of set_config have no lasting effect."""
-    qualifying = Names(transaction.below, session.names.path._replace(schemas=()))
-    query = _plan(session, shown_text(view.query or "", qualifying, query=True))
+    query = _query_of(session, view)
     access, values = transaction.below.access, transaction.given_values
     owner = access.acl(ObjectKey("table", view.name)).owner
     for needed in query.statement.requirements:
         access.require(needed.role or owner, needed.key, needed.privilege)
     positions = column_positions([column.name for column in query.statement.columns or ()], view.column_names)
-    transaction.check_tables(query.tables)
     user, values.current_user = values.current_user, owner
     settings = session.settings
     saved, settings.is_restricted = settings.values, True
     try:
-        rows = session.run_cancellable(query.statement.call, transaction, query.bind(None))
+        rows = session.run_nested(transaction, query, query.bind(None))
     finally:
         values.current_user, settings.is_restricted = user, False
         settings.go_back(saved)

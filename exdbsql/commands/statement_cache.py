@@ -7,6 +7,7 @@ dictionary for which it was planned.
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any, Final
 from weakref import WeakValueDictionary
 
@@ -19,7 +20,7 @@ from exdbsql.common.statement_arguments import check_text
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.generated_code import define
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath
-from exdbsql.engine.query.codegen.write_fast_path import WriteFastPath
+from exdbsql.engine.query.codegen.write_fast_path import COMMITS, LOCKS, LOGS, WriteFastPath
 from exdbsql.engine.query.definitions.date_literals import with_iso_dates
 from exdbsql.engine.query.functions.reals import with_shortest_reals
 from exdbsql.engine.query.functions.user_functions import UserFunctions
@@ -62,6 +63,10 @@ _TYPED_PLANS: Final = 64
 """Typed plans that are kept for one text."""
 
 
+class DefinitionsChanged(Exception):
+    """A statement has had no effect and must be planned again, because DDL was committed after it was planned."""
+
+
 class PlannedStatement:
     """A planned statement with the attributes that execution needs.
 
@@ -71,7 +76,8 @@ class PlannedStatement:
         run: the compiled statement, called with a transaction and its values.
         bind: the user's parameters to those values; in a generic plan it may raise NeedsTypedPlan.
         read: the fast path of a small query: rows from the user's parameters and a snapshot, or None; none on the first run.
-        write, buffer: the fast paths of a short change, compiled on its second use.
+        short: the short forms of a change by their steps. Each is compiled on first use.
+        table_locks: the weak locks that it takes.
         converters, by_operands: see :class:`~exdbsql.engine.query.codegen.inline_binding.Binding`.
         with_floats: by parameter classes, the typed plans for floats that this plan never accepts.
         literals: what the fast paths want to know of the text.
@@ -94,7 +100,6 @@ class PlannedStatement:
         "_lazy_short",
         "_typed",
         "bind",
-        "buffer",
         "by_operands",
         "converters",
         "dictionary",
@@ -105,12 +110,13 @@ class PlannedStatement:
         "run",
         "shape",
         "shared_usage",
+        "short",
         "statement",
+        "table_locks",
         "tables",
         "usage",
         "uses_replicated",
         "with_floats",
-        "write",
         "writes",
         "writes_replicated",
         "writes_temporary",
@@ -133,8 +139,8 @@ class PlannedStatement:
         self.literals = bound.literals
         self.read: ReadFastPath | None = self._first_read if columns is not None and not statement.writes else None
         self._lazy_read = statement.read
-        self.write: WriteFastPath | None = _first_write if statement.writes else None
-        self.buffer: WriteFastPath | None = _first_buffer if statement.writes else None
+        self.short: list[WriteFastPath | None] = [*(_UNCOMPILED if statement.writes else [None] * len(_UNCOMPILED))]
+        self.table_locks = statement.table_locks.get() or frozenset()
         self._lazy_bulk = statement.bulk
         self._lazy_short = statement.is_short
         self._call: Callable[[Any, tuple[Any, ...]], Any] = statement.call
@@ -223,18 +229,21 @@ class PlannedStatement:
     def run_many(self, transaction: Transaction, rows: Sequence[Any]) -> int:
         """Run it for each row of parameters; how many rows changed."""
         # After an error, only a savepoint could let the transaction continue with a part of the rows.
-        may_buffer = transaction.is_plain and not transaction.has_savepoints and type(rows) in (list, tuple)
+        may_buffer = (
+            transaction.is_plain
+            and not (transaction.has_savepoints or transaction.is_read_only)
+            and type(rows) in (list, tuple)
+        )
         bulk = None if may_buffer and len(rows) <= SMALL_BATCH else self._lazy_bulk.get()
         count = None if bulk is None else bulk.run(transaction, self.literals, rows)
         if count is not None:
             return count
-        buffer = self.statement.buffer.get() if may_buffer else None
-        if buffer is None:
+        if not may_buffer:
             return self._run_each(transaction, rows)
         count = 0
         try:
             for done, row in enumerate(rows):
-                changed = buffer(self, row, transaction)
+                changed = (buffer := self.short[0]) and buffer(self, row, transaction)
                 if changed is None:
                     return count + self._run_each(transaction, rows[done:])
                 count += changed
@@ -275,14 +284,12 @@ _copy_slots: Final = define(
 """Generated, because a loop over `setattr` takes longer than a small statement."""
 
 
-def _first_write(planned: Any, parameters: Parameters, session: object) -> Any:
-    write = planned.write = planned.statement.write.get()
-    return write and write(planned, parameters, session)
+def _compile_short(steps: int, planned: Any, parameters: Parameters, last: object) -> Any:
+    short = planned.short[steps] = planned.statement.short(steps)
+    return short and short(planned, parameters, last)
 
 
-def _first_buffer(planned: Any, parameters: Parameters, transaction: object) -> Any:
-    buffer = planned.buffer = planned.statement.buffer.get()
-    return buffer and buffer(planned, parameters, transaction)
+_UNCOMPILED: Final = [partial(_compile_short, steps) for steps in range(1 + (COMMITS | LOCKS | LOGS))]
 
 
 def _column_info(column: Any) -> ColumnInfo:

@@ -5,14 +5,15 @@ listed too, or included by CASCADE.
 """
 
 from collections.abc import Mapping
+from functools import partial
 
-from exdbsql.commands.context import CommandSession
+from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.control import Truncate
 from exdbsql.commands.statement_cache import DdlText
 from exdbsql.engine.mvcc.table import TableStore
-from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.identifiers import did_you_mean, quote_name
+from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.ddl_statements import AlterSequence
 from exdbsql.schema.model.sequences import SequenceOptions
@@ -20,7 +21,7 @@ from exdbsql.schema.model.table import TableKind
 from exdbsql.schema.sqlstate import UNDEFINED_TABLE, WRONG_OBJECT_TYPE
 
 
-def truncate(transaction: Transaction, session: CommandSession, statement: Truncate) -> None:
+def truncate(session: CommandSession, database: CommandDatabase, statement: Truncate) -> None:
     """Delete all rows of the tables.
 
     Raises:
@@ -38,10 +39,22 @@ def truncate(transaction: Transaction, session: CommandSession, statement: Trunc
         if store.definition.query is not None:
             raise ProgrammingError(f'"{name}" is not a table', sqlstate=WRONG_OBJECT_TYPE)
         stores[store] = None
-    _add_referring(stores, transaction.links, cascade=statement.cascade)
+    _add_referring(stores, tables, cascade=statement.cascade)
     for store in stores:
         session.require_privilege(store.definition, "TRUNCATE")
-    transaction.check_tables([store.name for store in stores])
+    is_replicated = any(store.kind is TableKind.REPLICATED for store in stores)
+    if is_replicated and session.coordination.waits:
+        database.require_quorum()
+    session.lock_tables({store.definition.id: ACCESS_EXCLUSIVE_LOCK for store in stores})
+    session.perform(partial(_empty, session, statement, [store.name for store in stores]), replicated=is_replicated)
+
+
+def _empty(session: CommandSession, statement: Truncate, names: list[str], transaction: Transaction) -> None:
+    stores = [transaction.table(name) for name in names]
+    transaction.check_tables(names)
+    if not session.block.autocommitting:  # alone, it may as well precede a concurrent insert
+        copied = {} if transaction.catalog is None else transaction.catalog.copied
+        transaction.emptied |= {copied.get(store, store) for store in stores if transaction.is_shared(store)}
     try:
         for store in stores:
             for key, _ in transaction.items(store):
@@ -52,12 +65,6 @@ def truncate(transaction: Transaction, session: CommandSession, statement: Trunc
         raise
     if statement.restart:
         _restart(transaction, {store.name for store in stores}, session.settings.current_user)
-
-
-def has_replicated(tables: Mapping[str, TableStore], statement: Truncate) -> bool:
-    """Whether one of the tables is replicated; those that refer to it are then, too."""
-    stores = [named_table(tables, name) for name in statement.tables]
-    return any(store is not None and store.kind is TableKind.REPLICATED for store in stores)
 
 
 def named_table(tables: Mapping[str, TableStore], name: str) -> TableStore | None:
@@ -77,20 +84,21 @@ def named_table(tables: Mapping[str, TableStore], name: str) -> TableStore | Non
     return found if schema == ("pg_temp" if found.definition.is_temporary else "public") else None
 
 
-def _add_referring(stores: dict[TableStore, None], links: ForeignKeyGraph, *, cascade: bool) -> None:
+def _add_referring(stores: dict[TableStore, None], tables: Mapping[str, TableStore], *, cascade: bool) -> None:
     waiting = list(stores)
     while waiting:
         parent = waiting.pop()
-        for reference in links.incoming.get(parent, ()):
-            if reference.child in stores:
+        for child in tables.values():
+            is_related = child.definition.is_temporary == parent.definition.is_temporary and child not in stores
+            if not (is_related and any(key.parent == parent.name for key in child.definition.foreign_keys)):
                 continue
             if not cascade:
                 raise NotSupportedError(
                     "cannot truncate a table referenced in a foreign key constraint",
-                    hint=f'Truncate table "{reference.child.name}" at the same time, or use TRUNCATE ... CASCADE.',
+                    hint=f'Truncate table "{child.name}" at the same time, or use TRUNCATE ... CASCADE.',
                 )
-            stores[reference.child] = None
-            waiting.append(reference.child)
+            stores[child] = None
+            waiting.append(child)
 
 
 def _restart(transaction: Transaction, names: set[str], user: str) -> None:

@@ -33,6 +33,7 @@ from exdbsql.commands.control import (
 from exdbsql.commands.copy.running import run_copy
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.create_table_as import create_table_as
+from exdbsql.commands.ddl import execute_ddl
 from exdbsql.commands.declared_cursors import Close, Declare, Fetch, run_cursor
 from exdbsql.commands.lock_table import lock_tables
 from exdbsql.commands.materialized_view_syntax import Materialize
@@ -44,7 +45,7 @@ from exdbsql.commands.setting_definitions import LOG_DURATION, SETTINGS
 from exdbsql.commands.settings import Settings
 from exdbsql.commands.show import exchange_answer, show
 from exdbsql.commands.statement_cache import DdlText
-from exdbsql.commands.truncate import has_replicated, truncate
+from exdbsql.commands.truncate import truncate
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
@@ -88,10 +89,7 @@ def run_utility(session: CommandSession, database: CommandDatabase, statement: C
             return Shape(tag), None, count, None
         case Truncate():
             block.check_writable("TRUNCATE")
-            is_replicated = has_replicated(session.tables, statement)
-            session.change_atomically(
-                lambda transaction: truncate(transaction, session, statement), replicated=is_replicated
-            )
+            truncate(session, database, statement)
             return _done("TRUNCATE TABLE")
         case LockTables():
             lock_tables(session, statement)
@@ -122,7 +120,7 @@ def run_utility(session: CommandSession, database: CommandDatabase, statement: C
         case DdlText():
             block.check_writable(statement.tag)
             session.coordination.verify()
-            session.execute_ddl(statement)
+            execute_ddl(session, database, statement)
             return _done(statement.tag)
     raise InternalError(f"unhandled utility statement {statement}")
 
@@ -147,7 +145,7 @@ def _change_access(session: CommandSession, database: CommandDatabase, statement
             session.require_superuser(f"set {LOG_DURATION}")
         Settings().set(action.setting, action.value)
     if has_effect(session, database, change):
-        session.execute_ddl(DdlText(text, change))
+        execute_ddl(session, database, DdlText(text, change))
     return _done(change.tag)
 
 
@@ -226,8 +224,8 @@ def _create_table_as(session: CommandSession, database: CommandDatabase, stateme
         nonlocal count
         count = create_table_as(session, transaction, session.plan_query(statement.query), statement)
 
-    uses_replicated = not is_temporary or session.plan_query(statement.query).uses_replicated
-    session.change_atomically(make, replicated=uses_replicated)
+    uses_replicated = session.plan_query(statement.query).uses_replicated or not is_temporary
+    session.perform(make, replicated=uses_replicated)
     return Shape("SELECT"), None, count, None
 
 
@@ -235,6 +233,8 @@ def _set_constraints(session: CommandSession, names: tuple[str, ...] | None, def
     if session.block.autocommitting:
         session.notice("WARNING: SET CONSTRAINTS can only be used in transaction blocks")
     else:
+        if not deferred and session.block.transaction is not None:
+            session.coordination.lock_deferred(session.block.transaction)
         session.enter_statement(replicated=not deferred).set_constraints(names, deferred=deferred)
     return _done("SET CONSTRAINTS")
 
@@ -277,8 +277,8 @@ def _discard(session: CommandSession, what: str) -> Answer:
         session.prepared.clear()
         session.coordination.reset()
         block.cursors.clear()
-    if what in ("all", "temp"):
-        session.drop_temporary_tables()
+    if what in ("all", "temp") and block.temporary_catalog is not None:
+        session.perform(Transaction.drop_temporary, replicated=False)
     if what in ("all", "sequences"):
         block.given_values.forget()
     if what in ("all", "plans"):

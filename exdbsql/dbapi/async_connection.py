@@ -87,7 +87,7 @@ class AsyncConnection(AsyncClusterCalls):
             and self._share > 0
             and not self._call_lock.locked()
             and _get_running_loop() is self._loop
-            and session.answers_at_once(sql, parameters)
+            and session.forecast.answers_at_once(sql, parameters)
         )
 
     async def run(self, work: Callable[[], T], *, statement: tuple[str, Parameters] | None = None) -> T:
@@ -98,7 +98,7 @@ class AsyncConnection(AsyncClusterCalls):
             await asyncio.sleep(0)
         async with self._call_lock:
             session = self._here
-            if session is not None and statement is not None and session.is_short(*statement):
+            if session is not None and statement is not None and session.forecast.is_short(*statement):
                 return await self._in_fiber(work)
             return await self._in_thread(work)
 
@@ -152,7 +152,7 @@ class AsyncConnection(AsyncClusterCalls):
             if self._here is None:
                 await self._in_thread(self._connection.commit)
                 return
-            if self._fibers is not None and self._here.commits_soon:
+            if self._fibers is not None and self._here.forecast.commits_soon:
                 await self._fibers.run(self._connection.commit)
                 return
         await self._run_locked(self._in_thread(self._connection.commit))

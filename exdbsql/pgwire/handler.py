@@ -43,7 +43,9 @@ from exdbsql.schema.errors import DataError, Error, NotSupportedError, Operation
 from exdbsql.schema.values.date_style import DEFAULT
 from exdbsql.server.executors import Executor, ExecutorPolicy
 from exdbsql.session.concurrency_guard import as_error
-from exdbsql.session.session import FEW_BYTES, SHORT_TEXT, Session
+from exdbsql.session.forecast import FEW_BYTES
+from exdbsql.session.plans import SHORT_TEXT
+from exdbsql.session.session import Session
 
 Request = deque[Message]
 
@@ -148,6 +150,8 @@ class MessageHandler:
 
     def _is_quick(self, message: Message) -> bool:
         kind = message[0]
+        if kind in (PARSE, BIND) and self.session.coordination.manager.weak.contested:
+            return False  # it may wait for a table lock
         if kind == QUERY:
             return len(message[1]) <= SHORT_TEXT
         if kind == BIND:
@@ -249,6 +253,8 @@ class MessageHandler:
         if not name:
             self._unnamed = None
         statement = self._parsed.get((sql, oids))
+        if statement is not None and statement.plan is not None:
+            session.pipeline.lock_weakly(statement.plan)  # the description must hold until the statement has run
         if statement is None or not statement.is_current(session):
             statement = ParsedStatement(session, decode_text(sql, self.encoding), oids)
             if len(sql) <= SHORT_TEXT:
@@ -270,6 +276,8 @@ class MessageHandler:
         statement, style = self._statement(source), self.session.date_style
         if self.session.block.failed:
             self._check_runs_after_error(statement)
+        if statement.plan is not None:
+            self.session.pipeline.lock_weakly(statement.plan)
         if name and name in self._portals:
             raise ProgrammingError(f'portal "{decode_text(name, self.encoding)}" already exists', sqlstate="42P03")
         if style is DEFAULT:
@@ -335,6 +343,8 @@ class MessageHandler:
         state = session.transaction_state
         if state == IDLE:
             self._portals.clear()
+            if session.coordination.active:  # Parse or Bind has locked tables
+                session.coordination.end()
             if session.notifications.has_news:
                 self._out += self.notifications()
         self._out += backend.READY[state]

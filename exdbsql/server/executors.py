@@ -60,8 +60,8 @@ class ExecutorPolicy:
             if len(self._controls) < _KEPT_CONTROLS:
                 self._controls.add(sql)
             return self.for_commit()
-        is_short = session.is_short_plan(planned, None)
-        if not (is_small and (is_short or session.is_short_plan(planned, None, index_reads=True))):
+        is_short = session.forecast.is_short_plan(planned, None)
+        if not (is_small and (is_short or session.forecast.is_short_plan(planned, None, index_reads=True))):
             return "pool"
         if parameters and not planned.stays_short(parameters):
             return "pool"
@@ -73,7 +73,7 @@ class ExecutorPolicy:
 
     def for_commit(self) -> Executor:
         """Choose the event loop for a small commit that does not flush the disk itself."""
-        return "loop" if self._session.commits_soon else "pool"
+        return "loop" if self._session.forecast.commits_soon else "pool"
 
     def _run_measured(self, sql: str, parameters: Parameters) -> Answer:
         self.run = self._run_directly

@@ -25,7 +25,8 @@ from exdbsql.schema.model.dictionary import dictionary_to_wire
 from exdbsql.schema.types import codec
 from exdbsql.schema.types.value_size import rows_fit
 from exdbsql.server.executors import QUICK_S, Executor, ExecutorPolicy
-from exdbsql.session.session import FEW_BYTES, Session
+from exdbsql.session.forecast import FEW_BYTES
+from exdbsql.session.session import Session
 
 Request = tuple[int, str, list[Any], int]
 """Request ID, operation, arguments and length in bytes."""

@@ -1,12 +1,16 @@
 """Commits and rolls back a session's transactions."""
 
+from collections.abc import Collection
 from functools import partial
 from time import perf_counter
 
 from exdbsql.cluster.threads import callbacks
 from exdbsql.commands.settings import Settings
+from exdbsql.commands.statement_cache import DdlText
 from exdbsql.common.cancellation import BUSY
-from exdbsql.common.notifications import Notification
+from exdbsql.engine.ddl.rebase import rebase
+from exdbsql.engine.ddl.table_locks import implied_locks
+from exdbsql.engine.txn.certification import WINDOW
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
@@ -15,45 +19,27 @@ from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.consistency import Consistency
 from exdbsql.session.coordination import SessionCoordination
-from exdbsql.session.owner import SessionOwner
+from exdbsql.session.read_committed import commit_logged, follow
 from exdbsql.session.statement_timer import StatementTimer
 from exdbsql.session.transaction_block import TransactionBlock
 from exdbsql.session.transaction_modes import UNSPECIFIED
 
 
-class SessionCommits(ConcurrencyGuard):
-    """The part of a session that commits and rolls back.
+class Committer:
+    """Ends the transactions of one session."""
 
-    Attributes:
-        settings: the session's settings.
-        consistency: the session's read and commit guarantees.
-        coordination: the session's table and advisory locks.
-        notifications: the session's channels and notifications.
-    """
-
-    timer: StatementTimer
-
-    def __init__(self, database: SessionOwner) -> None:
-        super().__init__(in_cluster=database.replication is not None)
-        self._database = database
-        self._engine = database.engine
-        self._replication = database.replication
-        self._commits_wait = database.replication is not None or database.storage is not None
-        self.consistency = Consistency(database)
-        self.settings = Settings()
-        locks = self.coordination = SessionCoordination(database, self.settings, self._running, self.notice)
-        self.notifications = locks.notifications
-        self.block = TransactionBlock(database.engine, self.settings, locks)
-        self.block.early = None if database.replication is None else database.replication.log.early
-        self.notifications.in_transaction = lambda: self.block.is_open
-
-    def notice(self, text: str, level: str = "") -> None:
-        """Queue a notice for the client."""
-
-    def receive_notifications(self, timeout_s: float) -> list[Notification]:
-        """Wait for the next batch of notifications. Return none after the timeout."""
-        self._check_may_start()
-        return self.coordination.receive(timeout_s)
+    def __init__(
+        self,
+        settings: Settings,
+        block: TransactionBlock,
+        locks: SessionCoordination,
+        guard: ConcurrencyGuard,
+        timer: StatementTimer,
+        consistency: Consistency,
+    ) -> None:
+        self.settings, self._block, self._locks, self._guard, self._timer = settings, block, locks, guard, timer
+        self._database, self._engine, self._consistency = locks.database, locks.database.engine, consistency
+        self._commits_wait = self._database.replication is not None or self._database.storage is not None
 
     def commit(self) -> None:
         """Commit the open transaction, if there is one; returns only if it is committed.
@@ -62,7 +48,7 @@ class SessionCommits(ConcurrencyGuard):
             OperationalError: a statement had failed (25P02); the transaction is rolled back.
             Error: what :meth:`Database.commit` raises; the transaction is over.
         """
-        block, running, timer = self.block, self._running, self.timer
+        block, running, timer = self._block, self._guard.running, self._timer
         if running.thread or callbacks.inside or block.failed:
             self._check_may_commit()
         running.thread = BUSY
@@ -73,11 +59,12 @@ class SessionCommits(ConcurrencyGuard):
                 transaction is None
                 or not transaction.is_plain
                 or transaction.has_savepoints
+                or transaction.log is not None
                 or block.cursors
                 or self.settings.before is not None
                 or block.modes.chosen is not UNSPECIFIED
             ):
-                self._commit_block()
+                self.commit_block()
                 return
             # The block has no state besides its transaction, so this is all that `take` would do.
             block.transaction = None
@@ -85,7 +72,7 @@ class SessionCommits(ConcurrencyGuard):
             block.started = 0.0
             block.autocommitting = block.default_autocommit
             try:
-                self._commit_transaction(transaction)
+                self.commit_transaction(transaction)
             except BaseException:
                 block.locks.counters.rollbacks += 1
                 transaction.rollback()
@@ -94,7 +81,7 @@ class SessionCommits(ConcurrencyGuard):
                 if block.locks.active:
                     block.locks.end()
         except Error as error:
-            self.redact(error)
+            self._guard.redact(error)
             raise
         finally:
             running.thread = running.at_rest
@@ -102,22 +89,26 @@ class SessionCommits(ConcurrencyGuard):
                 timer.end("COMMIT")
 
     def _check_may_commit(self) -> None:
-        self._check_not_running("commit()")
-        if self.block.failed:
-            self.block.rollback()
+        self._guard.check_not_running("commit()")
+        if self._block.failed:
+            self._block.rollback()
             raise OperationalError(
                 "the transaction was rolled back, because a statement in it had failed",
                 sqlstate=states.IN_FAILED_SQL_TRANSACTION,
             )
-        if self._running.thread:  # another thread has ended the session and rolled back its transaction
-            raise self._why_not()
+        if self._guard.running.thread:  # another thread has ended the session and rolled back its transaction
+            raise self._guard.why_not()
 
-    def _commit_block(self) -> None:
-        self._running.thread = BUSY
-        block = self.block
-        if block.log is not None:
+    def commit_block(self) -> None:
+        """Commit the block's transaction and end the block."""
+        self._guard.running.thread = BUSY
+        block = self._block
+        transaction = block.transaction
+        if transaction is not None and transaction.log is not None:
             try:
-                block.log.commit(self._commit_transaction)
+                if transaction.position < self._engine.head[1] - WINDOW // 2:  # certification would find it too old
+                    follow(block)
+                commit_logged(block, self.commit_transaction)
             except BaseException:
                 block.rollback()
                 raise
@@ -127,7 +118,7 @@ class SessionCommits(ConcurrencyGuard):
         transaction = block.take()
         if transaction is not None:
             try:
-                self._commit_transaction(transaction)
+                self.commit_transaction(transaction)
             except BaseException:
                 block.locks.counters.rollbacks += 1
                 block.cursors = cursors
@@ -145,14 +136,16 @@ class SessionCommits(ConcurrencyGuard):
             block.locks.end()
 
     def _commit_notifying(self, transaction: Transaction) -> None:
-        self.notifications.commit(self.coordination.database_name, partial(self.consistency.commit, transaction))
+        self._locks.notifications.commit(self._locks.database_name, partial(self._consistency.commit, transaction))
 
-    def _commit_transaction(self, transaction: Transaction) -> None:
+    def commit_transaction(self, transaction: Transaction) -> None:
         """Every transaction of a session commits through this method. If it raises, the caller must roll back."""
-        locks = self.coordination
+        locks = self._locks
         try:
-            if not transaction.is_plain or locks.guarded or locks.active or self._commits_wait:
-                self._commit_with_hooks(transaction)
+            if locks.guarded:
+                self._lock(transaction)
+            if not transaction.is_plain or self._commits_wait or (locks.active and locks.notifications.pending):
+                self._commit_with_steps(transaction)
             elif transaction.by_table:
                 try:
                     self._engine.commit_locally(transaction)
@@ -167,35 +160,50 @@ class SessionCommits(ConcurrencyGuard):
             raise
         locks.counters.commits += 1
 
-    def _commit_with_hooks(self, transaction: Transaction) -> None:
-        """Commit with the steps that locks, notifications, temporary tables, disks and clusters add."""
-        temporary, locks = self.block.temporary, self.block.locks
+    def _lock(self, transaction: Transaction) -> None:
+        locks, catalog = self._locks, transaction.catalog
+        locks.before_commit(transaction)
+        if locks.verifies and (catalog is not None or REPLICATED in transaction.written_kinds):
+            locks.verify()
+        if catalog is not None:
+            self._database.require_quorum()
+            locks.lock_catalog(() if locks.waits else implied_locks(catalog.base, catalog.dictionary))
+            if locks.waits and catalog.base is not self._engine.dictionary:
+                rebase(self._engine, transaction, catalog)
+
+    def commit_ddl(self, ddl: DdlText, tables: Collection[int]) -> None:
+        """Execute DDL on these tables as a transaction of its own."""
+        self._locks.lock_catalog(tables)
+        self._database.execute_ddl(ddl)
+        self._locks.end()
+        self._locks.counters.commits += 1
+        self._consistency.after_replicated_commit()
+
+    def _commit_with_steps(self, transaction: Transaction) -> None:
+        """Commit with the steps that notifications, temporary tables, disks and clusters add."""
+        temporary = self._block.temporary
         before = temporary.catalog
         try:
-            if locks.guarded:
-                locks.before_commit(transaction)
-                if locks.verifies and (transaction.catalog is not None or REPLICATED in transaction.written_kinds):
-                    self.coordination.verify()
-            if self.notifications.pending:
+            if self._locks.notifications.pending:
                 temporary.commit(transaction, self._commit_notifying)
-            elif before is None and transaction.temporary is None and not self.consistency.everywhere:
-                self._database.commit(transaction, self.consistency.sync)
+            elif before is None and transaction.temporary is None and not self._consistency.everywhere:
+                self._database.commit(transaction, self._consistency.sync)
             else:
-                temporary.commit(transaction, self.consistency.commit)
+                temporary.commit(transaction, self._consistency.commit)
         finally:
             if temporary.catalog is not before:
                 try:
-                    self.block.definitions_changed()
+                    self._block.definitions_changed()
                 except BaseException:  # interrupted: what is planned next must not see what was
-                    self.block.definitions_changed()
+                    self._block.definitions_changed()
                     raise
 
     def rollback(self) -> None:
         """Undo the open transaction, if there is one."""
-        self._check_not_running("rollback()")
-        self.block.rollback()
+        self._guard.check_not_running("rollback()")
+        self._block.rollback()
 
     def renew(self) -> None:
         """Let go of the open transaction's snapshot, as `TransactionBlock.renew`."""
-        self._check_not_running("rollback()")
-        self.block.renew()
+        self._guard.check_not_running("rollback()")
+        self._block.renew()

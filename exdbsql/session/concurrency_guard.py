@@ -5,39 +5,45 @@ cancel.
 """
 
 from collections.abc import Callable
-from contextvars import copy_context
+from contextvars import Context, copy_context
 from decimal import Overflow, getcontext, setcontext
 from threading import get_ident
 from typing import Any
 
 from exdbsql.cluster.threads import callbacks
+from exdbsql.commands.statement_cache import DefinitionsChanged
 from exdbsql.common.cancellation import BUSY, Cancellation, StatementCancelled
 from exdbsql.common.forking import hint_after_fork
+from exdbsql.engine.query.codegen.function import with_exact_numerics
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.decimal_context import SessionContext
 from exdbsql.schema.errors import Error, InterfaceError, InternalError, OperationalError
-from exdbsql.schema.values.date_style import DEFAULT
+from exdbsql.schema.values.date_style import DEFAULT, DateStyle
 from exdbsql.schema.values.date_style import current as current_date_style
 from exdbsql.schema.values.numbers import numeric_overflow
 from exdbsql.session.transaction_block import TransactionBlock
 
 
 class ConcurrencyGuard:
-    """The part of a session that rejects concurrent use.
+    """Rejects concurrent use of a session, and turns exceptions into SQL errors.
 
     Attributes:
-        block: the transaction block, which fails if an operation fails.
+        running: the cancellation state.
+        in_own_context: calls a function with exact numerics and the DateStyle.
+        redact: removes from an error what the session may not read.
         date_style: the DateStyle setting that applies during an operation.
 
     Args:
+        block: the transaction block, which fails if an operation fails.
         in_cluster: whether the database has a cluster node, which waits for its callbacks.
     """
 
-    block: TransactionBlock
-
-    def __init__(self, *, in_cluster: bool) -> None:
+    def __init__(self, block: TransactionBlock, running: Cancellation, *, in_cluster: bool) -> None:
         self.date_style = DEFAULT
-        self._running = Cancellation()
+        self.running = running
+        self._block = block
+        self.in_own_context: Callable[..., Any] = with_exact_numerics(Context()).run
+        self.redact: Callable[[Error], None] = lambda error: None
         self._in_cluster = in_cluster
         self._decimal_context = SessionContext()
 
@@ -49,13 +55,13 @@ class ConcurrencyGuard:
             ClusterError: the caller is a callback of the cluster.
             Error: what `work` raises, as one of ours.
         """
-        running = self._running
+        running = self.running
         if running.thread or callbacks.inside:
-            self._check_may_start()
+            self.check_may_start()
         running.thread = BUSY
         try:
             try:
-                return self._in_callers_context(work, first, second)
+                return self.in_callers_context(work, first, second)
             finally:
                 running.thread = BUSY  # nothing is delivered after this
                 if running.requested:
@@ -64,12 +70,12 @@ class ConcurrencyGuard:
                     except StatementCancelled:  # it came too late, or while another error was on its way
                         running.settle()
         except BaseException as problem:
-            self._fail(problem)
+            self.fail(problem)
             raise
         finally:
             running.thread = running.at_rest
 
-    def _in_callers_context(self, work: Callable[..., Any], *arguments: Any) -> Any:
+    def in_callers_context(self, work: Callable[..., Any], *arguments: Any) -> Any:
         """Call `work` in a copy of the caller's context variables; see :mod:`exdbsql.schema.base.decimal_context`."""
         self._decimal_context.host = getcontext()
         variables = copy_context()
@@ -78,45 +84,54 @@ class ConcurrencyGuard:
             variables.run(current_date_style.set, self.date_style)
         return variables.run(work, *arguments)
 
-    def _fail(self, problem: BaseException) -> None:
+    def fail(self, problem: BaseException) -> None:
         """Fail the transaction, and raise the SQL error for a Python exception. Ctrl-C and SystemExit stay unchanged."""
-        self.block.fail()
+        if isinstance(problem, DefinitionsChanged):
+            return
+        self._block.fail()
         if isinstance(problem, Error):
             self.redact(problem)
         elif isinstance(problem, (Exception, StatementCancelled)):
             raise as_error(problem) from problem
 
-    def redact(self, error: Error) -> None:
-        """Remove from an error the row values that the session may not read."""
+    def use_date_style(self, style: DateStyle) -> None:
+        """Apply a new DateStyle."""
+        self.date_style = style
+        variables = with_exact_numerics(Context())  # set_config may be running in the previous one
+        variables.run(current_date_style.set, style)
+        self.in_own_context = variables.run
 
     def run_cancellable(self, work: Callable[..., Any], *arguments: Any) -> Any:
         """The same for work that can be cancelled throughout."""
         return self.run_guarded(self._cancellable, work, arguments)
 
     def _cancellable(self, work: Callable[..., Any], arguments: tuple[Any, ...]) -> Any:
-        self._running.thread = get_ident()
+        self.running.thread = get_ident()
         return work(*arguments)
 
-    def _check_may_start(self) -> None:
-        if callbacks.inside and self._in_cluster and not self._running.thread:
+    def check_may_start(self) -> None:
+        """Raise an error unless a statement may start."""
+        if callbacks.inside and self._in_cluster and not self.running.thread:
             callbacks.refuse("a statement")
-        if self._running.thread:
-            raise self._why_not()
+        if self.running.thread:
+            raise self.why_not()
 
-    def _check_not_running(self, call: str) -> None:
-        if self._running.thread:
-            raise self._why_not()
+    def check_not_running(self, call: str) -> None:
+        """Raise an error unless a transaction may end."""
+        if self.running.thread:
+            raise self.why_not()
         if (
-            callbacks.inside and self._in_cluster and self.block.is_open
+            callbacks.inside and self._in_cluster and self._block.is_open
         ):  # else it has nothing to do, as at the end of a `with`
             callbacks.refuse(call)
 
-    def _why_not(self) -> Error:
-        if self._running.has_ended:
+    def why_not(self) -> Error:
+        """The error for a session that is closed or in use."""
+        if self.running.has_ended:
             return InterfaceError(
                 "the connection is closed", sqlstate=states.CONNECTION_DOES_NOT_EXIST, hint=hint_after_fork()
             )
-        if self._running.thread == get_ident():
+        if self.running.thread == get_ident():
             return InterfaceError(
                 "a user-defined function cannot use the connection that is executing it",
                 hint="open a separate connection for the function: db.connect()",

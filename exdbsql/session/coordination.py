@@ -1,30 +1,33 @@
-"""How a session coordinates with others on request: LOCK TABLE, advisory locks and notifications.
+"""A session's strong table locks, advisory locks and notifications.
 
 They follow savepoints and transaction ends through the hooks of the row locks, so other sessions pay nothing for them.
 
-Certification cannot validate what an application protects with such a lock. A holder therefore asks the leader before
+Certification cannot validate what an application protects with LOCK TABLE or an advisory lock. A holder therefore asks the leader before
 each replicated commit, and fails if a partition has cost it a lock.
 """
 
 from collections import Counter
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Collection, Hashable, Mapping
 from contextlib import suppress
+from time import monotonic
 from typing import Any, Final
 
-from exdbsql.cluster.features import NOTIFICATIONS
-from exdbsql.cluster.locks import modes
+from exdbsql.cluster.features import NOTIFICATIONS, TABLE_LOCKS
 from exdbsql.cluster.locks.messages import LOCK_LEVEL
 from exdbsql.cluster.locks.table import ALL, LockRequest, Space
 from exdbsql.commands.settings import Settings
 from exdbsql.common.cancellation import Cancellation
 from exdbsql.common.notifications import Notification
 from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base import lock_modes as modes
 from exdbsql.schema.errors import ClusterError, ConflictError, OperationalError
 from exdbsql.schema.model.table import REPLICATED
+from exdbsql.session.lock_owner import Wanted
 from exdbsql.session.lock_status import lock_status
-from exdbsql.session.locks import SessionLocks, rows_of
+from exdbsql.session.locks import SessionLocks
 from exdbsql.session.notifications import SessionNotifications
 from exdbsql.session.owner import SessionOwner
 
@@ -37,7 +40,7 @@ _ROW_MODES: Final = {
     modes.EXCLUSIVE_LOCK: modes.EXCLUSIVE,
     modes.ACCESS_EXCLUSIVE_LOCK: modes.EXCLUSIVE,
 }
-"""Writers take no table locks, so a table lock that excludes them also locks all rows."""
+"""Nodes of feature level 1 take no weak table locks, so beside them a strong lock also locks all rows."""
 
 
 class SessionCoordination(SessionLocks):
@@ -100,18 +103,59 @@ class SessionCoordination(SessionLocks):
         """Lock a table until the transaction ends, or return False."""
         if mode == modes.ACCESS_SHARE_LOCK:  # a dump must work without a quorum and beside older nodes
             with suppress(ClusterError):
-                return self._lock_table(store, mode, waits)
+                return self._lock_tables([store], mode, waits)
             return True
         if store.kind is REPLICATED:
             self._need_leader()
-        return self._lock_table(store, mode, waits)
+        return self._lock_tables([store], mode, waits)
 
-    def _lock_table(self, store: TableStore, mode: int, waits: bool) -> bool:
-        wide = store.kind is REPLICATED
-        return self.acquire(("relation",), [store.definition.id], mode, cluster_wide=wide, waits=waits) and (
-            mode not in _ROW_MODES
-            or self.acquire(rows_of(store), [ALL], _ROW_MODES[mode], cluster_wide=wide, waits=waits)
-        )
+    def lock_tables(self, wanted: Mapping[int, int], names: Collection[str] = ()) -> None:
+        """Wait for the table locks of a statement, by table id, and for the names of the relations that it creates."""
+        self.begin_statement()
+        tables = self._engine.tables_by_id
+        for mode in sorted(set(wanted.values()), reverse=True):
+            self._lock_tables([tables[one] for one in wanted if wanted[one] == mode and one in tables], mode, True)
+        self.acquire(modes.CATALOG, sorted(names), modes.EXCLUSIVE)
+
+    def _lock_tables(self, stores: list[TableStore], mode: int, waits: bool) -> bool:
+        wanted: list[Wanted] = [
+            (
+                modes.RELATIONS,
+                [store.definition.id for store in stores if (store.kind is REPLICATED) is wide],
+                mode,
+                wide,
+            )
+            for wide in (False, True)
+        ]
+        if mode in _ROW_MODES and not self.database.supports_level(TABLE_LOCKS):
+            wanted += [(rows_of(store), [ALL], _ROW_MODES[mode], True) for store in stores if store.kind is REPLICATED]
+        return self.acquire_all(wanted, waits=waits)
+
+    @property
+    def has_read(self) -> bool:
+        """Whether a statement of the transaction may have used a table."""
+        return not self.waits or any(self.weak)
+
+    @property
+    def meets_locks(self) -> bool:
+        """Whether this session takes waiting locks, or another one may hold some."""
+        return self.waits or bool(self.manager.may_guard)
+
+    def lock_catalog(self, tables: Collection[int]) -> None:
+        """Wait for the right to commit DDL on tables. An optimistic session has not locked them yet.
+
+        Raises:
+            ConflictError: in an optimistic session, an open transaction has locks on one of the tables.
+        """
+        self.begin_statement()
+        if not self.meets_locks:
+            return
+        if not self.waits:
+            began, stores = monotonic(), [*filter(None, map(self._engine.tables_by_id.get, tables))]
+            if not self._lock_tables(stores, modes.COMMIT_DDL, True):
+                raise self.locked(f"table {' or '.join(store.name for store in stores)}", stores[0].name, began)
+        while not self.acquire(modes.CATALOG, [0], modes.EXCLUSIVE if self.waits else modes.COMMIT):
+            continue  # the holder is committing, so the wait needs no bound
 
     def _need_leader(self) -> None:
         self.database.require_quorum()
@@ -176,6 +220,8 @@ class SessionCoordination(SessionLocks):
 
     def verify(self) -> None:
         """Raise OperationalError 55P03 if the session has lost a table or advisory lock."""
+        if not self.verifies:
+            return
         cluster = self.manager.cluster
         held = [request for locks, request in self._journal if locks is cluster and request.mode & modes.OBJECT_LOCKS]
         held += [self._session_request(key, mode) for key, mode in self.advisory]

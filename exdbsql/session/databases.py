@@ -12,7 +12,6 @@ from exdbsql.schema.model.ddl_statements import AlterDatabase, CreateDatabase, D
 from exdbsql.session.owner import SessionOwner
 
 if TYPE_CHECKING:
-    from exdbsql.session.definitions import SessionDefinitions
     from exdbsql.session.session import Session
 
 CLOSE_WAIT_S = 5.0
@@ -32,7 +31,7 @@ def chosen_database(owner: SessionOwner, name: str | None) -> str:
 
 
 def check_database_statement(
-    owner: SessionOwner, session: "SessionDefinitions", statement: CreateDatabase | AlterDatabase | DropDatabase
+    owner: SessionOwner, session: "Session", statement: CreateDatabase | AlterDatabase | DropDatabase
 ) -> None:
     """Raise unless the session can run the statement now. FORCE ends this node's sessions in the database."""
     if isinstance(statement, AlterDatabase):

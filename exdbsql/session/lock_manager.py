@@ -1,27 +1,68 @@
 """The locks of a database: a lock table in this process and, in a cluster, the leader's."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Hashable
 from itertools import count
+from math import inf
 from time import monotonic
+from typing import Final
 
 from exdbsql.cluster.host.lock_calls import LockCalls
-from exdbsql.cluster.locks.table import WAITING, LockInfo, LockRequest, LockTable, Owner, Space
+from exdbsql.cluster.locks.table import WAITING, LockInfo, LockRequest, LockTable, Owner, Space, describe
+from exdbsql.cluster.locks.weak import WeakLocks
 from exdbsql.cluster.threads.request_queue import Call
+from exdbsql.engine.txn.lock_needs import Need
 from exdbsql.replication.replicator import Replication
+from exdbsql.schema.base.lock_modes import RELATIONS
 from exdbsql.schema.base.locks import new_lock
+
+_WAITING_SESSIONS: Final = ("waiting sessions",)
+"""A guard that makes all optimistic commits of a standalone database take locks."""
+
+
+class ThinLocks(list[Need]):
+    """The uncontended row locks of a transaction. The first `copied` of them are also in the lock table."""
+
+    __slots__ = ("copied", "owner")
+
+    def __init__(self, owner: Owner) -> None:
+        self.owner, self.copied = owner, 0
 
 
 class LocalLocks:
-    """A thread-safe lock table. It has no timer; waiting sessions and guarded commits advance its clock."""
+    """A thread-safe lock table. It has no timer; waiting sessions and guarded commits advance its clock.
 
-    def __init__(self) -> None:
+    Attributes:
+        thin: the holder of each key that only one transaction has locked, in the spaces that the table does not know.
+            Such a lock costs this one entry. A request to the table first moves them all into it.
+        spaces: the spaces that the table knows.
+    """
+
+    def __init__(self, weak: WeakLocks) -> None:
         self._table = LockTable()
+        self._weak = weak
+        self._has_strong_locks = False
         self.mutex = new_lock()
-        self.guarded = self._table.guarded
+        self.guarded, self.spaces = self._table.guarded, self._table.spaces
+        self.thin: dict[tuple[Space, Hashable], ThinLocks] = {}
 
-    def acquire(self, request: LockRequest) -> Call | int:
-        """Return the outcome of a request, or a call that will have it."""
+    def inflate(self, *more: ThinLocks) -> None:
+        """Move the thin locks into the table. The caller holds the mutex."""
+        for locks in {id(locks): locks for locks in (*self.thin.values(), *more)}.values():
+            for (space, key), mode in locks[locks.copied :]:
+                self._table.grant(LockRequest(locks.owner, space, {key}, mode))
+            locks.copied = len(locks)
+        self.thin.clear()
+
+    def acquire(self, *requests: LockRequest) -> Call | int:
+        """Return the outcome of one request, or a call that will have it."""
+        (request,) = requests
         with self.mutex:
+            if self.thin:
+                self.inflate()
+            if request.is_strong:
+                self._has_strong_locks = True
+                for held in self._weak.contest(request.keys, cluster_wide=False):
+                    self._table.grant(held)
             self._table.now = monotonic()
             outcome = self._table.acquire(request)
             if outcome != WAITING:
@@ -42,15 +83,29 @@ class LocalLocks:
         """Undo a request."""
         with self.mutex:
             self._table.unlock(request)
+            self._end_contests()
 
     def release(self, owner: Owner, session_ends: bool = False) -> None:
         """Release the locks of a transaction or a session."""
         with self.mutex:
             self._table.release(owner, session_ends)
+            self._end_contests()
+
+    def _end_contests(self) -> None:
+        if self._has_strong_locks:
+            tables = self._table.strong_tables()
+            self._weak.keep_contested(tables, cluster_wide=False)
+            self._has_strong_locks = bool(tables)
+
+    def blockers(self, owner: Owner) -> list[Owner]:
+        """See :meth:`LockTable.blockers`."""
+        with self.mutex:
+            return self._table.blockers(owner)
 
     def listing(self) -> list[LockInfo]:
         """The held and awaited locks."""
         with self.mutex:
+            self.inflate()
             return self._table.listing()
 
 
@@ -62,11 +117,17 @@ class LockManager:
 
     Attributes:
         local: the locks of a standalone database, a detached node, and LOCAL and DISTRIBUTED tables.
+        weak: the weak table locks.
+        is_standalone: whether all locks are local.
         may_guard: an object that is false while no optimistic commit needs a lock.
     """
 
     def __init__(self, replication: Replication | None) -> None:
-        self.local = LocalLocks()
+        cluster: LockCalls | None = None if replication is None else getattr(replication.node, "locks", None)
+        self.weak = WeakLocks() if cluster is None else cluster.weak
+        self.local = LocalLocks(self.weak)
+        self.is_standalone = replication is None
+        self._waiting_sessions: set[Owner] = set()
         self.may_guard: object = self.local.guarded if replication is None else True
         self._replication = replication
         self._sessions = count(1)
@@ -74,6 +135,21 @@ class LockManager:
     def new_owner(self) -> Owner:
         """The identity of a new session."""
         return (0 if self._replication is None else self._replication.node_id, next(self._sessions))
+
+    def note_mode(self, owner: Owner, *, waits: bool) -> None:
+        """Record whether a session uses waiting locks. Its thin locks set no guards, so one guard stands for them."""
+        if self.is_standalone and waits != (owner in self._waiting_sessions):
+            with self.local.mutex:
+                self._waiting_sessions ^= {owner}
+                if self._waiting_sessions:
+                    self.local.guarded[_WAITING_SESSIONS] = inf
+                else:
+                    del self.local.guarded[_WAITING_SESSIONS]
+
+    @property
+    def has_waiting_sessions(self) -> bool:
+        """Whether a session of a standalone database uses waiting locks."""
+        return bool(self._waiting_sessions)
 
     @property
     def cluster(self) -> LockCalls | None:
@@ -95,4 +171,8 @@ class LockManager:
     def listing(self) -> list[LockInfo]:
         """The locks that this node's sessions hold or await."""
         cluster = self.cluster
-        return self.local.listing() + ([] if cluster is None else cluster.listing())
+        holders = list(self.weak.holders.values())
+        weak = [
+            LockRequest(one.owner, RELATIONS, {table}, mode) for one in holders for table, mode in one.unregistered()
+        ]
+        return describe(weak, granted=True) + self.local.listing() + ([] if cluster is None else cluster.listing())

@@ -2,28 +2,37 @@
 
 A wait suspends the thread or fiber. It ends with `lock_timeout`, `statement_timeout`, a cancellation, a deadlock or the
 end of the session.
+
+A transaction's locks are in three places: weak table locks (:mod:`exdbsql.cluster.locks.weak`), thin row locks
+(`LocalLocks.thin`), and the lock tables, for which it keeps a journal.
 """
 
-from collections.abc import Hashable, Iterable
+from collections.abc import Callable, Collection, Hashable, Iterable, Sequence
+from contextlib import suppress
 from math import inf
 from time import monotonic, time
 from typing import Final
 
-from exdbsql.cluster.locks.modes import EXPLICIT, IMPLICIT
 from exdbsql.cluster.locks.table import DEADLOCK, GRANTED, LockRequest, Space
+from exdbsql.cluster.locks.weak import WeakHolder
 from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.common.cancellation import Cancellation, StatementCancelled
 from exdbsql.common.workers import blocking
+from exdbsql.engine.txn.lock_needs import Need
 from exdbsql.monitoring.statistics import DatabaseCounters
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import Error, OperationalError
-from exdbsql.session.lock_manager import LockManager, Locks
+from exdbsql.schema.base.lock_modes import EXPLICIT, IMPLICIT, PROBE, TableLocks
+from exdbsql.schema.errors import ClusterError, Error, OperationalError
+from exdbsql.session.lock_manager import LockManager, Locks, ThinLocks
 from exdbsql.session.watchdog import StatementTimedOut
 
 POLL_S: Final = 0.05
 
 MIXED_WAIT_S: Final = 10.0
 """The longest wait for a node-local lock while holding a cluster-wide one. Neither lock table sees such a deadlock."""
+
+Wanted = tuple[Space, Collection[Hashable], int, bool]
+"""A space, keys and a mode, and whether the lock is cluster-wide."""
 
 
 class LockOwner:
@@ -33,6 +42,8 @@ class LockOwner:
         active: whether `end` must be called after the transaction.
         counters: those of the session's database.
         awaited: the request for which the session waits, and the wall-clock time at which the wait began.
+        weak: the weak table locks of the transaction's statements.
+        on_wait: called when a wait begins.
         lock_timeout_s, statement_timeout_s: the settings, or infinity.
     """
 
@@ -50,6 +61,10 @@ class LockOwner:
         self._held: dict[tuple[Space, int], set[Hashable]] = {}
         self._used: set[Locks] = set()
         self._used_for_session: set[Locks] = set()
+        self._local, self._thin = manager.local, ThinLocks(self.owner)
+        self._holder = manager.weak.holders[self.owner] = WeakHolder(self.owner)
+        self.weak, self._contested = self._holder.entries, manager.weak.contested
+        self.on_wait: Callable[[], None] = lambda: None
 
     def begin_statement(self) -> None:
         """Call this before a statement's first request."""
@@ -65,10 +80,56 @@ class LockOwner:
         """Whether the transaction has acquired a key in exactly this mode."""
         return key in self._held.get((space, mode), ())
 
+    def lock_weakly(self, wanted: TableLocks) -> bool:
+        """Take weak table locks. Return False if a bounded wait has ended. A node without a quorum goes without."""
+        self.active = True
+        self.weak[wanted] = None
+        if not self._contested:
+            return True
+        self.begin_statement()
+        for request, cluster_wide in self.manager.weak.to_request(self._holder, wanted):
+            locks = (cluster_wide and self.manager.cluster) or self._local
+            self._used.add(locks)
+            with suppress(ClusterError):
+                locks.poll(request)
+                if not self._request(locks, request):
+                    return False
+        return True
+
+    def take(self, needs: Iterable[Need]) -> bool:
+        """Take thin locks in a standalone database. Return False, perhaps holding some, if the lock table must decide."""
+        local, own = self._local, self._thin
+        self.active = True
+        with local.mutex:
+            for need in needs:
+                if (local.spaces and need[0][0] in local.spaces) or local.thin.setdefault(need[0], own) is not own:
+                    return False
+                own.append(need)
+        return True
+
+    def _journal_thin_locks(self) -> None:
+        """Turn the thin locks into entries of the journal, one each, so that positions stay valid."""
+        own = self._thin
+        if own:
+            self._used.add(self._local)
+            with self._local.mutex:
+                self._local.inflate(own)
+                for (space, key), mode in own:
+                    held = self._held.setdefault((space, mode), set())
+                    self._journal.append((self._local, LockRequest(self.owner, space, {key} - held, mode)))
+                    held.add(key)
+                own.clear()
+                own.copied = 0
+
+    @property
+    def position(self) -> int:
+        """The number of granted requests."""
+        return len(self._journal) + len(self._thin)
+
     def acquire(
         self,
         space: Space,
-        keys: Iterable[Hashable],
+        keys: Collection[Hashable],
         mode: int,
         *,
         cluster_wide: bool = True,
@@ -81,18 +142,32 @@ class LockOwner:
             OperationalError: 40P01 after a deadlock, 55P03 after `lock_timeout`, 57014 after a cancellation.
             ClusterError: the node cannot reach a leader.
         """
-        held = self._held.setdefault((space, mode), set())
-        missing = set(keys) - held if held else set(keys)
-        if not missing:
-            return True
-        locks = (cluster_wide and self.manager.cluster) or self.manager.local
-        request = LockRequest(self.owner, space, missing, mode, waits, False, lease_s)
+        return self.acquire_all([(space, keys, mode, cluster_wide)], waits=waits, lease_s=lease_s)
+
+    def acquire_all(self, wanted: Iterable[Wanted], *, waits: bool = True, lease_s: float = 0.0) -> bool:
+        """Like `acquire`, for several spaces and modes. The leader gets one message. Some may stay locked after False."""
+        self._journal_thin_locks()
+        cluster, remote = self.manager.cluster, []
+        for space, keys, mode, cluster_wide in wanted:
+            held = self._held.setdefault((space, mode), set())
+            missing = [key for key in keys if key not in held] if held else keys
+            if missing or mode == PROBE:
+                request = LockRequest(self.owner, space, tuple(missing), mode, waits, False, lease_s)
+                if cluster_wide and cluster is not None and not cluster.client.has_level_1_server:
+                    remote.append(request)
+                elif not self._acquire((cluster_wide and cluster) or self._local, [request]):
+                    return False
+        return cluster is None or not remote or self._acquire(cluster, remote)
+
+    def _acquire(self, locks: Locks, requests: Sequence[LockRequest]) -> bool:
         self.active = True
         self._used.add(locks)
-        if not self._request(locks, request):
+        if not self._request(locks, *requests):
             return False
-        self._journal.append((locks, request))
-        held |= missing
+        for request in requests:
+            if request.mode != PROBE:
+                self._journal.append((locks, request))
+                self._held[request.space, request.mode] |= request.keys
         return True
 
     def acquire_for_session(self, space: Space, key: Hashable, mode: int, *, waits: bool = True) -> bool:
@@ -106,22 +181,25 @@ class LockOwner:
         for locks in self._used_for_session:
             locks.unlock(LockRequest(self.owner, space, {key}, mode, False, True))
 
-    def _request(self, locks: Locks, request: LockRequest) -> bool:
-        running = self._running
+    def _request(self, locks: Locks, *requests: LockRequest) -> bool:
+        running, request = self._running, requests[0]
         try:
             thread = running.thread
             if thread > 0 and locks is not self.manager.local:
                 running.shield()  # the call may use the node's replica and connections
-                answer = locks.acquire(request)
+                answer = locks.acquire(*requests)
                 running.thread = thread
             else:
-                answer = locks.acquire(request)
+                answer = locks.acquire(*requests)
             outcome = answer if isinstance(answer, int) else self._wait(locks, request, answer)
         except BaseException:
-            locks.unlock(request)
+            for part in requests:
+                locks.unlock(part)
             raise
         finally:
             self.awaited = None
+        for part in requests if outcome != GRANTED and (len(requests) > 1 or locks is self._local) else ():
+            locks.unlock(part)  # the first parts may be granted, or the table marked as contested
         if outcome == DEADLOCK and not request.mode & IMPLICIT:
             self.counters.deadlocks += 1
             raise _deadlock("The transaction waits for a lock whose holder waits for this transaction.")
@@ -130,6 +208,7 @@ class LockOwner:
     def _wait(self, locks: Locks, request: LockRequest, call: Call) -> object:
         running, began = self._running, monotonic()
         self.awaited = request, time()
+        self.on_wait()
         ends = began + self.lock_timeout_s if request.waits and request.mode & EXPLICIT else inf
         is_mixed = locks is self.manager.local and len(self._used) > 1
         thread = running.thread
@@ -159,29 +238,66 @@ class LockOwner:
         if monotonic() >= self._statement_ends:
             raise OperationalError(StatementTimedOut.message, sqlstate=StatementTimedOut.sqlstate)
 
-    def _unlock_from(self, length: int) -> None:
-        while len(self._journal) > length:
+    def _unlock_from(self, position: int) -> None:
+        if self.position > position:
+            self._journal_thin_locks()
+        while len(self._journal) > position:
             locks, request = self._journal.pop()
             self._held[request.space, request.mode] -= request.keys
             locks.unlock(request)
 
+    def _unlock_some(self, position: int, choose: Callable[[LockRequest], set[Hashable]]) -> None:
+        """Release the chosen keys of the requests from a position on."""
+        self._journal_thin_locks()
+        for locks, request in self._journal[position:]:
+            if keys := choose(request):
+                self._held[request.space, request.mode] -= keys
+                request.keys = request.keys - keys
+                locks.unlock(LockRequest(self.owner, request.space, keys, request.mode))
+
+    def _unlock_weak_from(self, length: int) -> None:
+        while len(self.weak) > length:
+            self.weak.popitem()
+        if self._contested or self._holder.registered:  # in this order; see `WeakLocks`
+            for request, cluster_wide in self.manager.weak.to_release(self._holder):
+                if not request.keys <= self._held.get((request.space, request.mode), set()):  # LOCK TABLE has it too
+                    ((cluster_wide and self.manager.cluster) or self._local).unlock(request)
+
     def release(self) -> None:
         """Release the transaction's locks."""
-        self._journal.clear()
-        self._held.clear()
-        for locks in tuple(self._used):
-            locks.release(self.owner)
-        self._used.clear()
+        local, own = self._local, self._thin
+        if own:
+            with local.mutex:
+                if own.copied:
+                    self._used.add(local)
+                for need in own[own.copied :] if own.copied else own:
+                    local.thin.pop(need[0], None)
+                own.clear()
+                own.copied = 0
+        self.weak.clear()
+        if self._contested or self._holder.registered:
+            for _, cluster_wide in self.manager.weak.to_release(self._holder):
+                self._used.add((cluster_wide and self.manager.cluster) or local)
+        if self._used:
+            self._journal.clear()
+            self._held.clear()
+            for locks in tuple(self._used):
+                locks.release(self.owner)
+            self._used.clear()
 
     @property
     def may_block_close(self) -> bool:
         """Whether releasing the locks needs a mutex that the current thread may hold. For destructors."""
-        local = self.manager.local
-        return any(locks is not local or local.mutex.locked() for locks in self._used | self._used_for_session)
+        is_locked = self._local.mutex.locked() or self.manager.weak.mutex.locked()
+        used = self._used | self._used_for_session
+        return is_locked or bool(self._holder.registered) or any(locks is not self._local for locks in used)
 
     def close(self) -> None:
         """Release all locks of the session."""
-        for locks in self._used | self._used_for_session:
+        self.release()
+        self.manager.weak.holders.pop(self.owner, None)
+        self.manager.note_mode(self.owner, waits=False)
+        for locks in self._used_for_session:
             locks.release(self.owner, session_ends=True)
 
 

@@ -1,18 +1,20 @@
 """Implements ``pg_locks`` and ``pg_blocking_pids`` for the sessions of one node."""
 
 from datetime import UTC, datetime
-from typing import Any
+from typing import Any, Final
 
-from exdbsql.cluster.locks import modes
 from exdbsql.cluster.locks.table import ALL, LockInfo, Space
 from exdbsql.engine.query.catalog.oids import class_oid, database_oid
 from exdbsql.engine.query.functions.coordination_functions import LOCK_COLUMNS
+from exdbsql.schema.base import lock_modes as modes
 from exdbsql.session.owner import SessionOwner
+
+_ROW_MODES: Final = {modes.KEY_SHARE: "AccessShareLock", modes.SHARED: "ShareLock", modes.PROBE: "ShareLock"}
 
 
 def lock_type(space: Space) -> str:
     """PostgreSQL's name for the kind of a lock."""
-    return "tuple" if space[0] in ("row", "unique") else str(space[0])
+    return "tuple" if space[0] in ("row", "unique") else "object" if space == modes.CATALOG else str(space[0])
 
 
 def lock_status(database: SessionOwner) -> list[tuple[Any, ...]]:
@@ -30,7 +32,7 @@ def lock_status(database: SessionOwner) -> list[tuple[Any, ...]]:
     }
     distinct: dict[LockInfo, None] = {}
     for lock in locks:
-        if lock.mode & modes.OBJECT_LOCKS:
+        if lock_type(lock.space) != "tuple":
             distinct[lock._replace(for_session=False)] = None
         elif (
             page := pages.get((lock.space, ALL if lock.space in whole else lock.key))
@@ -44,15 +46,15 @@ def lock_status(database: SessionOwner) -> list[tuple[Any, ...]]:
             "locktype": lock_type(lock.space),
             "database": database_oid(session.coordination.database_name),
             "pid": session.activity.pid,
-            "mode": modes.NAMES[lock.mode],
+            "mode": modes.NAMES.get(lock.mode, "ExclusiveLock"),
             "granted": lock.granted,
             "fastpath": False,
             "waitstart": awaited and datetime.fromtimestamp(awaited[1], UTC),
         }
-        table_id = lock.key
+        table_id = lock.key if lock.space == modes.RELATIONS else None
         if row["locktype"] == "tuple":
             table_id = lock.space[1]
-            row |= {"page": lock.key, "mode": "ShareLock" if lock.mode == modes.SHARED else "ExclusiveLock"}
+            row |= {"page": lock.key, "mode": _ROW_MODES.get(lock.mode, "ExclusiveLock")}
         elif isinstance(lock.key, tuple):
             high, low = lock.key if len(lock.key) == 2 else divmod(lock.key[0], 2**32)
             row |= {"classid": high % 2**32, "objid": low % 2**32, "objsubid": len(lock.key)}
@@ -68,8 +70,10 @@ def blocking_pids(database: SessionOwner, pid: int) -> list[int]:
     awaited = next((session.coordination.awaited for session in sessions if session.activity.pid == pid), None)
     if awaited is None:
         return []
-    request, owners, is_behind = awaited[0], set(), False
-    for lock in database.locks.listing():  # the waiting ones are in order of arrival
+    request, is_behind = awaited[0], False
+    owners = set(database.locks.local.blockers(request.owner))
+    cluster = database.locks.cluster
+    for lock in () if owners or cluster is None else cluster.listing():  # the waiting ones are in order of arrival
         if lock.owner == request.owner:
             is_behind |= not lock.granted
         elif (

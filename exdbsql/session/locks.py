@@ -1,57 +1,62 @@
 """The row locks of a session: waiting locks, SKIP LOCKED and NOWAIT, and priority after repeated conflicts.
 
-With ``row_locks = wait``, a statement runs first and then locks the rows and unique values that it wrote. If a commit
-has changed one of them since the snapshot, the statement is undone. Under READ COMMITTED or autocommit it runs again on
-a new snapshot, keeping its locks. An uncontended statement thus runs once, with one request for each table.
+With ``row_locks = wait``, a statement runs first and then takes its locks (:mod:`exdbsql.engine.txn.lock_needs`). If a
+commit has changed what they protect, the statement is undone. Under READ COMMITTED or autocommit it runs again on a
+new snapshot. An uncontended statement thus runs once, with one request.
 
 An optimistic commit takes locks only on *guarded* tables and rows, which another transaction has recently locked. Locks
 never replace commit-time validation, so a lost lock can cause a conflict but no anomaly.
 """
 
+import itertools
 import random
 import weakref
 from collections import defaultdict
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Hashable, Sequence
 from contextlib import suppress
 from math import inf
 from time import monotonic
 from typing import Any, Final
 
-from exdbsql.cluster.locks.modes import CLAIM, COMMIT, EXCLUSIVE, IMPLICIT, PRIORITY, SHARED
-from exdbsql.cluster.locks.table import ALL, IMPLICIT_WAIT_S, Space, is_guarded
+from exdbsql.cluster.locks.table import ALL, IMPLICIT_WAIT_S, LockRequest, is_guarded
 from exdbsql.cluster.threads import fibers
 from exdbsql.commands.setting_definitions import milliseconds
 from exdbsql.commands.settings import Settings
+from exdbsql.commands.statement_cache import DefinitionsChanged
 from exdbsql.common.cancellation import Cancellation
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.commits import changes_of
+from exdbsql.engine.txn.lock_needs import LockNeeds, Need, Needs, changed_row, rows_of
 from exdbsql.engine.txn.read_set import ReadSet, TableReads
 from exdbsql.engine.txn.row_locker import is_written_by_others
+from exdbsql.engine.txn.serializable import SERIALIZABLE
 from exdbsql.engine.txn.transaction import READ_COMMITTED, Transaction
-from exdbsql.schema.errors import ClusterError, ConflictError, IntegrityError
+from exdbsql.schema.base import lock_modes as modes
+from exdbsql.schema.base.lock_modes import CLAIM, COMMIT, IMPLICIT, KEY_SHARE, PRIORITY, RELATIONS, SHARED
+from exdbsql.schema.errors import ClusterError, ConflictError, DataError, Error, IntegrityError
 from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.sqlstate import UNIQUE_VIOLATION
 from exdbsql.session.lock_manager import LockManager
-from exdbsql.session.lock_owner import LockOwner
+from exdbsql.session.lock_owner import LockOwner, Wanted
 from exdbsql.session.notifications import SessionNotifications
-from exdbsql.session.priority import TABLE_LOSSES, Losses
+from exdbsql.session.priority import LONGEST_LEASE_S, TABLE_LOSSES, Losses
 
 ATTEMPTS: Final = 100
 """How often the node runs a statement or a READ COMMITTED transaction before it reports a conflict."""
 
-Mark = tuple[int, int, int]
-"""The numbers of granted requests, FOR SHARE rows and notification actions at a savepoint."""
+FEW_KEYS: Final = 32
+PATIENT_ATTEMPTS: Final = 3
+"""A statement with more than `FEW_KEYS` locks that has run this often delays other writers until it has its locks."""
 
+_COMMIT_MODES: Final = {modes.REPLACED: modes.COMMIT_REPLACE, KEY_SHARE: modes.COMMIT_REFERENCE}
 
-def rows_of(store: TableStore) -> Space:
-    """The lock space of a table's rows."""
-    return ("row", store.definition.id)
+Mark = tuple[int, int, int, int]
+"""The numbers of granted requests, weak locks, selected rows and notification actions at a savepoint."""
 
-
-def unique_values_of(store: TableStore) -> Space:
-    """The lock space of a table's unique values. A key is an index name and a value."""
-    return ("unique", store.definition.id)
+NO_LOCKS: Final[Mark] = (0, 0, 0, 0)
 
 
 class SessionLocks(LockOwner):
@@ -63,6 +68,7 @@ class SessionLocks(LockOwner):
         conflicts: the node's conflict counts by table ID.
         verifies: whether the session may hold table or advisory locks, which a commit must verify.
         guarded: false if `before_commit` may be skipped.
+        losses: the recent conflicts, or None.
         selected: the rows that the running statement has selected for locking.
     """
 
@@ -76,134 +82,200 @@ class SessionLocks(LockOwner):
         self.verifies = False
         self.waits = False
         self.guarded = manager.may_guard
-        self.selected: list[tuple[TableStore, Sequence[Key], bool]] = []
+        self.selected: list[tuple[TableStore, Sequence[Key], int]] = []
         self._engine = engine
         self._shared: dict[tuple[TableStore, Key], Row | None] = {}
-        self._stale: ConflictError | None = None
-        self._skipped: ConflictError | None = None
-        self._losses: Losses | None = None
+        self._is_standalone = manager.is_standalone
+        self._attempt_from: int | None = None
+        """The position of the first lock of a statement that gave up and is about to run again."""
+        self.losses: Losses | None = None
         self._has_lost = False
         self._refusal: ConflictError | None = None
 
     def refresh(self, settings: Settings) -> None:
         """Apply changed settings."""
         self.waits = settings.get("row_locks") == "wait"
+        self.manager.note_mode(self.owner, waits=self.waits)
         self.lock_timeout_s = milliseconds(settings.get("lock_timeout")) / 1000 or inf
         self.statement_timeout_s = milliseconds(settings.get("statement_timeout")) / 1000 or inf
 
     @property
     def may_wait(self) -> bool:
         """Whether the next statement of a transaction block may wait for a lock. Any commit may wait."""
-        return self.waits or self._losses is not None
+        return self.waits or self.losses is not None
 
     # Statements
+
+    def lock(self, transaction: Transaction, needs: list[Need], children: tuple[TableStore, ...]) -> bool:
+        """Take the locks of a short form. Return whether its rows, and the referencing tables, are unchanged."""
+        position = len(self._journal) + len(self._thin)
+        is_thin = self._is_standalone and self.take(needs)
+        if is_thin and self._engine.head[0] == transaction.snapshot:
+            return True
+        locks = LockNeeds(transaction)
+        locks.add_short(needs)
+        if not is_thin:
+            self.begin_statement()
+            self.acquire_all(self._wanted(locks.keys))
+        if locks.conflict() is None and all(child.changed_at <= transaction.snapshot for child in children):
+            return True
+        self._attempt_from = position
+        return False
 
     def run(self, transaction: Transaction, call: Callable[[Transaction, Any], Any], values: Any, alone: bool) -> Any:
         """Run a writing statement with waiting locks. `alone` means that it is an autocommit transaction.
 
         Raises:
             ConflictError: a locked row has changed, and the transaction cannot take a new snapshot.
+            DefinitionsChanged: the statement must be planned again.
         """
         self.begin_statement()
-        engine, mark = self._engine, transaction.savepoint()
-        dictionary, may_refresh = engine.dictionary, alone or transaction.isolation == READ_COMMITTED
-        notified = len(self.notifications.pending)
-        while True:
-            self._stale = self._skipped = None
-            outcome = call(transaction, values)
-            for store, keys in transaction.written_since(mark).items():
-                if not store.definition.is_temporary:
-                    self._lock_writes(transaction, store, keys)
-            if self._skipped is not None and may_refresh and not outcome:  # the changed row may still qualify
-                self._stale = self._skipped
-            if self._stale is None:
-                return outcome
+        start = 0 if alone else self.position if self._attempt_from is None else self._attempt_from
+        self._attempt_from = None
+        has_savepoints, mark = transaction.has_savepoints, transaction.savepoint()
+        dictionary, may_refresh = self._engine.dictionary, alone or transaction.isolation == READ_COMMITTED
+        notified, session = len(self.notifications.pending), transaction.given_values
+        for attempt in itertools.count(1):
+            is_rerun = self.position > start
+            needs, outcome = self._attempt(transaction, call, values, mark.length)
+            self._lock_needs(needs, start if is_rerun else None, attempt)
+            stale = needs.conflict() or (needs.skipped if may_refresh and not outcome else None)
+            if stale is None:
+                break
             transaction.rollback_to(mark)
             self.notifications.rollback_to(notified)
-            snapshot, given = transaction.snapshot, transaction.given_values.statement
-            if given:
-                given.clear()
-            if may_refresh:
-                with engine.commit_lock:  # the conflicting commit may not have published its version yet
-                    pass
-                transaction.refresh()
-            if transaction.snapshot == snapshot or engine.dictionary is not dictionary:
-                self.lost(transaction, self._stale)
-                raise self._stale
+            session.run_again()
+            if not may_refresh:
+                raise self._after_wait(transaction, outcome if isinstance(outcome, Error) else None, stale)
+            self._refresh(transaction, stale, needs if attempt >= PATIENT_ATTEMPTS else None)
+            if self._engine.dictionary is not dictionary:
+                self._attempt_from = start
+                raise DefinitionsChanged
+        if isinstance(outcome, Error):
+            raise outcome
+        if attempt > PATIENT_ATTEMPTS:
+            self._unlock_some(start, lambda request: request.keys if request.mode == PRIORITY else set())
+        if needs.deferred:
+            self.acquire_all(self._wanted(needs.deferred), waits=False)
+        for store, keys, mode in needs.selected:
+            self.share(transaction, store, () if mode == KEY_SHARE else keys)
+        transaction.has_savepoints = has_savepoints
+        return outcome
 
-    def _lock_writes(self, transaction: Transaction, store: TableStore, keys: Collection[Key]) -> None:
-        cluster_wide = store.kind is REPLICATED
-        is_known = store.key_of is not None or any(key in store.rows for key in keys)  # nobody else knows a new row id
-        if is_known or rows_of(store) in self.manager.guarded():
-            self.acquire(rows_of(store), keys, EXCLUSIVE, cluster_wide=cluster_wide)
-        if store.changed_at > transaction.snapshot or store.dropped:
-            self._stale = self._stale or _first_conflict(transaction, store, keys)
-        if store.unique_indexes and self._stale is None:
-            self._lock_unique_values(transaction, store, keys)
+    def _attempt(
+        self, transaction: Transaction, call: Callable[[Transaction, Any], Any], values: Any, length: int
+    ) -> tuple[LockNeeds, Any]:
+        """Return the locks and the outcome. The outcome is an error if an open change of a row could prevent it."""
+        needs = transaction.needs = LockNeeds(transaction)
+        try:
+            outcome = call(transaction, values)
+        except (IntegrityError, DataError) as error:
+            outcome = error
+            if isinstance(error, IntegrityError):
+                needs.add_violation(error)
+        finally:
+            transaction.needs = None
+        for store, keys in transaction.written_since(length).items():
+            if store in transaction.links.outgoing or not self._is_alone_in(store):
+                needs.add_writes(store, keys)
+        return needs, outcome
 
-    def _lock_unique_values(self, transaction: Transaction, store: TableStore, keys: Collection[Key]) -> None:
-        writes = transaction.by_table[store].writes
-        values = _new_unique_values(store, writes, keys)
-        if not values:
-            return
-        self.acquire(unique_values_of(store), values, EXCLUSIVE, cluster_wide=store.kind is REPLICATED)
-        if store.changed_at > transaction.snapshot:
-            with self._engine.commit_lock:
-                violation = constraints.newest_violation(store, {key: writes[key] for key in keys if key in writes})
-                if violation is not None:  # an earlier statement may have freed the value
-                    violation = constraints.newest_violation(store, writes)
-            deferred = transaction.deferral.deferred_of(store)
-            if isinstance(violation, IntegrityError) and violation.constraint not in deferred:
-                self._stale = constraints.unique_conflict(violation)
+    def _is_alone_in(self, store: TableStore) -> bool:
+        return self.holds(RELATIONS, store.definition.id, modes.ACCESS_EXCLUSIVE_LOCK)
 
-    def claim(
-        self, transaction: Transaction, store: TableStore, keys: Sequence[Key], shared: bool, skips: bool
-    ) -> bool:
+    def _wanted(self, needs: Needs) -> list[Wanted]:
+        tables = self._engine.tables_by_id
+        return [
+            (space, keys, mode, store.kind is REPLICATED)
+            for (space, mode), keys in needs.items()
+            if (store := tables.get(space[1])) is not None and not self._is_alone_in(store)
+        ]
+
+    def _lock_needs(self, needs: LockNeeds, earlier: int | None, attempt: int) -> None:
+        """A statement that waited with the locks of its `earlier` attempts would cause deadlocks, so it releases them."""
+        wanted = self._wanted(needs.keys)
+        if earlier is not None:
+            self._unlock_rows(earlier, needs.keys)
+            if self.acquire_all(wanted, waits=False):
+                return
+            if not needs.has_claims and (attempt <= PATIENT_ATTEMPTS or _size(needs) <= FEW_KEYS):
+                self._unlock_rows(earlier, {})
+        self.acquire_all(wanted)
+
+    def _unlock_rows(self, position: int, kept: Needs) -> None:
+        def choose(request: LockRequest) -> set[Hashable]:
+            if request.space[0] not in ("row", "unique") or ALL in request.keys:
+                return set()
+            return request.keys.difference(kept.get((request.space, request.mode), ()))
+
+        self._unlock_some(position, choose)
+
+    def _refresh(self, transaction: Transaction, stale: Error, starving: LockNeeds | None) -> None:
+        """Take a new snapshot. A large statement that keeps meeting new rows first stops their writers."""
+        if starving is not None and _size(starving) > FEW_KEYS:
+            spaces = {(space, wide) for space, _, _, wide in self._wanted(starving.keys) if space[0] == "row"}
+            self.acquire_all(
+                [(space, [ALL], PRIORITY, wide) for space, wide in sorted(spaces)], lease_s=LONGEST_LEASE_S
+            )
+        with self._engine.commit_lock:  # the conflicting commit may not have published its version yet
+            snapshot = transaction.snapshot
+        transaction.refresh()
+        if transaction.snapshot == snapshot:
+            raise self._after_wait(transaction, None, stale)
+
+    def _after_wait(self, transaction: Transaction, failure: Error | None, stale: Error) -> Error:
+        """The error of a statement that cannot run again. A duplicate key is a conflict if it may have been read."""
+        if (
+            isinstance(stale, IntegrityError)
+            and stale.sqlstate == UNIQUE_VIOLATION
+            and (transaction.isolation == SERIALIZABLE or constraints.was_looked_for(stale, transaction.arbiters))
+        ):
+            stale = constraints.unique_conflict(stale)
+        if isinstance(stale, ConflictError):
+            self.lost(transaction, stale)
+            return stale
+        return failure or stale
+
+    def claim(self, transaction: Transaction, store: TableStore, keys: Sequence[Key], mode: int, skips: bool) -> bool:
         """Lock all the rows without waiting, or return False and lock none."""
-        if store.definition.is_temporary:
+        if not transaction.is_shared(store):
             return True
-        space, mode = rows_of(store), SHARED if shared else EXCLUSIVE if self.waits else CLAIM
-        keys = [key for key in keys if not (self.holds(space, key, mode) or self.holds(space, key, EXCLUSIVE))]
+        self._journal_thin_locks()
+        space, mode = rows_of(store), mode if self.waits else SHARED if mode & (SHARED | KEY_SHARE) else CLAIM
+        keys = [key for key in keys if not self.holds(space, key, mode)]
         if not keys or transaction.former is not None:  # a replay must select the same rows
             return not keys
         if is_written_by_others(self._engine.snapshots, transaction, store, keys):
             return False
-        refuses_changed = skips or not self.waits  # otherwise `run` executes the statement again
-        if refuses_changed and self._has_changed(transaction, store, keys):
+        # Otherwise `run` executes the statement again, or reports the conflict.
+        refuses_changed = not self.waits or (skips and transaction.isolation == READ_COMMITTED)
+        if refuses_changed and _has_changed(transaction, store, keys, mode):
             return False
-        length = len(self._journal)
+        position = self.position
         if not self.acquire(space, keys, mode, cluster_wide=store.kind is REPLICATED, waits=False):
             return False
-        if refuses_changed and self._has_changed(transaction, store, keys):  # the previous holder has just committed
-            self._unlock_from(length)
+        if refuses_changed and _has_changed(transaction, store, keys, mode):  # the last holder has just committed
+            self._unlock_from(position)
             return False
+        if transaction.needs is not None:
+            transaction.needs.has_claims = True
         return True
 
-    def _has_changed(self, transaction: Transaction, store: TableStore, keys: Sequence[Key]) -> bool:
-        conflict = _first_conflict(transaction, store, keys)
-        self._skipped = conflict or self._skipped
-        return conflict is not None
-
-    def share(self, transaction: Transaction, store: TableStore, keys: Sequence[Key]) -> None:
-        """Require that rows selected FOR SHARE stay unchanged until the commit."""
-        is_replay = transaction.former is not None
-        if self.waits and not is_replay:
-            self.acquire(rows_of(store), keys, SHARED, cluster_wide=store.kind is REPLICATED)
-            self._stale = self._stale or _first_conflict(transaction, store, keys)
-            if self._stale is not None:
-                return
+    def share(self, transaction: Transaction, store: TableStore, keys: Collection[Key]) -> None:
+        """Require that selected rows stay unchanged until the commit."""
+        own = transaction.by_table[store].writes if store in transaction.by_table else ()
         self.active = self.guarded = True
-        for key in keys:
-            if is_replay or (store, key) not in self._shared:
+        for key in keys if transaction.is_shared(store) else ():
+            if key not in own and (transaction.former is not None or (store, key) not in self._shared):
                 self._shared[store, key] = transaction.get(store, key)
 
     # Transactions
 
     def before_snapshot(self) -> None:
-        """Give a retry its priority. Call it before a transaction begins, if `active`."""
-        losses, self._has_lost = self._losses, False
+        """Give a retry its priority. Call it before a transaction begins, if there are `losses`."""
+        losses, self._has_lost = self.losses, False
         if losses is None or not losses.is_recent:
-            self._losses = None
+            self.losses = None
             return
         if losses.earns_priority:
             self.begin_statement()
@@ -213,54 +285,77 @@ class SessionLocks(LockOwner):
                     self.acquire(rows_of(store), keys, PRIORITY, cluster_wide=wide, lease_s=losses.lease_s)
         losses.begin_attempt()
 
+    def lock_deferred(self, transaction: Transaction) -> None:
+        """With waiting locks, take those of the deferred checks."""
+        if self.waits:
+            self.begin_statement()
+            needs = LockNeeds(transaction)
+            for store, writes in changes_of(transaction):
+                needs.add_deferred(store, writes)
+            self.acquire_all(self._wanted(needs.keys))
+
     def before_commit(self, transaction: Transaction) -> None:
-        """Wait for the holders of locks on the written rows. Call it before every commit, if `guarded`.
+        """Take the locks that a commit needs. Call it before every commit, if `guarded`.
 
         Raises:
-            ConflictError: a row is still locked, or a row selected FOR SHARE has changed.
+            ConflictError: a row or table is still locked, or a selected row has changed.
         """
-        if not self.waits and (guarded := self.manager.guarded()):
-            self.begin_statement()
-            for store in sorted(transaction.by_table, key=rows_of):
-                if not store.definition.is_temporary:
-                    self._lock_for_commit(transaction, store, guarded)
-        elif self.waits:
-            for store, overlay in transaction.by_table.items():
-                if store.key_of is None and rows_of(store) in self.manager.guarded():  # LOCK TABLE came after an INSERT
-                    self.begin_statement()
-                    self.acquire(rows_of(store), overlay.writes, EXCLUSIVE, cluster_wide=store.kind is REPLICATED)
+        if not self.waits:
+            self._lock_for_commit(transaction)
+        elif self._engine.code.has_deferrable:
+            self.lock_deferred(transaction)
         if self._shared:
-            transaction.shared = self._shared_reads()
+            transaction.shared = self._shared_reads(transaction) or None
 
-    def _lock_for_commit(self, transaction: Transaction, store: TableStore, guarded: Collection[Space]) -> None:
-        space, writes = rows_of(store), transaction.by_table[store].writes
-        if is_guarded(guarded, space, writes):
-            if _first_conflict(transaction, store, writes) is not None:  # the commit fails without waiting
-                return
+    def _lock_for_commit(self, transaction: Transaction) -> None:
+        began, stores = monotonic(), [store for store in transaction.by_table if transaction.is_shared(store)]
+        if not self.lock_weakly(frozenset([(store.definition.id, COMMIT) for store in stores])):
+            name = next((store for store in stores if store.definition.id in self._contested), stores[0]).name
+            raise self.locked(f"table {name}", name, began)
+        locks_all = self.manager.has_waiting_sessions
+        guarded = () if locks_all else self.manager.guarded()
+        if not (locks_all or guarded):
+            return
+        self.begin_statement()
+        needs = LockNeeds(transaction)
+        for store, writes in changes_of(transaction):
+            needs.add_writes(store, writes)
+            if self._engine.code.has_deferrable:
+                needs.add_deferred(store, writes)
+        wanted = [
+            (space, keys, _COMMIT_MODES.get(mode, COMMIT), wide) for space, keys, mode, wide in self._wanted(needs.keys)
+        ]
+        if (
+            locks_all
+            and _size(needs) <= FEW_KEYS
+            and self.take([((s, key), m) for s, keys, m, _ in wanted for key in keys])
+        ):
+            return
+        if needs.conflict() is not None:  # the commit fails without waiting
+            return
+        for space, keys, mode, wide in sorted(wanted, key=lambda one: one[0]):
             own = self._held.get((space, PRIORITY), set())
-            if not (ALL in own or own.issuperset(writes)):
-                self._await_holders(store, space, writes)
-        if unique_values_of(store) in guarded:
-            self._await_holders(store, unique_values_of(store), _new_unique_values(store, writes, writes))
+            if ALL in own or own.issuperset(keys) or not (locks_all or is_guarded(guarded, space, keys)):
+                continue
+            if not self.acquire(space, keys, mode, cluster_wide=wide):
+                name = self._engine.tables_by_id[space[1]].name if space[1] in self._engine.tables_by_id else ""
+                raise self.locked(f"a row of table {name}", name, began)
 
-    def _await_holders(self, store: TableStore, space: Space, keys: Collection[Key]) -> None:
-        began = monotonic()
-        if not self.acquire(space, keys, COMMIT, cluster_wide=store.kind is REPLICATED):
-            conflict = ConflictError(
-                f"a row of table {store.name} is locked by another transaction",
-                hint="Run the transaction again, or use SET row_locks = wait.",
-                table=store.name,
-            )
-            if monotonic() - began >= IMPLICIT_WAIT_S:  # otherwise it was a deadlock, which a retry resolves
-                self._refusal = conflict
-            raise conflict
+    def locked(self, what: str, table: str, began: float) -> ConflictError:
+        """The error of an optimistic commit whose bounded wait has ended."""
+        hint = "Run the transaction again, or use SET row_locks = wait."
+        conflict = ConflictError(f"{what} is locked by another transaction", hint=hint, table=table)
+        if monotonic() - began >= IMPLICIT_WAIT_S:  # otherwise it was a deadlock, which a retry resolves
+            self._refusal = conflict
+        return conflict
 
-    def _shared_reads(self) -> ReadSet:
+    def _shared_reads(self, transaction: Transaction) -> ReadSet:
         reads: ReadSet = {}
         for (store, key), row in self._shared.items():
             if store.rows.get(key) != row:
                 raise constraints.read_conflict(store, key, None)
-            reads.setdefault(store, TableReads()).keys.add(key)
+            if store not in transaction.by_table or key not in transaction.by_table[store].writes:
+                reads.setdefault(store, TableReads()).keys.add(key)
         return reads
 
     def count_conflict(self, conflict: ConflictError) -> None:
@@ -274,15 +369,13 @@ class SessionLocks(LockOwner):
     def lost(self, transaction: Transaction, conflict: ConflictError) -> None:
         """Record a conflict, and release the locks that optimistic transactions wait for."""
         self.count_conflict(conflict)
-        for locks, request in self._journal:
-            if request.mode & IMPLICIT and request.keys <= self._held[request.space, request.mode]:
-                self._held[request.space, request.mode] -= request.keys
-                locks.unlock(request)
+        if self.position:
+            self._unlock_some(0, lambda request: request.keys if request.mode & IMPLICIT else set())
         store = self._engine.tables.get(conflict.table or "")
         if store is not None and conflict is not self._refusal:
-            self._losses = self._losses or Losses()
+            self.losses = self.losses or Losses()
             keys = transaction.by_table[store].writes if store in transaction.by_table else ()
-            self._losses.add(transaction, store, is_guarded=is_guarded(self.manager.guarded(), rows_of(store), keys))
+            self.losses.add(transaction, store, is_guarded=is_guarded(self.manager.guarded(), rows_of(store), keys))
             self.active = self._has_lost = True
 
     def retries(self, conflict: ConflictError, attempt: int) -> bool:
@@ -295,47 +388,38 @@ class SessionLocks(LockOwner):
 
     def mark(self) -> Mark:
         """The position for a savepoint."""
-        return len(self._journal), len(self._shared), len(self.notifications.pending)
+        return self.position, len(self.weak), len(self._shared), len(self.notifications.pending)
 
     def rollback_to(self, mark: Mark) -> None:
         """Release the locks taken since a savepoint."""
+        self._attempt_from = None
         self._unlock_from(mark[0])
-        self.notifications.rollback_to(mark[2])
-        while len(self._shared) > mark[1]:
+        self._unlock_weak_from(mark[1])
+        while len(self._shared) > mark[2]:
             self._shared.popitem()
+        self.notifications.rollback_to(mark[3])
 
     def end(self) -> None:
         """Release the locks after a commit has been applied, or after a rollback. Call it if `active`."""
         self.release()
+        self._attempt_from = None
         if self.notifications.pending:
             self.notifications.rollback_to(0)
         if self._shared:
             self._shared.clear()
         self.guarded = self.manager.may_guard
         if not self._has_lost:
-            self._losses = None
+            self.losses = None
             self.active = False
 
 
-def _new_unique_values(store: TableStore, writes: Mapping[Key, Row | None], keys: Collection[Key]) -> list[Key]:
-    values: list[Key] = []
-    for index in store.unique_indexes:
-        for key in keys:
-            row, old = writes.get(key), store.rows.get(key)
-            if row is not None:
-                value = index.value_of(row)
-                if (old is None or index.value_of(old) != value) and not index.is_null(value):
-                    values.append((index.name, value))
-    return values
+def _size(needs: LockNeeds) -> int:
+    return sum(map(len, needs.keys.values()))
 
 
-def _first_conflict(transaction: Transaction, store: TableStore, keys: Collection[Key]) -> ConflictError | None:
-    """The conflict for the first of the rows that has changed since the snapshot."""
-    snapshot = transaction.snapshot
-    if store.dropped:
-        return constraints.missing_table_conflict(store.name)
-    if store.changed_at > snapshot:
-        for key in keys:
-            if store.changed_since(key, snapshot):
-                return constraints.write_conflict(store, key, None)
-    return None
+def _has_changed(transaction: Transaction, store: TableStore, keys: Sequence[Key], mode: int) -> bool:
+    """Whether one of the rows has changed since the snapshot. It may still qualify, so the statement notes that."""
+    conflict = changed_row(store, keys, mode, transaction.snapshot) if store.changed_at > transaction.snapshot else None
+    if conflict is not None and transaction.needs is not None:
+        transaction.needs.skipped = conflict
+    return conflict is not None or store.dropped

@@ -49,6 +49,9 @@ class SessionOwner(CommandDatabase, Protocol):
     def commit(self, transaction: Transaction, sync: bool = True, sent: Sent | None = None) -> None:
         """Commit locally or through the replicated log."""
 
+    def supports_level(self, level: int) -> bool:
+        """Whether all members are known to support a feature level."""
+
     def require_level(self, level: int, feature: str) -> None:
         """Require a feature level on all members."""
 

@@ -14,34 +14,31 @@ first, and one of these holds:
 A replayed statement fails as it would have after waiting. For example, a concurrently inserted unique value raises
 IntegrityError. An autocommit statement has returned no result yet, so it can always be retried. Reads before the first
 write and reads of other tables are not replayed, because this level does not promise repeatable reads.
+
+`Transaction.log` has the statements since the first write. An entry is the plan, its values, its outcome, the deferred
+constraints, and a `_General` or the (sequence id, value) that a short form took. None stands for what cannot be
+repeated: DDL, and a result of more than `MAX_ROWS` rows.
 """
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from itertools import chain
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final, NamedTuple
 from uuid import UUID
 
+from exdbsql.commands.statement_cache import DefinitionsChanged, PlannedStatement
 from exdbsql.common.statement_arguments import sendable
-from exdbsql.engine.txn.deferral import Deferral
+from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
 from exdbsql.engine.txn.session_sequences import SessionValues
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.errors import ConflictError
-from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.session.locks import ATTEMPTS
-
-if TYPE_CHECKING:
-    from exdbsql.commands.statement_cache import PlannedStatement
-    from exdbsql.session.transaction_block import TransactionBlock
+from exdbsql.session.transaction_block import TransactionBlock
 
 SHORT_REPLAY: Final = 50
 MAX_ROWS: Final = 1000
 """Rows of an answer that are kept for comparison."""
-
-STALE: Final = object()
-"""In the place of an outcome: nothing was run, because the definitions were replaced after the statement was planned."""
 
 Call = Callable[[Transaction, Any], Any]
 
@@ -69,156 +66,132 @@ def _kept(value: Any) -> Any:
     return value
 
 
-@dataclass(slots=True)  # not frozen: one is made for each statement, and would take three times as long
-class _Entry:
-    """A statement that has run, what nextval had given before it and what it gave to it, and which constraints waited then."""
+class _General(NamedTuple):
+    """How a general form ran: its function, the session's values before it, and what it took from sequences."""
 
-    planned: "PlannedStatement"
     call: Call
-    values: Any
-    outcome: Any
     before: SessionValues
     given: dict[int, list[Any]]
-    deferral: Deferral
 
 
-def _is_short(entry: _Entry | None) -> bool:
-    return entry is not None and entry.call is entry.planned.run and entry.planned.is_short
+def replays_soon(transaction: Transaction | None) -> bool:
+    """Whether a replay is improbable, or brief enough for an event loop."""
+    if transaction is None or not transaction.log or transaction.takes_locks:
+        return True
+    return len(transaction.log) <= SHORT_REPLAY and all(
+        entry is not None and entry[0].is_short and (type(entry[4]) is tuple or entry[4].call is entry[0].run)
+        for entry in transaction.log
+    )
 
 
-class StatementLog:
-    """The statements of a READ COMMITTED transaction since its first write."""
+def run_logged(block: TransactionBlock, planned: PlannedStatement, call: Call, values: Any) -> Any:
+    """Run a general form and log it. Run it again if another commit came in its way.
 
-    __slots__ = ("_block", "_dictionary", "_entries", "is_short")
-
-    def __init__(self, block: "TransactionBlock", dictionary: Callable[[], Dictionary]) -> None:
-        self._block = block
-        self._dictionary = dictionary
-        self._entries: list[_Entry | None] = []
-        """None for what cannot be repeated: DDL, and what has given more rows than are kept."""
-        self.is_short = True
-        """Whether a replay is brief enough for an event loop."""
-
-    def __len__(self) -> int:
-        return len(self._entries)
-
-    def give_up(self) -> None:
-        """Something has run that cannot be repeated."""
-        self._entries.append(None)
-        self.is_short = False
-
-    def forget_from(self, length: int) -> None:
-        """The statements from there on were rolled back."""
-        del self._entries[length:]
-        self.is_short = len(self._entries) <= SHORT_REPLAY and all(map(_is_short, self._entries))
-
-    def run(self, planned: "PlannedStatement", call: Call, values: Any) -> Any:
-        """Run a statement on a new snapshot; once more where another commit came in its way. STALE where its plan is.
-
-        Raises:
-            ConflictError: what was run before cannot be repeated; see the module.
-        """
-        self.follow()
-        locks, session = self._block.locks, self._block.given_values
-        notified = len(locks.notifications.pending)
-        for attempt in range(1, ATTEMPTS + 1):
-            if planned.dictionary is not self._dictionary():
-                return STALE
-            transaction, before = self._transaction, session.copy()
-            given = session.statement = {}
-            waits = planned.writes and locks.waits
-            try:
-                outcome = locks.run(transaction, call, values, False) if waits else call(transaction, values)
-                if planned.writes and not waits:
-                    transaction.refresh()
-                break
-            except ConflictError as conflict:
-                if attempt == ATTEMPTS:
-                    raise
-                locks.notifications.rollback_to(notified)
-                if not waits:
-                    locks.lost(transaction, conflict)
-                elif planned.dictionary is not self._dictionary():
-                    return STALE  # the statement has been undone
-                self._repeat(conflict)
-            finally:
-                session.statement = None
-        self._note(_Entry(planned, call, values, outcome, before, given, self._transaction.deferral))
-        return outcome
-
-    @property
-    def _transaction(self) -> Transaction:
-        transaction = self._block.transaction
-        assert transaction is not None
-        return transaction
-
-    def _note(self, entry: _Entry) -> None:
-        planned, outcome = entry.planned, entry.outcome
-        if not planned.writes and not any(store.name in planned.tables for store in self._transaction.by_table):
-            return
-        if isinstance(outcome, list):
-            if len(outcome) > MAX_ROWS:
-                self.give_up()
-                return
-            entry.outcome = outcome.copy()  # the caller may change the list that it got
-        self._entries.append(entry)
-        self.is_short = self.is_short and len(self._entries) <= SHORT_REPLAY and _is_short(entry)
-
-    def follow(self) -> None:
-        """A new snapshot for the next statement; raises ConflictError as `run` does."""
+    Raises:
+        ConflictError: the earlier statements cannot be repeated; see the module.
+    """
+    locks, session = block.locks, block.given_values
+    notified = len(locks.notifications.pending)
+    for attempt in range(1, ATTEMPTS + 1):
+        transaction, before = block.enter(), session.copy()
+        given = session.statement = {}
+        waits = planned.writes and locks.waits
         try:
-            self._transaction.refresh()
+            outcome = locks.run(transaction, call, values, False) if waits else call(transaction, values)
+            if planned.writes and not waits:
+                transaction.refresh()
+            break
         except ConflictError as conflict:
-            self._block.locks.lost(self._transaction, conflict)
-            self._repeat(conflict)
+            if attempt == ATTEMPTS:
+                raise
+            locks.notifications.rollback_to(notified)
+            locks.lost(transaction, conflict)
+            _repeat(block, conflict)
+        finally:
+            session.statement = None
+        if planned.dictionary is not block.dictionary():
+            raise DefinitionsChanged
+    _note(transaction, planned, values, outcome, _General(call, before, given))
+    return outcome
 
-    def _repeat(self, conflict: ConflictError) -> None:
-        """Run all statements again, in a transaction that takes the place of the block's.
 
-        Raises:
-            ConflictError: `conflict`, where one of them gives something else than before; the old transaction stays.
-            Error: what one of them raises on the newest rows, a unique value that was taken meanwhile for example.
-        """
-        entries = [entry for entry in self._entries if entry is not None]
-        if len(entries) < len(self) or any(entry.planned.dictionary is not self._dictionary() for entry in entries):
-            raise conflict
-        transaction = self._block.start()
-        former = transaction.former = self._transaction
-        transaction.began_at = former.began_at
-        transaction.is_read_only = False  # it may have become so after its changes
-        try:
-            marks = [transaction.savepoint()]
-            for entry in entries:
-                transaction.given_values = entry.before.again(entry.given)
-                transaction.deferral = entry.deferral
-                if entry.call(transaction, entry.values) != entry.outcome:
-                    raise conflict
-                marks.append(transaction.savepoint())
-        except BaseException as problem:
-            transaction.rollback()
-            if problem is conflict:
-                self._block.locks.lost(former, conflict)
-            raise
-        transaction.given_values = self._block.given_values
-        transaction.deferral, transaction.is_read_only = former.deferral, former.is_read_only
-        transaction.former = None
-        self._block.replace(transaction, marks)
+def log_read(transaction: Transaction, planned: PlannedStatement, parameters: Any, rows: list[Any]) -> None:
+    """Log a query that ran in its short form."""
+    try:
+        _note(transaction, planned, planned.bind(parameters), rows, ())
+    except NeedsTypedPlan:
+        planned = planned.typed_for(parameters)
+        _note(transaction, planned, planned.bind(parameters), rows, ())
 
-    def commit(self, commit: Callable[[Transaction], None]) -> None:
-        """Commit by calling `commit`; run all statements again, and try once more, where another commit came first.
 
-        Raises:
-            ConflictError: see the module.
-            Error: what `commit` raises.
-        """
-        attempt = 0
-        while True:
-            try:
-                commit(self._transaction)
-            except ConflictError as conflict:
-                attempt += 1
-                if not self._block.locks.retries(conflict, attempt):
-                    raise
-                self._repeat(conflict)
+def _note(transaction: Transaction, planned: PlannedStatement, values: Any, outcome: Any, how: tuple[Any, ...]) -> None:
+    assert transaction.log is not None
+    if not planned.writes:
+        for store in transaction.by_table:
+            if store.name in planned.tables:
+                break
+        else:
+            return
+    if type(outcome) is not list:
+        transaction.log.append((planned, values, outcome, transaction.deferral, how))
+    else:  # the caller may change the list that it got
+        is_kept = len(outcome) <= MAX_ROWS
+        transaction.log.append((planned, values, outcome.copy(), transaction.deferral, how) if is_kept else None)
+
+
+def follow(block: TransactionBlock) -> None:
+    """Take a new snapshot for the next statement. Raises ConflictError as `run_logged` does."""
+    transaction = block.enter()
+    try:
+        transaction.refresh()
+    except ConflictError as conflict:
+        block.locks.lost(transaction, conflict)
+        _repeat(block, conflict)
+
+
+def _repeat(block: TransactionBlock, conflict: ConflictError) -> None:
+    """Run all statements again, in a transaction that takes the place of the block's.
+
+    Raises:
+        ConflictError: `conflict`, if one of them has another outcome than before. The old transaction then stays.
+        Error: what one of them raises on the newest rows, such as a unique violation.
+    """
+    former, dictionary = block.enter(), block.dictionary()
+    entries = former.log or []
+    if any(entry is None or entry[0].dictionary is not dictionary for entry in entries):
+        raise conflict
+    transaction = block.start()
+    transaction.former, transaction.began_at = former, former.began_at
+    transaction.is_read_only = False  # it may have become so after its changes
+    try:
+        marks = [transaction.savepoint()]
+        for planned, values, outcome, transaction.deferral, how in entries:
+            if type(how) is tuple:
+                call, transaction.given_values = planned.run, block.given_values.again({})
+                transaction.given_values.repeat(*how)
             else:
-                return
+                call, transaction.given_values = how.call, how.before.again(how.given)
+            if call(transaction, values) != outcome:
+                raise conflict
+            marks.append(transaction.savepoint())
+    except BaseException as problem:
+        transaction.rollback()
+        if problem is conflict:
+            block.locks.lost(former, conflict)
+        raise
+    transaction.given_values, transaction.log, transaction.former = block.given_values, entries, None
+    transaction.deferral, transaction.is_read_only = former.deferral, former.is_read_only
+    block.replace(transaction, marks)
+
+
+def commit_logged(block: TransactionBlock, commit: Callable[[Transaction], None]) -> None:
+    """Call `commit`. After a conflict, run all statements again and repeat the call."""
+    attempt = 0
+    while True:
+        try:
+            return commit(block.enter())
+        except ConflictError as conflict:
+            attempt += 1
+            if not block.locks.retries(conflict, attempt):
+                raise
+            _repeat(block, conflict)

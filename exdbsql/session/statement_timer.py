@@ -1,6 +1,6 @@
 """Records a session's statements in the statistics and the slow-statement log.
 
-`Session.run` counts the untimed calls itself; see :mod:`exdbsql.monitoring.statements`.
+`Pipeline.run` counts the untimed calls itself; see :mod:`exdbsql.monitoring.statements`.
 """
 
 from math import inf
@@ -66,8 +66,12 @@ class StatementTimer:
         threshold = self._session.settings.get(LOG_DURATION)
         self._log_s = inf if threshold == "-1" else milliseconds(threshold) / 1000
         self._slow_s = SLOW_S if self._log_s == inf else self._log_s
-        may_wait = self._block.locks.waits or self._session.consistency.linearizable
+        may_wait = self._session.consistency.linearizable
         self.untimed_above = CREDIT if self._is_served or may_wait or not self._log_s else 0
+
+    def note_wait(self) -> None:
+        """Time a statement that has begun to wait for a lock."""
+        self.started = self.started or perf_counter()
 
     def finish(self, planned: PlannedStatement, sql: str, started: float, rows: int) -> None:
         """Record a successful call whose execution began at `started`. This inlines `Usage.add` and `end`."""

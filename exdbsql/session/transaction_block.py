@@ -12,14 +12,15 @@ from exdbsql.commands.control import READ_COMMITTED, Modes
 from exdbsql.commands.declared_cursors import DeclaredCursor
 from exdbsql.commands.settings import Settings, Values
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.txn.catalogs import PrivateCatalog
+from exdbsql.engine.txn.serializable import SERIALIZABLE
 from exdbsql.engine.txn.session_sequences import SessionValues
-from exdbsql.engine.txn.transaction import REPEATABLE_READ, Savepoint, Transaction
+from exdbsql.engine.txn.transaction import Savepoint, Transaction
 from exdbsql.replication.early_data import EarlyData
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.session.locks import Mark, SessionLocks
-from exdbsql.session.read_committed import StatementLog
+from exdbsql.session.locks import NO_LOCKS, Mark, SessionLocks
 from exdbsql.session.temporary_tables import TemporaryTables
 from exdbsql.session.transaction_modes import UNSPECIFIED, TransactionModes
 
@@ -55,7 +56,6 @@ class TransactionBlock:
         temporary: the session's temporary tables.
         cursors: those that were declared and are open.
         locks: the session's locks.
-        log: under READ COMMITTED, what the transaction has run; else None.
     """
 
     __slots__ = (
@@ -70,23 +70,22 @@ class TransactionBlock:
             "dictionary",
             "early",
         ),
-        *("failed", "given_values", "is_explicit", "locks", "log", "modes", "started", "temporary", "transaction"),
+        *("failed", "given_values", "is_explicit", "locks", "modes", "started", "temporary", "transaction"),
     )
 
-    def __init__(self, engine: Engine, settings: Settings, locks: SessionLocks) -> None:
+    def __init__(self, engine: Engine, settings: Settings, locks: SessionLocks, *, in_cluster: bool) -> None:
         self._engine = engine
         self.definitions_changed: Callable[[], None] = lambda: None
         self.dictionary: Callable[[], Dictionary] = lambda: engine.dictionary
         self.default_autocommit = False
         self.is_explicit = False
         self._savepoints: list[NamedSavepoint] = []
-        self.log: StatementLog | None = None
         self.transaction: Transaction | None = None
         self.autocommitting = False
         self.early: EarlyData | None = None
         self.failed = False
         self.started = 0.0
-        self.modes = TransactionModes(settings)
+        self.modes = TransactionModes(settings, in_cluster=in_cluster)
         self.given_values = SessionValues()
         self.locks = locks
         self.given_values.locker = locks
@@ -104,6 +103,11 @@ class TransactionBlock:
         """Whether it has changed something."""
         transaction = self.transaction
         return transaction is not None and (transaction.has_writes or bool(self.locks.notifications.pending))
+
+    @property
+    def temporary_catalog(self) -> PrivateCatalog | None:
+        """The temporary tables that the session sees."""
+        return self.temporary.catalog if self.transaction is None else self.transaction.temporary
 
     @property
     def has_savepoints(self) -> bool:
@@ -130,32 +134,30 @@ class TransactionBlock:
 
     def start(self) -> Transaction:
         """An engine's transaction with the block's modes."""
-        if self.locks.active:
+        modes = self.modes
+        if self.locks.losses is not None:
             self.locks.before_snapshot()
-        if self.modes.starts_plain and self.temporary.catalog is None:
-            return self.start_plain()
-        transaction = self._engine.begin(self.modes.read_only, self.modes.isolation)
-        transaction.given_values = self.given_values
+        if modes.isolation == SERIALIZABLE:
+            transaction = self._engine.begin(modes.read_only, SERIALIZABLE)
+            transaction.given_values = self.given_values
+        else:
+            transaction = Transaction(self._engine, modes.read_only, modes.isolation, self.given_values, True)
+        if modes.steps:
+            transaction.takes_locks = modes.waits
+            if modes.isolation == READ_COMMITTED and not self.autocommitting:
+                transaction.log = []
         if self._savepoints:
             transaction.has_savepoints = True
         if self.temporary.catalog is not None:
             transaction.use_temporary(self.temporary.catalog)
-        return transaction
-
-    def start_plain(self) -> Transaction:
-        """Like `start`, if `TransactionModes.starts_plain` is set and the session has no locks."""
-        transaction = Transaction(self._engine, False, REPEATABLE_READ, self.given_values, True)
-        if self._savepoints:
-            transaction.has_savepoints = True
-        transaction.open_snapshot()
+        if modes.isolation != SERIALIZABLE:
+            transaction.open_snapshot()
         return transaction
 
     def enter(self) -> Transaction:
         """The block's transaction for its next statement, begun now if it was not."""
         if self.transaction is None:
             self.transaction = self.start()
-            if self.modes.isolation == READ_COMMITTED:
-                self.log = StatementLog(self, self.dictionary)
         return self.transaction
 
     def replace(self, transaction: Transaction, marks: Sequence[Savepoint]) -> None:
@@ -173,7 +175,6 @@ class TransactionBlock:
             NotSupportedError: an isolation level that this version does not keep.
         """
         if modes.isolation is not None or modes.read_only is not None:
-            self.require_hooks()
             self.modes.choose(modes)
         self.is_explicit = True
         self.autocommitting = False
@@ -200,7 +201,7 @@ class TransactionBlock:
         if self.cursors:
             self._close_cursors()
         transaction = self.transaction
-        self.transaction = self.log = None  # last, so that an interrupt does not lose it
+        self.transaction = None  # last, so that an interrupt does not lose it
         if transaction is not None and (
             transaction.catalog is not None or transaction.temporary is not self.temporary.catalog
         ):
@@ -232,7 +233,7 @@ class TransactionBlock:
 
     def renew(self) -> None:
         """Let go of the snapshot of a transaction that has no changes and savepoints; its next statement takes another one."""
-        transaction, self.transaction, self.log = self.transaction, None, None
+        transaction, self.transaction = self.transaction, None
         self.failed = self.failed and self.is_open
         if transaction is not None:
             self._undo(transaction)
@@ -253,32 +254,14 @@ class TransactionBlock:
         if self.early is not None:
             self.early.drop(self.early.take(transaction))
 
-    def require_hooks(self) -> None:
-        """Send the next statement through `_run_with_hooks`, which decides anew what it needs."""
-        self.modes.is_plain = self.modes.starts_plain = False
-        if self.transaction is not None:
-            self.transaction.is_plain = False
-
-    def skip_hooks(self) -> None:
-        """Note that statements need none of the steps of `_run_with_hooks`."""
-        modes, transaction = self.modes, self.transaction
-        modes.is_plain = True
-        modes.starts_plain = (
-            modes.isolation == REPEATABLE_READ and self._engine.memory_limit is None and self.temporary.catalog is None
-        )
-        if transaction is not None and modes.starts_plain and transaction.isolation == REPEATABLE_READ:
-            transaction.has_savepoints = self.has_savepoints
-            has_definitions = transaction.catalog is not None or transaction.temporary is not None
-            transaction.is_plain = not (has_definitions or transaction.began_during_ddl)
-
     def fail(self) -> None:
         """A statement failed: refuse the next ones, where there is a block; undo it, where it was alone."""
-        self.require_hooks()
+        self.modes.checks_statements = True
         if self.autocommitting and self.transaction is not None:
             self.rollback()
         self.failed = self.is_open
         if self.locks.active:
-            self.locks.rollback_to(self._savepoints[-1].locks if self._savepoints else (0, 0, 0))
+            self.locks.rollback_to(self._savepoints[-1].locks if self._savepoints else NO_LOCKS)
 
     def check_not_failed(self) -> None:
         """Refuse a statement in a failed block.
@@ -324,7 +307,6 @@ class TransactionBlock:
         self._set_read_only(read_only)
 
     def _set_read_only(self, value: bool) -> None:
-        self.require_hooks()
         self.modes.choose(Modes(read_only=value))
         if self.transaction is not None:
             self.transaction.is_read_only = value
@@ -345,7 +327,7 @@ class TransactionBlock:
             NamedSavepoint(
                 name,
                 mark,
-                0 if self.log is None else len(self.log),
+                len(transaction.log or ()) if transaction else 0,
                 self._settings.values,
                 frozenset(self.cursors),
                 self.modes.read_only,
@@ -381,8 +363,8 @@ class TransactionBlock:
         self._settings.go_back(savepoint.values)
         for declared in self.cursors.keys() - savepoint.cursors:
             del self.cursors[declared]
-        if self.log is not None:
-            self.log.forget_from(savepoint.statements)
+        if transaction is not None and transaction.log is not None:
+            del transaction.log[savepoint.statements :]
         del self._savepoints[position + 1 :]
         self.failed = False
 

@@ -9,6 +9,7 @@ from typing import Final
 from exdbsql.commands.control import READ_COMMITTED, Modes
 from exdbsql.commands.setting_definitions import check_isolation
 from exdbsql.commands.settings import Settings
+from exdbsql.engine.query.codegen.write_fast_path import LOCKS, LOGS
 
 UNSPECIFIED: Final = Modes()
 
@@ -21,15 +22,26 @@ class TransactionModes:
         isolation_name: the level as requested. READ UNCOMMITTED behaves as READ COMMITTED.
         read_only: whether writes are rejected.
         chosen: the modes specified for this transaction only.
-        is_plain: statements need none of the steps in `_run_with_hooks`. That method sets the flag, and any
-            error or change of modes or settings clears it.
-        starts_plain: `is_plain`, and a new transaction is plain (`Transaction.is_plain`).
+        waits: whether `row_locks` is ``wait``.
+        steps: the steps of a change's short form in a transaction block.
+        checks_statements: whether a statement has work before its snapshot. An error also sets it.
     """
 
-    __slots__ = ("_settings", "chosen", "is_plain", "isolation", "isolation_name", "read_only", "starts_plain")
+    __slots__ = (
+        "_in_cluster",
+        "_settings",
+        "checks_statements",
+        "chosen",
+        "isolation",
+        "isolation_name",
+        "read_only",
+        "steps",
+        "waits",
+    )
 
-    def __init__(self, settings: Settings) -> None:
+    def __init__(self, settings: Settings, *, in_cluster: bool) -> None:
         self._settings = settings
+        self._in_cluster = in_cluster
         self.chosen = UNSPECIFIED
         self.isolation = self.isolation_name = ""
         self.read_only = False
@@ -68,9 +80,15 @@ class TransactionModes:
 
     def refresh(self) -> None:
         """Work out the modes from what was said."""
-        self.is_plain = self.starts_plain = False
         chosen = self.chosen
         self.isolation_name = name = chosen.isolation or self._settings.get("default_transaction_isolation")
         self.isolation = READ_COMMITTED if name == "read uncommitted" else name
         default = self._settings.get("default_transaction_read_only") == "on"
         self.read_only = default if chosen.read_only is None else chosen.read_only
+        self.choose_steps()
+
+    def choose_steps(self) -> None:
+        """Work out the steps of the next statements."""
+        self.waits = self._settings.get("row_locks") == "wait"
+        self.steps: int = LOCKS * self.waits | LOGS * (self.isolation == READ_COMMITTED)
+        self.checks_statements = bool(self.steps) or self.read_only or self._in_cluster

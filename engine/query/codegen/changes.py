@@ -35,7 +35,9 @@ from exdbsql.engine.query.ir.statements import (
     Returning,
     Update,
 )
+from exdbsql.engine.txn.lock_needs import key_columns
 from exdbsql.engine.txn.table_code import free_columns
+from exdbsql.schema.base.lock_modes import FOR_UPDATE, NO_KEY_UPDATE, PROBE
 
 
 def is_by_key(source: Plan) -> bool:
@@ -113,6 +115,7 @@ class ChangeCompiler:
                 lines.append(f"{key}, {old} = find_conflict(txn, {store}, {arbiters}, row) or (None, None)")
             skip = f"return {'[]' if change.returning else 0}"
             body = Frame(self.module, [f"{excluded} = row"], {conflict.old_rel: old, conflict.excluded_rel: excluded})
+            body.add(f"lock_conflicting(txn, {store}, {key}, {self._conflict_mode(change.row, conflict)})")
             if conflict.condition is not None:
                 body.add(f"if not ({self.rows.streams.expressions(body).true(conflict.condition)}):")
                 body.add(f"    {skip}")
@@ -397,6 +400,13 @@ class ChangeCompiler:
 
     # ON CONFLICT
 
+    def _conflict_mode(self, row: CheckedRow, conflict: OnConflict) -> int:
+        """The lock on the existing row."""
+        if conflict.new_row is None:
+            return PROBE
+        keys = key_columns(self.module.database.table(row.table.name))
+        return NO_KEY_UPDATE if self._assigned(row, conflict.new_row, conflict.old_rel).isdisjoint(keys) else FOR_UPDATE
+
     def _write_with_conflicts(self, change: Insert, conflict: OnConflict, rows: str, store: str) -> str:
         arbiters = self.module.bind("arbiters", tuple(k.name for k in conflict.arbiters))
         if conflict.new_row is None:
@@ -411,4 +421,7 @@ class ChangeCompiler:
         body.lines += self._new_row(change.row, conflict.new_row, body)
         name = self.module.name("merged")
         self.frame.define(name, [old, new], body, "row")
-        return self.frame.assign("written", f"insert_or_update(txn, {store}, {arbiters}, {rows}, {name})")
+        return self.frame.assign(
+            "written",
+            f"insert_or_update(txn, {store}, {arbiters}, {rows}, {name}, {self._conflict_mode(change.row, conflict)})",
+        )

@@ -44,12 +44,17 @@ class Signature:
     literals: int
     style: date_style.DateStyle
 
-    def define(self, module: Module, name: str, last: str, body: list[str], *, in_context: bool) -> Callable[..., Any]:
-        """Compile ``name(plan, given, last)``. A typed plan must have its own function in the attribute `name`.
+    @property
+    def variables(self) -> dict[str, Slot]:
+        """The slots by the names of their variables."""
+        return {f"p{self.literals + number}": slot for number, slot in enumerate(self.slots)}
+
+    def define(self, module: Module, steps: int, last: str, body: list[str], *, in_context: bool) -> Callable[..., Any]:
+        """Compile ``short(plan, given, last)``. A typed plan has its own function in ``short[steps]``.
 
         With `in_context`, the body runs with exact numerics and the DateStyle.
         """
-        variables = {f"p{self.literals + number}": slot for number, slot in enumerate(self.slots)}
+        name, variables = "short", self.variables
         in_context |= self.style is not date_style.DEFAULT
         in_context |= not all(_guard(slot, variable) or _is_rounded(slot) for variable, slot in variables.items())
         body = [*_conversions(variables, in_context), *body]
@@ -59,7 +64,7 @@ class Signature:
         if in_context:
             arguments = ", ".join(["plan", last, *variables])
             lines = [f"def in_context({arguments}):", *indented(body)]
-            body = [*_float_dispatch(variables, name, last), f"return new_context().run(in_context, {arguments})"]
+            body = [*_float_dispatch(variables, steps, last), f"return new_context().run(in_context, {arguments})"]
         lines += [f"def {name}(plan, given, {last}):", *indented([*self._unpacking(module, list(variables)), *body])]
         context = with_exact_numerics(Context())
         context.run(date_style.current.set, self.style)
@@ -128,7 +133,7 @@ def _conversions(variables: dict[str, Slot], in_context: bool) -> list[str]:
     return lines
 
 
-def _float_dispatch(variables: dict[str, Slot], name: str, last: str) -> list[str]:
+def _float_dispatch(variables: dict[str, Slot], steps: int, last: str) -> list[str]:
     """Lines that pass a float operand of a numeric to its typed plan, if the operands' classes determine that plan."""
     has_float = [f"type({variable}) is float" for variable, slot in variables.items() if rejects_floats(slot)]
     if not has_float:
@@ -144,6 +149,6 @@ def _float_dispatch(variables: dict[str, Slot], name: str, last: str) -> list[st
     return [
         f"if {' and '.join(['(' + ' or '.join(has_float) + ')', *tests])}:",
         f"    typed = plan.by_operands.get(({classes})) or plan.find_typed(({classes}), given)",
-        f"    function = typed and typed.{name}",
+        f"    function = typed and typed.short[{steps}]",
         f"    return function and function(typed, given, {last})",
     ]

@@ -1,13 +1,15 @@
-"""Generates one function for a statement that inserts a few rows, or changes a few through an index.
+"""Generates the short form of a statement that inserts a few rows, or changes a few through an index.
 
-    write(plan, parameters, session_values)    commits the rows
-    buffer(plan, parameters, transaction)      adds the rows to a transaction that `is_plain`
+The function binds the parameters, computes the rows, proves their constraints and only then writes them. It returns
+what the general form returns. If a proof fails or an index range is long, it returns None with no effect on rows. It
+cannot be cancelled, so only brief expressions are accepted.
 
-Both bind the parameters, compute the rows, prove their constraints and only then write them. They return what the
-general form returns. If a proof fails or an index range is long, they return None with no effect.
+It has only the steps that the session and the database need:
 
-`write` reads the newest rows under the commit lock, so it needs no snapshot, buffer or conflict check. Neither function
-can be cancelled, so only brief expressions are accepted.
+    bind -> compute -> prove -> [count memory] -> [LOCKS] -> [LOGS] -> buffer, or COMMITS
+
+With COMMITS, the function is ``short(plan, parameters, session_values)``. It reads the newest rows under the commit
+lock and publishes the change, so it needs no snapshot. Otherwise its last argument is the transaction.
 """
 
 from collections.abc import Callable, Sequence
@@ -27,32 +29,44 @@ from exdbsql.engine.query.codegen.module import MOST_LOOPS, Frame, Module, inden
 from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.codegen.short_scans import NotShort
 from exdbsql.engine.query.functions.reals import with_shortest_reals
-from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.ir.plan import Aggregate, Plan, PointAccess, Project, Scan, SeekAccess, Values, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, Delete, Insert, OnConflict, Update
 from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.engine.txn.row_proof import RowProof
 from exdbsql.engine.txn.state import EngineState
+from exdbsql.schema.base.lock_modes import REPLACED
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.table import REPLICATED
 
 WriteFastPath = Callable[[Binding, Any, Any], Any]
 
+COMMITS: Final = 1
+"""A step: commit the change to an in-memory database without a cluster."""
+LOCKS: Final = 2
+"""A step: take waiting row locks."""
+LOGS: Final = 4
+"""A step: add the statement to the log of a READ COMMITTED transaction."""
+
 _MOST_ROWS: Final = 16
 
 
 def compile_write(
-    bound: BoundStatement, signature: Signature, catalog: Catalog, database: Catalog, in_transaction: bool
+    bound: BoundStatement, signature: Signature, catalog: Catalog, database: Catalog, steps: int
 ) -> WriteFastPath | None:
-    """Generate `buffer` or `write`, if the statement has them. `catalog` has the current definitions of `database`."""
+    """Generate the short form, if the statement has one. `catalog` has the current definitions of `database`."""
     change = bound.change
     if bound.tables or not isinstance(change, (Insert, Update, Delete)) or not isinstance(database, EngineState):
         return None
     table = change.row.table
     if table.kind is not REPLICATED or not all(key.is_valid for key in table.foreign_keys):
         return None
+    if steps & LOCKS and any(key.deferrable for key in table.uniques):
+        return None
+    if steps == LOGS and any(isinstance(part, Call) and part.template == "random_uuid(txn)" for part in walk(change)):
+        return None  # only the general form repeats these values in a replay
     try:
-        function = _Compiler(Module(catalog), change, signature, database, in_transaction).function()
+        function = _Compiler(Module(catalog), change, signature, database, steps).function()
     except (NotShort, RecursionError, OperationalError):  # or the statement is nested too deeply
         return None
     return with_shortest_reals(function, [column.type for column in bound.columns])
@@ -67,11 +81,13 @@ class _Compiler(ChangeCompiler):
         change: Insert | Update | Delete,
         signature: Signature,
         database: EngineState,
-        in_transaction: bool,
+        steps: int,
     ) -> None:
         super().__init__(module, RowsCompiler(module))
         self.change = change
-        self.in_transaction = in_transaction
+        self.steps = steps
+        self.in_transaction = not steps & COMMITS
+        self.is_limited = database.memory_limit is not None
         self.in_context = self.has_reads = False
         self.rows.streams.scans = BriefScanCompiler(module, self.rows.streams)
         self.store = module.database.table(change.row.table.name)
@@ -80,8 +96,11 @@ class _Compiler(ChangeCompiler):
         self.brief = BriefExpressions(module, in_utc=signature.style.zone is None)
         self.signature = signature
         self.may_draw = database.sequence_log is None  # otherwise nextval may wait for the cluster
-        self.proof = RowProof(self.store, database.links, module.bind, "return None", in_transaction)
-        self.cascaded: dict[str, str] = {}
+        self.proof = RowProof(
+            self.store, database.links, module.bind, "return None", self.in_transaction, bool(steps & LOCKS)
+        )
+        self.cascaded: dict[TableStore, str] = {}
+        self.before_unchanged: list[str] = []
         self.unchanged = "return []" if change.returning else "return 0"
 
     def function(self) -> WriteFastPath:
@@ -100,16 +119,55 @@ class _Compiler(ChangeCompiler):
         if change.returning:  # it may fail, so it precedes the write
             lines.append(f"result = {result}")
         for child, deleted in self.cascaded.items():
-            buffering += [f"if {deleted}:", f"    txn.end_with_rows({child}, {deleted})"]
-        lines = module.root.lines + lines
+            buffering += [f"if {deleted}:", f"    txn.end_with_rows({module.bind('child', child)}, {deleted})"]
+            lines += (
+                nested_loops([f"for child in {deleted}"], self.proof.need(child, "child", REPLACED))
+                if self.proof.locks
+                else []
+            )
+        lines = ["needs = []"] * self.proof.locks + module.root.lines + lines
         if self.has_reads:
             lines = with_reads(lines, module, self.proof.give_up, in_transaction=self.in_transaction)
         if self.brief.drawn:
             lines = ["session = txn.given_values"] * self.in_transaction + ["drawn = ()"] * self.has_reads + lines
+        outcome = "result" if change.returning else count
+        lines += self._counting(count == "1") + self._locking() + self._logging(outcome)
         lines = ["own = txn.by_table", *lines, *buffering] if self.in_transaction else self._committing(lines, writes)
-        body = [*self._clocks(), *lines, f"return {'result' if change.returning else count}"]
-        name, last = ("buffer", "txn") if self.in_transaction else ("write", "session")
-        return self.signature.define(module, name, last, body, in_context=self.in_context or module.numeric)
+        body = [*self._clocks(), *lines, f"return {outcome}"]
+        last = "txn" if self.in_transaction else "session"
+        return self.signature.define(module, self.steps, last, body, in_context=self.in_context or module.numeric)
+
+    def _counting(self, is_one: bool) -> list[str]:
+        """Lines that give up near the memory limit, where the general form counts exactly."""
+        if not self.is_limited or isinstance(self.change, Delete):
+            return []
+        size = f"{self.table}.size_of(row)" if is_one else f"sum(map({self.table}.size_of, writes.values()))"
+        lines = [f"size = {'txn.bytes_bound = txn.bytes_bound + ' * self.in_transaction}{size}"]
+        return lines + self.proof.unless(f"{self.database}.memory_used + size > {self.database}.memory_ceiling")
+
+    def _locking(self) -> list[str]:
+        """Lines that take the locks in ``needs``. They give up if the rows have changed, or if a commit had to wait."""
+        if not self.proof.locks:
+            return []
+        if not self.in_transaction:
+            return self.proof.unless("not session.locker.take(needs)")
+        incoming = self.proof.links.incoming.get(self.store, ()) if isinstance(self.change, Delete) else ()
+        children = "".join(f"{self.module.bind('child', reference.child)}, " for reference in incoming)
+        return self.proof.unless(f"needs and not txn.given_values.locker.lock(txn, needs, ({children}))")
+
+    def _logging(self, outcome: str) -> list[str]:
+        """Lines that add an entry to the log; see :mod:`exdbsql.session.read_committed`."""
+        if not self.steps & LOGS:
+            return []
+        values, drawn = "".join(f"{name}, " for name in self.signature.variables), self._drawn()
+        kept = "result.copy()" if outcome == "result" else outcome
+        entry = f"txn.log.append((plan, plan.literals + ({values}), {kept}, txn.deferral, ({drawn})))"
+        return [entry] if self.proof.locks else [*self.proof.unless(f"{self.database}.head[0] != txn.snapshot"), entry]
+
+    def _drawn(self) -> str:
+        """Source of the pairs of a sequence id and a value that the statement has taken."""
+        pairs = "".join(f"({sequence.id}, {variable}), " for variable, sequence, _ in self.brief.drawn)
+        return "*drawn, " if pairs and self.has_reads else pairs
 
     def _require_brief(self, *parts: Any) -> None:
         if not (is_brief(parts) and reads_few_rows(parts)):
@@ -208,15 +266,15 @@ class _Compiler(ChangeCompiler):
     def _drawing(self) -> list[str]:
         """Lines that call nextval. If a later proof fails, the general form reuses the values."""
         lines = self.brief.drawing(self.database)
-        if drawn := "".join(f"({sequence.id}, {variable}), " for variable, sequence, _ in self.brief.drawn):
+        if self.brief.drawn:
             if self.has_reads:  # the lines may run any number of times
-                lines.append(f"drawn += ({drawn})")
-            self.proof = replace(self.proof, give_up=f"return session.repeat({'*drawn' if self.has_reads else drawn})")
+                lines += [f"drawn += (({sequence.id}, {variable}),)" for variable, sequence, _ in self.brief.drawn]
+            self.proof = replace(self.proof, give_up=f"return session.repeat({self._drawn()})")
         return lines
 
     def _new_key(self) -> list[str]:
         if self.store.primary is None:
-            return [*self._unless_rebuilt(), f"key = next({self.database}.row_ids.unused)"]
+            return [*self.proof.unless_rebuilt(self.store), f"key = next({self.database}.row_ids.unused)"]
         return [*self._find(self._key_of(self.change.row)), *self.proof.unless("old is not None")]
 
     def _upsert(self, conflict: OnConflict) -> list[str]:
@@ -226,13 +284,16 @@ class _Compiler(ChangeCompiler):
         others = [index for index in store.unique_indexes if not names or index.name in names]
         if others and self.in_transaction:
             search = f"find_conflict(txn, {self.table}, {self.module.bind('arbiters', names)}, row)"
-            lines = [*self._unless_rebuilt(), f"key, old = {search} or (None, None)"]
+            lines = [*self.proof.unless_rebuilt(self.store), f"key, old = {search} or (None, None)"]
         else:
             lines = self._find(self._key_of(self.change.row)) if by_primary else ["old = None"]
             for index in others:
                 lines += ["if old is None:", *indented(self.proof.if_comparable(index, self._seek(index)))]
         insert = [*([] if by_primary and not others else self._new_key()), *self.proof.of_insert()]
-        update = [self.unchanged]
+        if self.proof.locks:
+            need = self.proof.need(store, "key", self._conflict_mode(self.change.row, conflict))
+            self.before_unchanged = need + self._locking()
+        update = [*self.before_unchanged, self.unchanged]
         if conflict.new_row is not None:
             body = Frame(self.module, ["excluded = row"], {conflict.old_rel: "old", conflict.excluded_rel: "excluded"})
             update = self._filtering([] if conflict.condition is None else [conflict.condition], body)
@@ -251,13 +312,12 @@ class _Compiler(ChangeCompiler):
     def _filtering(self, tests: Sequence[Expr], frame: Frame) -> list[str]:
         self._require_brief(*tests)
         passes = " and ".join(f"({self.rows.streams.expressions(frame).true(test)})" for test in tests)
-        return [f"if not ({passes}):", f"    {self.unchanged}"] if tests else []
+        return [f"if not ({passes}):", *indented([*self.before_unchanged, self.unchanged])] if tests else []
 
     def _deleted_from(self, child: TableStore) -> str:
-        table = self.module.bind("child", child)
-        if table not in self.cascaded:
-            self.cascaded[table] = self.frame.assign("cascaded", "{}")
-        return self.cascaded[table]
+        if child not in self.cascaded:
+            self.cascaded[child] = self.frame.assign("cascaded", "{}")
+        return self.cascaded[child]
 
     def _find(self, key: str) -> list[str]:
         return [f"key = {key}", *self.proof.read(self.store, "key", "old")]
@@ -268,14 +328,11 @@ class _Compiler(ChangeCompiler):
         if not self.in_transaction:
             return [f"key = {name}.buckets.get(value)", f"old = {self.table}.rows.get(key)"]
         return [
-            *self._unless_rebuilt(),
+            *self.proof.unless_rebuilt(self.store),
             f"found = txn.seek_items({name}, value)",
             *self.proof.unless("len(found) > 1"),  # the constraint may be deferred
             "key, old = found[0] if found else (None, None)",
         ]
-
-    def _unless_rebuilt(self) -> list[str]:
-        return self.proof.unless(f"{self.table}.rebuilt_at > txn.snapshot") if self.in_transaction else []
 
     # These methods add the write.
 
@@ -283,7 +340,7 @@ class _Compiler(ChangeCompiler):
         table = self.table
         return [
             "if txn.has_savepoints:",
-            f"    txn.end_with_row({table}, key, row)",
+            f"    txn._end_with_proven({table}, key, row)",
             f"elif {table} not in own:",
             f"    overlay = own[{table}] = {self.module.bind('Overlay', Overlay)}({table})",
             "    overlay.writes[key] = row",
@@ -296,7 +353,7 @@ class _Compiler(ChangeCompiler):
     def _committing(self, lines: list[str], writes: str) -> list[str]:
         database, changes = self.database, f"[({self.table}, {writes})]"
         for child, deleted in self.cascaded.items():
-            changes += f" + ([({child}, {deleted})] if {deleted} else [])"
+            changes += f" + ([({self.module.bind('child', child)}, {deleted})] if {deleted} else [])"
         return [
             "try:",
             f"    with {database}.commit_lock:",

@@ -381,11 +381,6 @@ class RowLock:
     option: str
 
     @property
-    def shared(self) -> bool:
-        """Whether the strength is KEY SHARE or SHARE."""
-        return self.strength in ("KEY SHARE", "SHARE")
-
-    @property
     def skips(self) -> bool:
         """Whether locked rows are omitted."""
         return self.option == "SKIP LOCKED"

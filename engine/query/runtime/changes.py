@@ -8,6 +8,7 @@ from typing import Any, Final
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.lock_modes import PROBE
 from exdbsql.schema.errors import ProgrammingError
 
 
@@ -70,15 +71,24 @@ def find_conflict(
     return None
 
 
+def lock_conflicting(txn: Transaction, store: TableStore, key: Any, mode: int) -> None:
+    """With waiting locks, lock the row that ON CONFLICT has found, even if the statement leaves it unchanged."""
+    if txn.needs is not None:
+        txn.needs.add(store, (key,), mode)
+
+
 def insert_or_skip(
     txn: Transaction, store: TableStore, arbiters: tuple[str, ...], rows: Sequence[tuple[Any, ...]]
 ) -> list[tuple[Any, ...]]:
     """Insert the rows that conflict with none; gives those."""
     inserted = []
     for row in rows:
-        if find_conflict(txn, store, arbiters, row) is None:
+        conflict = find_conflict(txn, store, arbiters, row)
+        if conflict is None:
             txn.insert(store, row)
             inserted.append(row)
+        else:
+            lock_conflicting(txn, store, conflict[0], PROBE)
     return inserted
 
 
@@ -88,6 +98,7 @@ def insert_or_update(
     arbiters: tuple[str, ...],
     rows: Sequence[tuple[Any, ...]],
     merged: Callable[[tuple[Any, ...], tuple[Any, ...]], tuple[Any, ...] | None],
+    mode: int,
 ) -> list[tuple[Any, ...]]:
     """Insert each row, or replace the one it conflicts with by what `merged` makes of both (None: leave it)."""
     written = []
@@ -105,6 +116,7 @@ def insert_or_update(
                 sqlstate=sqlstate.CARDINALITY_VIOLATION,
                 hint="two of the rows to insert have the same key",
             )
+        lock_conflicting(txn, store, key, mode)
         new = merged(old, row)
         if new is not None:
             txn.update(store, key, new)
@@ -114,5 +126,14 @@ def insert_or_update(
 
 
 NAMES: Final[dict[str, object]] = {
-    f.__name__: f for f in (find_conflict, first_of_each, insert_or_skip, insert_or_update, merge_actions, apply_merge)
+    f.__name__: f
+    for f in (
+        find_conflict,
+        lock_conflicting,
+        first_of_each,
+        insert_or_skip,
+        insert_or_update,
+        merge_actions,
+        apply_merge,
+    )
 }

@@ -1,7 +1,7 @@
 """Executes the locking clauses of queries.
 
-Selected rows are collected while the statement runs. Afterwards, each row selected FOR UPDATE is written unchanged, so
-that waiting locks and certification treat it like any other write.
+Selected rows are collected while the statement runs. With waiting locks, they join the statement's `LockNeeds`. An
+optimistic transaction afterwards writes each row selected FOR UPDATE unchanged, so that certification checks it.
 """
 
 from collections.abc import Callable, Iterable, Sequence
@@ -14,6 +14,7 @@ from exdbsql.engine.query.ir.plan import RowLock
 from exdbsql.engine.txn.row_locker import RowLocker
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.lock_modes import KEY_SHARE, ROW_STRENGTHS, SHARED
 from exdbsql.schema.errors import OperationalError
 
 Run = Callable[[Any, tuple[Any, ...]], Any]
@@ -34,8 +35,11 @@ def lock_rows(transaction: Transaction, rows: Iterable[Row], locks: Sequence[Row
 def _locked(transaction: Transaction, locker: RowLocker, rows: list[Row], lock: RowLock) -> list[Row]:
     store = transaction.table(lock.table)
     keys = list(map(value_reader(lock.key, True), rows))
-    if not lock.option or locker.claim(transaction, store, keys, lock.shared, lock.skips):
-        locker.selected.append((store, keys, lock.shared))
+    mode, needs = ROW_STRENGTHS[lock.strength], transaction.needs
+    if not lock.option or locker.claim(transaction, store, keys, mode, lock.skips):
+        if needs is not None:
+            needs.add(store, keys, mode)
+        (locker if needs is None else needs).selected.append((store, keys, mode))
         return rows
     if not lock.skips:
         raise OperationalError(
@@ -68,12 +72,14 @@ def with_row_locks(call: Run) -> Run:
 
 
 def _mark_selected(transaction: Transaction, locker: RowLocker) -> None:
-    for store, selected, shared in locker.selected:
+    for store, selected, mode in locker.selected:
         overlay = transaction.by_table.get(store)
         keys = selected if overlay is None else [key for key in selected if key not in overlay.writes]
         if not keys or store.definition.is_temporary:
             continue
-        if shared:
+        if transaction.takes_locks:  # a replay, which has its locks
+            locker.share(transaction, store, () if mode == KEY_SHARE else keys)
+        elif mode & (KEY_SHARE | SHARED):
             locker.share(transaction, store, keys)
         else:
             transaction.update_many(store, {key: row for key in keys if (row := transaction.get(store, key))})

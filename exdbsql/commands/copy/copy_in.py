@@ -7,6 +7,7 @@ Input is parsed as it arrives, so errors are reported early. `finish` inserts al
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any, Final, TypeVar
 
@@ -16,7 +17,7 @@ from exdbsql.commands.copy.binary_format import BinaryReader
 from exdbsql.commands.copy.reading import RowReader, place, type_mismatch
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.copy.writing import RowWriter
-from exdbsql.commands.statement_cache import PlannedStatement
+from exdbsql.commands.statement_cache import DefinitionsChanged, PlannedStatement
 from exdbsql.commands.truncate import named_table
 from exdbsql.common.cancellation import StatementCancelled
 from exdbsql.common.result import Answer, Shape
@@ -24,6 +25,7 @@ from exdbsql.engine.mvcc.memory import refuse_growth
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean, quote_names
+from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK
 from exdbsql.schema.errors import DataError, IntegrityError, NotSupportedError, OperationalError, ProgrammingError
 from exdbsql.schema.model.table import Column, Identity, Table
 
@@ -45,6 +47,8 @@ class CopyIn:
     def __init__(self, session: CommandSession, copy: Copy) -> None:
         self._session = session
         self._copy = copy
+        if session.coordination.waits:  # the columns must not change while the rows arrive
+            session.coordination.lock_weakly(frozenset({(_table_of(session, copy).id, ACCESS_SHARE_LOCK)}))
         table = _table_of(session, copy)
         self._columns = _columns_of(table, copy)
         self._insert = _insert_text(session.names.shown(table.name), self._columns)
@@ -97,16 +101,20 @@ class CopyIn:
         """
         self._carry_out(self._feed, b"", True)
         self._session.copying = None
-        planned = self._session.plan(self._insert)
-        if _columns_of(_table_of(self._session, self._copy), self._copy) != self._columns:
-            raise type_mismatch([column.name for column in self._columns])
-        rows = self._wanted_rows()
-        count = self._session.insert_rows(planned, rows, self._inserting(planned))
+        count = self._insert_rows(self._wanted_rows())
         for notice in self._reader.notices():
             self._session.notice(notice)
         if self._copy.file is None:
             self._session.record_copy(count)
         return Shape("COPY"), None, count, None
+
+    def _insert_rows(self, rows: list[tuple[Any, ...]]) -> int:
+        while True:
+            planned = self._session.plan(self._insert)
+            if _columns_of(_table_of(self._session, self._copy), self._copy) != self._columns:
+                raise type_mismatch([column.name for column in self._columns])
+            with suppress(DefinitionsChanged):
+                return self._session.run_batch(planned, rows, self._inserting(planned))
 
     def abort(self, reason: str) -> None:
         """Give it up: what was written is forgotten, and an open transaction has failed."""

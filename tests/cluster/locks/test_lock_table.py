@@ -4,8 +4,8 @@ import random
 
 import pytest
 
-from exdbsql.cluster.locks.modes import COMMIT, CONFLICTS, EXCLUSIVE, PRIORITY, SHARED
 from exdbsql.cluster.locks.table import ALL, BUSY, DEADLOCK, GRANTED, WAITING, LockRequest, LockTable
+from exdbsql.schema.base.lock_modes import COMMIT, CONFLICTS, EXCLUSIVE, PRIORITY, SHARED
 
 SPACE = ("test",)
 

@@ -4,7 +4,8 @@ import pytest
 
 import exdbsql as exdb
 from exdbsql.commands.statement_cache import PlannedStatement
-from exdbsql.session.session import FEW_BYTES, Session
+from exdbsql.session.forecast import FEW_BYTES
+from exdbsql.session.session import Session
 
 SCHEMA = (
     "CREATE TABLE p (id integer PRIMARY KEY, u integer UNIQUE, v text, n numeric(6, 2) CHECK (n > 0))",
@@ -95,7 +96,7 @@ def session() -> Session:
 
 
 def planned(session: Session, sql: str) -> PlannedStatement:
-    found = session._prepare(sql)
+    found = session.plans.prepare(sql)
     assert isinstance(found, PlannedStatement)
     return found
 
@@ -112,31 +113,31 @@ def test_everything_else_is_not(session: Session, sql: str) -> None:
 
 def test_a_session_knows_it_of_texts_that_were_planned(session: Session) -> None:
     text = "SELECT v FROM p WHERE id = 77"
-    assert not session.is_short(text)
+    assert not session.forecast.is_short(text)
     session.run(text)
-    assert session.is_short(text)
-    assert not session.is_short("CREATE TABLE x (id integer)")
-    assert not session.is_short("COMMIT")
+    assert session.forecast.is_short(text)
+    assert not session.forecast.is_short("CREATE TABLE x (id integer)")
+    assert not session.forecast.is_short("COMMIT")
     session.rollback()
     session.run("BEGIN ISOLATION LEVEL READ COMMITTED")
     session.run(text)
-    assert session.is_short(text)
+    assert session.forecast.is_short(text)
     session.run("UPDATE p SET v = 'x'")
-    assert not session.is_short(text)  # what was run before may run again with it
+    assert not session.forecast.is_short(text)  # what was run before may run again with it
     session.rollback()
 
 
 def test_large_values_are_not_packed_in_a_loop(session: Session) -> None:
     text = "INSERT INTO p (id, v) VALUES (?, ?)"
     session.run(text, (1, "x"))
-    assert session.is_short(text, (2, "x"))
-    assert session.commits_soon
-    assert not session.is_short(text, (2, "x" * FEW_BYTES))
+    assert session.forecast.is_short(text, (2, "x"))
+    assert session.forecast.commits_soon
+    assert not session.forecast.is_short(text, (2, "x" * FEW_BYTES))
     session.run(text, (2, "x" * FEW_BYTES))
-    assert not session.commits_soon
+    assert not session.forecast.commits_soon
     session.commit()
     session.run(text, (3, "x" * FEW_BYTES))  # alone: by the shortcut of one row
-    assert not session.commits_soon
+    assert not session.forecast.commits_soon
     session.rollback()
     session.run("UPDATE p SET v = 'y' WHERE id = 2")
-    assert session.commits_soon
+    assert session.forecast.commits_soon

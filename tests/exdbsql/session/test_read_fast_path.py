@@ -36,7 +36,7 @@ def warm_up(connection: Connection) -> None:
         connection.execute(POINT, (1,)).fetchall()
         connection.execute(SEEK, (1,)).fetchall()
         connection.execute(RANGE, (1, 3)).fetchall()
-    planned = connection._session._planned  # type: ignore[attr-defined]
+    planned = connection._session.plans.planned  # type: ignore[attr-defined]
     assert all(planned[sql].read is not None for sql in (POINT, SEEK))
     connection.rollback()
 
@@ -211,7 +211,7 @@ def test_ranges_of_keys_with_gaps(connection: Connection) -> None:
 )
 def test_small_plans_need_no_transaction(database, connection, sql, expected):
     assert connection.execute(sql, {"n": 3}).fetchall() == expected
-    planned, version = connection._session._planned[sql], database.engine.head[0]
+    planned, version = connection._session.plans.planned[sql], database.engine.head[0]
     assert planned.read(planned.literals, {"n": 3}, version, ()) == expected
     assert planned.read(planned.literals, {"n": 3}, 0, ()) is None
     assert planned.read(planned.literals, {"m": 3}, version, ()) is None

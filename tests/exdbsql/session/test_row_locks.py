@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import exdbsql
-from exdbsql.cluster.locks.modes import EXCLUSIVE
+from exdbsql.schema.base.lock_modes import EXCLUSIVE
 from waiting import DEADLINE_S, eventually
 
 SETTINGS = ("SET row_locks = wait", "SET default_transaction_isolation = 'read committed'")
@@ -53,6 +53,10 @@ def blocked(database, query):
 
     yield start
     pool.shutdown(wait=False)
+
+
+def row_locks(database):
+    return [lock for lock in database.locks.listing() if lock.space[0] == "row"]
 
 
 def state_of(call, *arguments):
@@ -136,7 +140,7 @@ def test_a_timeout_ends_the_wait(database, one, two, setting, state):
     one.execute(INCREMENT)
     two.execute(f"SET {setting} = 20")
     assert state_of(two.execute, INCREMENT) == state
-    assert len(database.locks.listing()) == 1
+    assert len(row_locks(database)) == 1
 
 
 def test_a_cancellation_ends_the_wait(one, two, blocked):
@@ -219,10 +223,10 @@ def test_a_killed_client_loses_its_held_and_awaited_locks(database, service):
     statements = [*SETTINGS, "DELETE FROM c WHERE id = 2", INCREMENT]
     with subprocess.Popen([sys.executable, "-c", program, f"exdb://{service.address}/", *statements]) as client:
         try:
-            eventually(lambda: len(database.locks.listing()) == 3, "the client waits")
+            eventually(lambda: len(row_locks(database)) == 3, "the client waits")
         finally:
             client.kill()
-    eventually(lambda: len(database.locks.listing()) == 1, "its locks are gone")
+    eventually(lambda: len(row_locks(database)) == 1, "its locks are gone")
 
 
 def test_equal_rows_without_a_primary_key_are_locked_separately(one, two, query):

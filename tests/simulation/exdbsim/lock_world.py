@@ -13,8 +13,9 @@ from exdbsim.machine import command
 from exdbsim.world import World
 from exdbsql.cluster.core.phases import ENDED, IN_CLUSTER
 from exdbsql.cluster.host.lock_host import NodeLockHost
-from exdbsql.cluster.locks.modes import EXCLUSIVE, EXCLUSIVE_LOCK, SHARED
 from exdbsql.cluster.locks.table import GRANTED, LockRequest
+from exdbsql.cluster.locks.weak import WeakLocks
+from exdbsql.schema.base.lock_modes import EXCLUSIVE, EXCLUSIVE_LOCK, SHARED
 
 SPACE = ("row", 1)
 KEYS = (10, 11, 12)
@@ -24,6 +25,7 @@ TRANSACTIONS = 4
 
 class SimulatedHost(NodeLockHost):
     def __init__(self, world, node):
+        self.weak = WeakLocks()
         self.now = lambda: world.now / 1000
         transport = SimpleNamespace(
             up_peers=partial(world.peers_of, node),
@@ -35,7 +37,7 @@ class SimulatedHost(NodeLockHost):
                 node.replica.tell()
 
         loop = SimpleNamespace(replica=node.replica, transport=transport, ended=False, tell_now=tell_now)
-        super().__init__(loop, SimpleNamespace(known=dict.fromkeys(range(20), 1)))
+        super().__init__(loop, SimpleNamespace(known=dict.fromkeys(range(20), 2)), self.weak)
 
 
 class Session:

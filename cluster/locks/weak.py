@@ -1,0 +1,88 @@
+"""The weak table locks of a node's sessions, which need neither the lock table nor a message.
+
+1. A session adds its locks to `WeakHolder.entries`, and then reads `WeakLocks.contested`.
+2. A strong request marks its table as contested, and then reads the entries of all sessions. It copies their locks on
+   that table into the lock table, where waits and deadlocks are handled as for any lock.
+3. While a table is contested, sessions request their weak locks on it from the lock table.
+
+Each side writes before it reads, so at least one of them sees the other.
+"""
+
+from collections.abc import Collection, Hashable
+
+from exdbsql.cluster.locks.table import LockRequest, Owner
+from exdbsql.schema.base.lock_modes import RELATIONS, TableLocks
+from exdbsql.schema.base.locks import new_lock
+
+
+class WeakHolder:
+    """The weak locks of one session's transaction.
+
+    Attributes:
+        entries: the locks of its statements, in order.
+        registered: the (table id, mode) that are in a lock table, and whether that is the leader's.
+    """
+
+    __slots__ = ("entries", "owner", "registered")
+
+    def __init__(self, owner: Owner) -> None:
+        self.owner = owner
+        self.entries: dict[TableLocks, None] = {}
+        self.registered: dict[tuple[int, int], bool] = {}
+
+    def unregistered(self) -> set[tuple[int, int]]:
+        """The locks that no lock table knows. Any thread may call it."""
+        return set().union(*list(self.entries)).difference(self.registered)
+
+
+class WeakLocks:
+    """The weak locks of a node. Thread-safe.
+
+    Attributes:
+        contested: the tables with strong locks, and whether these are in the leader's lock table.
+        holders: the sessions.
+        mutex: protects `WeakHolder.registered`.
+    """
+
+    def __init__(self) -> None:
+        self.contested: dict[Hashable, bool] = {}
+        self.holders: dict[Owner, WeakHolder] = {}
+        self.mutex = new_lock()
+
+    def contest(self, tables: Collection[Hashable], *, cluster_wide: bool) -> list[LockRequest]:
+        """Mark tables as contested. Return the weak locks on them, which the caller must put into the lock table."""
+        found = []
+        with self.mutex:
+            self.contested.update(dict.fromkeys(tables, cluster_wide))
+            for holder in list(self.holders.values()):
+                for table, mode in sorted(holder.unregistered()) if holder.entries else ():
+                    if table in tables:
+                        holder.registered[table, mode] = cluster_wide
+                        found.append(LockRequest(holder.owner, RELATIONS, {table}, mode, False))
+        return found
+
+    def keep_contested(self, tables: Collection[Hashable], *, cluster_wide: bool) -> None:
+        """End the contest of all other tables of one lock table."""
+        with self.mutex:
+            for table, is_wide in list(self.contested.items()):
+                if is_wide == cluster_wide and table not in tables:
+                    del self.contested[table]
+
+    def to_request(self, holder: WeakHolder, wanted: TableLocks) -> list[tuple[LockRequest, bool]]:
+        """Return the new locks on contested tables, and whether each is cluster-wide. The caller must acquire them."""
+        found = []
+        with self.mutex:
+            for table, mode in sorted(wanted.difference(holder.registered)):
+                if table in self.contested:
+                    holder.registered[table, mode] = self.contested[table]
+                    found.append((LockRequest(holder.owner, RELATIONS, {table}, mode), self.contested[table]))
+        return found
+
+    def to_release(self, holder: WeakHolder) -> list[tuple[LockRequest, bool]]:
+        """Return the registered locks whose entries are gone. The caller must release them."""
+        with self.mutex:
+            gone = holder.registered.keys() - set().union(*holder.entries)
+            return [
+                (LockRequest(holder.owner, RELATIONS, {table}, mode), holder.registered.pop((table, mode)))
+                for table, mode in gone
+            ]

@@ -1,0 +1,93 @@
+"""Chooses the table locks of statements, as PostgreSQL does."""
+
+from collections.abc import Collection
+from typing import Final
+
+from exdbsql.schema.base import lock_modes as modes
+from exdbsql.schema.model.ddl_actions import AddConstraint, AlterAction, StorageSetting, ValidateConstraint
+from exdbsql.schema.model.ddl_statements import AlterIndex, AlterTable, CreateIndex, DdlStatement, DropIndex, DropTable
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.table import ForeignKey, ReferentialAction, Table
+
+_ONLY_CHECKS: Final = (ReferentialAction.NO_ACTION, ReferentialAction.RESTRICT)
+
+
+def locks_of_change(
+    dictionary: Dictionary, table: Table, assigned: Collection[str] | None, *, deletes: bool
+) -> set[tuple[int, int]]:
+    """The locks of a change and of its foreign key checks and actions. `assigned` is None for an insert."""
+    locks = {(table.id, modes.ROW_EXCLUSIVE_LOCK)}
+    for key in table.foreign_keys:
+        if assigned is None or not set(assigned).isdisjoint(key.columns):
+            locks.add((dictionary.tables[key.parent].id, modes.ROW_SHARE_LOCK))
+    parents, seen = [table.name] if deletes or assigned else [], {table.name}
+    for parent in parents:
+        for child, key in (
+            (t, key) for t in dictionary.tables.values() for key in t.foreign_keys if key.parent == parent
+        ):
+            if parent == table.name and not deletes and set(assigned or ()).isdisjoint(key.parent_columns):
+                continue
+            acts = key.on_update not in _ONLY_CHECKS or (deletes and key.on_delete not in _ONLY_CHECKS)
+            locks.add((child.id, modes.ROW_EXCLUSIVE_LOCK if acts else modes.ROW_SHARE_LOCK))
+            if acts and child.name not in seen:
+                seen.add(child.name)
+                parents.append(child.name)
+    return locks
+
+
+def named_locks(dictionary: Dictionary, statement: DdlStatement) -> dict[int, int]:
+    """The lock modes by table id for the tables that DDL names. It takes them before it is checked."""
+    match statement:
+        case AlterTable(name=name, actions=actions):
+            names, mode = [name], max(map(_mode_of, actions), default=modes.ACCESS_EXCLUSIVE_LOCK)
+        case CreateIndex(index=index):
+            names, mode = [index.table], modes.SHARE_LOCK
+        case DropTable():
+            names, mode = list(statement.names), modes.ACCESS_EXCLUSIVE_LOCK
+        case DropIndex():
+            names = [dictionary.indexes[name].table for name in statement.names if name in dictionary.indexes]
+            mode = modes.ACCESS_EXCLUSIVE_LOCK
+        case AlterIndex(name=name) if name in dictionary.indexes:
+            names, mode = [dictionary.indexes[name].table], modes.SHARE_LOCK
+        case _:
+            return {}
+    return {dictionary.tables[name].id: mode for name in names if name in dictionary.tables}
+
+
+def _mode_of(action: AlterAction) -> int:
+    if isinstance(action, ValidateConstraint | StorageSetting):
+        return modes.SHARE_UPDATE_EXCLUSIVE_LOCK
+    if isinstance(action, AddConstraint) and isinstance(action.constraint, ForeignKey):
+        return modes.SHARE_ROW_EXCLUSIVE_LOCK
+    return modes.ACCESS_EXCLUSIVE_LOCK
+
+
+def implied_locks(before: Dictionary, made: Dictionary) -> dict[int, int]:
+    """The lock modes by table id for all tables that DDL changes, and those that gain or lose a reference."""
+    locks: dict[int, int] = {}
+    tables, old_indexes, indexes = (
+        {t.id: t for t in made.tables.values()},
+        before.indexes_by_table(),
+        made.indexes_by_table(),
+    )
+    for old in before.tables.values():
+        new = tables.get(old.id)
+        if new is None or new.name != old.name or new.column_names != old.column_names:
+            locks[old.id] = modes.ACCESS_EXCLUSIVE_LOCK
+        elif new != old or indexes[new.name] != old_indexes[old.name]:
+            locks[old.id] = modes.SHARE_ROW_EXCLUSIVE_LOCK
+    had, has = _references(before), _references(made)
+    for references, mode in ((has - had, modes.SHARE_ROW_EXCLUSIVE_LOCK), (had - has, modes.ACCESS_EXCLUSIVE_LOCK)):
+        for _, parent in references:
+            if parent < before.next_table_id:
+                locks[parent] = max(locks.get(parent, 0), mode)
+    return locks
+
+
+def _references(dictionary: Dictionary) -> set[tuple[tuple[int, int], int]]:
+    """Each foreign key, as its table and its number among those to the same table, and the referenced table."""
+    found = set()
+    for table in dictionary.tables.values():
+        parents = [dictionary.tables[key.parent].id for key in table.foreign_keys]
+        found |= {((table.id, parents[:at].count(parent)), parent) for at, parent in enumerate(parents)}
+    return found

@@ -1,0 +1,89 @@
+"""Executes DDL: checks privileges, takes table locks, and runs the statement in or as a transaction."""
+
+import re
+from contextlib import suppress
+from typing import Final
+
+from exdbsql.commands.context import CommandDatabase, CommandSession
+from exdbsql.commands.statement_cache import DdlText
+from exdbsql.engine.ddl.new_columns import needs_transaction
+from exdbsql.engine.ddl.table_locks import implied_locks, named_locks
+from exdbsql.engine.ddl.temporary import for_temporary
+from exdbsql.engine.query.definitions.date_literals import converting_in_session
+from exdbsql.schema.changes.ownership import authorize_ddl
+from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.errors import DataError, Error, NotSupportedError
+from exdbsql.schema.model.ddl_statements import (
+    AccessChange,
+    AlterDatabase,
+    CreateDatabase,
+    DdlStatement,
+    DropDatabase,
+    NamespaceStatement,
+    SetSchema,
+)
+
+_NAMES_PUBLIC: Final = re.compile(r"\bpublic\"?\s*\.", re.IGNORECASE)
+
+
+def execute_ddl(session: CommandSession, database: CommandDatabase, ddl: DdlText) -> None:
+    """Run a DDL statement. It raises what :meth:`Database.execute_ddl` raises."""
+    try:
+        _execute(session, database, ddl)
+    except DataError as error:
+        text = converting_in_session(ddl.text, ddl.statement, error)
+        if text is None:
+            raise
+    else:
+        return
+    _execute(session, database, DdlText(text, parse_ddl(text, session.dictionary.types)[0]))
+
+
+def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText) -> None:
+    if isinstance(ddl.statement, SetSchema) and session.names.is_temporary(ddl.statement.name):
+        raise NotSupportedError("cannot move objects into or out of temporary schemas")
+    if _is_about_temporary(session, ddl):
+        if ddl.tag.startswith("CREATE"):
+            session.require_create(temporary=True)
+        session.perform(lambda transaction: transaction.execute_ddl(ddl.statement, ddl.text), replicated=False)
+        return
+    session.check_roles()
+    if not isinstance(ddl.statement, AccessChange):  # which has its role already
+        ddl = ddl.executed_by(session.settings.current_user)
+        if isinstance(ddl.statement, (CreateDatabase, AlterDatabase, DropDatabase)):
+            session.check_database_statement(ddl.statement)
+        elif not isinstance(ddl.statement, NamespaceStatement):
+            authorize_ddl(session.dictionary, ddl.statement)  # before any row is read, locked or logged
+    database.require_quorum()
+    is_alone = session.block.autocommitting and not needs_transaction(ddl.statement, session.dictionary)
+    locks, names = _locks_of(session, ddl.statement) if session.coordination.waits or is_alone else ({}, set())
+    session.lock_tables(locks, names)
+    if is_alone:
+        session.commit_ddl(ddl, locks)
+    else:
+        session.perform(lambda transaction: transaction.execute_ddl(ddl.statement, ddl.text))
+
+
+def _locks_of(session: CommandSession, statement: DdlStatement) -> tuple[dict[int, int], set[str]]:
+    """The table locks of a statement, and the names of its new relations. An invalid one may be valid after the wait."""
+    before = session.permanent_dictionary
+    named = named_locks(before, statement)
+    if session.coordination.meets_locks:
+        with suppress(Error, RecursionError):
+            made = before.with_ddl(statement)
+            return implied_locks(before, made) | named, made.relation_names() - before.relation_names()
+    return named, set()
+
+
+def _is_about_temporary(session: CommandSession, ddl: DdlText) -> bool:
+    """Whether a statement is only about temporary tables, so that it needs no quorum and no log.
+
+    Raises:
+        NotSupportedError: it names the schema public while a temporary table hides a permanent one.
+    """
+    found = for_temporary(ddl.statement, session.block.temporary_catalog, session.permanent_dictionary)
+    if found is not None and session.dictionary.hidden and _NAMES_PUBLIC.search(ddl.text):
+        raise NotSupportedError(
+            "the schema public in a definition, while a temporary table hides a permanent one, is not supported"
+        )
+    return found is not None

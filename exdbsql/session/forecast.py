@@ -1,0 +1,105 @@
+"""Predicts whether a session's next statement or commit is brief enough to run in an event loop."""
+
+from typing import Final
+
+from exdbsql.commands.control import READ_COMMITTED
+from exdbsql.commands.statement_cache import PlannedStatement
+from exdbsql.common.result import Parameters
+from exdbsql.schema.model.table import REPLICATED
+from exdbsql.schema.types.value_size import room_behind
+from exdbsql.session.consistency import Consistency
+from exdbsql.session.owner import SessionOwner
+from exdbsql.session.plans import SessionPlans
+from exdbsql.session.read_committed import replays_soon
+from exdbsql.session.transaction_block import TransactionBlock
+
+FEW_ROWS: Final = 1000
+"""A commit of so many rows takes some milliseconds at most."""
+
+FEW_BYTES: Final = 256 * 1024
+"""So does one whose rows hold no more than this."""
+
+
+class Forecast:
+    """The predictions for one session."""
+
+    def __init__(
+        self, database: SessionOwner, block: TransactionBlock, plans: SessionPlans, consistency: Consistency
+    ) -> None:
+        self._database, self._block, self._plans, self._consistency = database, block, plans, consistency
+
+    def is_short(self, sql: str, parameters: Parameters = None) -> bool:
+        """`is_short_plan` for a cached text."""
+        return self.is_short_plan(self._plans.planned.get(sql), parameters)
+
+    def is_short_plan(
+        self, planned: PlannedStatement | None, parameters: Parameters, *, index_reads: bool = False
+    ) -> bool:
+        """Whether the statement may run in a fiber of an event loop: it is brief, and all its waits yield.
+
+        With `index_reads`, this includes queries whose duration depends on the size of one index range.
+        """
+        block = self._block
+        return (
+            planned is not None
+            and planned.dictionary is self._plans.catalog.dictionary
+            and (planned.statement.is_index_read.get() is True if index_reads else planned.is_short)
+            and replays_soon(block.transaction)
+            and not (planned.writes and self._write_blocks(planned))
+            and self._database.is_at_hand
+            and (parameters is None or (room_behind((parameters,), FEW_BYTES) >= 0 and planned.stays_short(parameters)))
+        )
+
+    def _write_blocks(self, planned: PlannedStatement) -> bool:
+        """Whether a write waits for early data or sequence values, or flushes the disk in this thread."""
+        if self._database.replication is not None:
+            demand = planned.statement.sequence_demand.get()
+            if self._block.early is not None or (demand and not self._database.engine.sequences.has_values(demand)):
+                return True
+        if self._database.storage is None:
+            return False
+        if self._database.replication is None or not planned.writes_replicated:
+            return self._block.autocommitting
+        return self._database.replication.holds_up_writes
+
+    def is_logged(self, sql: str, parameters: Parameters = None) -> bool:
+        """Whether what this statement commits is in the cluster's log, or nothing: it changes rows of replicated tables, or none.
+
+        Raises:
+            Error: what planning it finds.
+        """
+        planned = self._plans.current(sql, parameters)
+        return isinstance(planned, PlannedStatement) and (planned.writes_replicated or not planned.writes)
+
+    def answers_at_once(self, sql: str, parameters: Parameters = None) -> bool:
+        """Whether running this text surely ends soon, and waits for nothing at all."""
+        may_wait = self._block.autocommitting or self._consistency.linearizable or self._block.locks.may_wait
+        return not may_wait and self._block.modes.isolation != READ_COMMITTED and self.is_short(sql, parameters)
+
+    @property
+    def commits_soon(self) -> bool:
+        """Whether a commit surely ends soon, but for the cluster's answer: no more than some rows of no great size were changed, and no
+        definitions."""
+        block = self._block
+        transaction = block.transaction
+        if transaction is None:
+            return True
+        if not self._database.is_at_hand or not replays_soon(block.transaction):
+            return False
+        if self._database.storage is not None and (
+            self._database.replication is None
+            or self._database.replication.holds_up_writes
+            or transaction.written_kinds - {REPLICATED}
+        ):
+            return False
+        if transaction.catalog is not None or transaction.temporary is not None:
+            return False
+        rows, room = FEW_ROWS, FEW_BYTES
+        for overlay in transaction.by_table.values():
+            rows -= len(overlay.writes)
+            if rows < 0:
+                return False
+            for row in overlay.writes.values():
+                if row is not None and (room := room_behind(row, room - 8 * len(row))) < 0:
+                    return False
+        return True

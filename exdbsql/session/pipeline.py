@@ -1,0 +1,427 @@
+"""The pipeline through which every statement of a session runs.
+
+    plan -> privileges -> table locks -> snapshot -> run -> row locks -> log -> commit
+
+`SessionPlans` takes the first two steps, once for each plan. The isolation level, the lock mode and a cluster select
+the others (`TransactionModes`). *Run* has two forms. A repeated short statement first tries a function that has the
+selected row steps compiled in. If that gives up, the general form runs, which can be cancelled and reports all errors.
+
+A step that waits may find that DDL has been committed. It raises `DefinitionsChanged`, and the statement starts over.
+`run_nested` enters the pipeline again from within a statement. See docs/write-path.md.
+"""
+
+import itertools
+from collections.abc import Callable, Collection, Mapping, Sequence
+from functools import partial
+from threading import get_ident
+from time import perf_counter
+from typing import Any
+
+from exdbsql.cluster.threads.callbacks import inside as in_callbacks
+from exdbsql.commands.statement_cache import SMALL_BATCH, DefinitionsChanged, PlannedStatement
+from exdbsql.common.cancellation import BUSY, StatementCancelled
+from exdbsql.common.result import Answer, Parameters
+from exdbsql.engine.query.codegen.write_fast_path import COMMITS, LOCKS
+from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
+from exdbsql.engine.txn.serializable import SERIALIZABLE
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.monitoring.statements import FAST_S
+from exdbsql.schema.errors import ConflictError, Error, InterfaceError
+from exdbsql.session.commits import Committer
+from exdbsql.session.concurrency_guard import ConcurrencyGuard
+from exdbsql.session.consistency import Consistency
+from exdbsql.session.coordination import SessionCoordination
+from exdbsql.session.plans import SessionPlans
+from exdbsql.session.read_committed import Call, follow, kept_rows, log_read, run_logged
+from exdbsql.session.statement_timer import StatementTimer
+from exdbsql.session.transaction_block import TransactionBlock
+from exdbsql.session.utilities import Utilities
+
+
+class Pipeline:
+    """Executes the statements of one session.
+
+    Attributes:
+        last_query: the text of the current or last statement.
+    """
+
+    def __init__(
+        self,
+        block: TransactionBlock,
+        locks: SessionCoordination,
+        guard: ConcurrencyGuard,
+        timer: StatementTimer,
+        consistency: Consistency,
+        plans: SessionPlans,
+        committer: Committer,
+        utilities: Utilities,
+    ) -> None:
+        self.last_query = ""
+        self._block, self._locks, self._guard, self._running, self._timer = block, locks, guard, guard.running, timer
+        self._consistency, self._plans, self._committer, self._utilities = consistency, plans, committer, utilities
+        self._database, self._engine, self._controls = locks.database, locks.database.engine, utilities.controls
+        self._in_cluster = self._database.replication is not None
+        self._commits_directly = not self._in_cluster and self._database.storage is None
+
+    def run(self, sql: str, parameters: Parameters = None) -> Answer:
+        """Run one statement."""
+        running, plans = self._running, self._plans
+        self.last_query = sql
+        planned = plans.planned.get(sql)
+        if running.thread or in_callbacks:
+            self._guard.check_may_start()
+        if planned is None or planned.dictionary is not plans.catalog.dictionary:
+            if sql in self._controls and not parameters:
+                return self._controls[sql](sql)
+            planned = plans.of_known_shape(sql)
+            if planned is None or running.thread:
+                return self._run_general(sql, None, parameters)
+        block, timer, usage = self._block, self._timer, planned.usage
+        modes, outcome = block.modes, None
+        running.thread = BUSY
+        try:
+            timer.started = None if usage.credit > timer.untimed_above else perf_counter()
+            if modes.checks_statements:
+                self._before_snapshot(planned)
+            transaction = block.transaction
+            if transaction is not None:
+                if (short := planned.short[modes.steps]) is not None:
+                    if transaction.is_plain and block.early is None:
+                        outcome = short(planned, parameters, transaction)
+                elif (read := planned.read) is not None and transaction.is_plain:
+                    outcome = read(planned.literals, parameters, transaction.snapshot, transaction.by_table)
+                    if transaction.log and outcome is not None:
+                        log_read(transaction, planned, parameters, outcome)
+            elif not block.autocommitting:
+                outcome = self._begin_short(planned, parameters)
+            else:
+                if (read := planned.read) is not None:
+                    outcome = read(planned.literals, parameters, self._engine.head[0], ())
+                elif self._commits_directly and (modes.waits or not self._locks.guarded):
+                    short = planned.short[COMMITS | modes.steps & LOCKS]
+                    if short is not None and (outcome := short(planned, parameters, block.given_values)) is not None:
+                        self._locks.counters.commits += 1
+                if modes.waits and outcome is not None:
+                    self._locks.end()
+        except DefinitionsChanged:
+            planned = None
+        except BaseException as problem:
+            timer.fail(sql, problem)
+            self._guard.fail(problem)
+            raise
+        finally:
+            running.thread = running.at_rest
+        if outcome is None or planned is None:
+            return self._run_general(sql, planned, parameters, has_begun=True)
+        if planned.gives_rows:
+            count = len(outcome)
+        else:
+            count, outcome = outcome, None
+        if timer.started is not None:
+            timer.finish(planned, sql, timer.started, count)
+        else:
+            usage.credit -= 1
+            if count != 1:
+                usage.rows += count - 1
+        return planned.shape, outcome, count, None
+
+    def _begin_short(self, planned: PlannedStatement, parameters: Parameters) -> Any:
+        """Begin the block's transaction with a short form. Return None, with no effect, if that is not possible."""
+        block = self._block
+        short, read, outcome = planned.short[block.modes.steps], planned.read, None
+        if (
+            (short is None and read is None)
+            or self._locks.losses
+            or block.early
+            or block.modes.isolation == SERIALIZABLE
+        ):
+            return None
+        transaction = block.transaction = block.start()
+        if transaction.is_plain and planned.dictionary is self._plans.catalog.dictionary:
+            if short is not None:
+                outcome = short(planned, parameters, transaction)
+            elif read is not None:
+                outcome = read(planned.literals, parameters, transaction.snapshot, ())
+        if outcome is None and not self._locks.position:  # invalid parameters must not open a transaction
+            transaction.end()
+            block.transaction = None
+        return outcome
+
+    # The steps before the snapshot
+
+    def _before_snapshot(self, planned: PlannedStatement) -> None:
+        """Refuse the statement or take its table locks. Under READ COMMITTED, also take its snapshot."""
+        block, locks = self._block, self._locks
+        modes = block.modes
+        if block.failed or modes.read_only or self._in_cluster:
+            self.check_may_run(planned)
+        elif not modes.steps:
+            modes.checks_statements = False
+        transaction = block.transaction
+        if transaction is not None and transaction.catalog is not None:
+            self.lock_weakly(planned)
+        elif modes.waits and planned.table_locks not in locks.weak:
+            locks.lock_weakly(planned.table_locks)
+        if self._in_cluster:
+            self._consistency.before_statement(block, uses_replicated=planned.uses_replicated)
+        if transaction is not None and transaction.log is not None and transaction.snapshot != self._engine.head[0]:
+            follow(block)
+        if planned.dictionary is not self._plans.catalog.dictionary:
+            raise DefinitionsChanged
+
+    def check_may_run(self, planned: PlannedStatement) -> None:
+        """Refuse a statement that the transaction or the cluster does not allow now; 25P02, 25006, NoQuorumError."""
+        self._block.check_not_failed()
+        if planned.writes:
+            if not planned.writes_temporary:
+                self._block.check_writable(planned.shape.kind)
+            if planned.writes_replicated:
+                self._database.require_quorum()
+
+    def lock_weakly(self, planned: PlannedStatement) -> None:
+        """With waiting locks, take the table locks of a plan. The plan may be outdated afterwards."""
+        block, wanted = self._block, planned.table_locks
+        if block.modes.waits and not block.failed:
+            catalog = None if block.transaction is None else block.transaction.catalog
+            if catalog is not None:
+                wanted = frozenset(lock for lock in wanted if lock[0] < catalog.base.next_table_id)
+            if wanted not in self._locks.weak:
+                self._locks.lock_weakly(wanted)
+            if catalog is not None:
+                self._plans.follow_ddl()
+
+    def lock_tables(self, wanted: Mapping[int, int], names: Collection[str] = ()) -> None:
+        """With waiting locks, take those of a utility statement, by table id, and lock the names that it creates."""
+        if self._locks.waits:
+            transaction, dictionary = self._block.transaction, self._plans.catalog.dictionary
+            base = dictionary if transaction is None or transaction.catalog is None else transaction.catalog.base
+            self._locks.lock_tables({one: mode for one, mode in wanted.items() if one < base.next_table_id}, names)
+            self._plans.follow_ddl()
+            if self._plans.catalog.dictionary is not dictionary:
+                raise DefinitionsChanged
+
+    # The general form
+
+    def _run_general(
+        self, sql: str, planned: PlannedStatement | None, parameters: Parameters, has_begun: bool = False
+    ) -> Answer:
+        """Plan a statement if necessary, and run its general form. `has_begun`: `_before_snapshot` has run."""
+        timer = self._timer
+        timer.started = started = (has_begun and timer.started) or perf_counter()
+        while True:
+            try:
+                if planned is None:
+                    found, has_begun = self._plans.prepare(sql, parameters), False
+                    if not isinstance(found, PlannedStatement):
+                        return timer.finish_utility(sql, started, self._utilities.run(sql, found, parameters))
+                    planned, started = found, perf_counter()
+                answer = self._run_guarded(sql, planned, parameters, has_begun)
+                break
+            except DefinitionsChanged:
+                planned = None
+        usage = planned.usage
+        if usage.credit <= timer.untimed_above or perf_counter() - started > FAST_S:
+            timer.finish(planned, sql, started, answer[2])
+        else:
+            usage.credit -= 1
+            usage.rows += answer[2] - 1
+        return answer
+
+    def _run_guarded(self, sql: str, planned: PlannedStatement, parameters: Parameters, has_begun: bool) -> Answer:
+        """`ConcurrencyGuard.run_guarded`, without the copy of the caller's context variables."""
+        running, guard, functions = self._running, self._guard, self._database.statements.user_functions
+        if running.thread:
+            raise guard.why_not()
+        running.thread = BUSY
+        try:
+            try:
+                call = guard.in_callers_context if functions.functions or functions.aggregates else guard.in_own_context
+                planned, values = self._bind(call, planned, parameters)
+                outcome = call(self._execute, planned, planned.run, values, has_begun)
+            finally:
+                running.thread = BUSY
+                if running.requested:
+                    try:
+                        running.settle()
+                    except StatementCancelled:
+                        running.settle()
+        except DefinitionsChanged:
+            raise
+        except BaseException as problem:
+            self._timer.fail(sql, problem)
+            guard.fail(problem)
+            raise
+        finally:
+            running.thread = running.at_rest
+            if self._block.given_values.former:  # left by an attempt that gave up
+                self._block.given_values.former = {}
+        return (
+            (planned.shape, outcome, len(outcome), None) if planned.gives_rows else (planned.shape, None, outcome, None)
+        )
+
+    def _bind(
+        self, call: Callable[..., Any], planned: PlannedStatement, parameters: Parameters
+    ) -> tuple[PlannedStatement, Any]:
+        if planned.with_floats:
+            planned = planned.for_floats(parameters)
+        try:
+            return planned, planned.bind(parameters, call)
+        except NeedsTypedPlan:
+            self._running.thread = get_ident()
+        planned = call(planned.typed_for, parameters)
+        self._running.shield()
+        return planned, planned.bind(parameters, call)
+
+    def _execute(self, planned: PlannedStatement, call: Call, values: Any, has_begun: bool = False) -> Any:
+        """Take all steps from the table locks on. An autocommit statement starts over if another commit came first."""
+        block, locks = self._block, self._locks
+        for attempt in itertools.count(1):
+            if block.modes.checks_statements and (attempt > 1 or not has_begun):
+                self._before_snapshot(planned)
+            if not block.autocommitting:
+                break
+            try:
+                return self._execute_alone(planned, call, values)
+            except ConflictError as conflict:
+                if not (planned.writes and locks.retries(conflict, attempt)):
+                    raise
+        transaction = block.enter()
+        if planned.dictionary is not self._plans.catalog.dictionary:
+            raise DefinitionsChanged
+        self._running.thread = get_ident()
+        if transaction.catalog is not None:
+            transaction.note_reads(planned.tables)
+        if transaction.log is not None:
+            outcome = run_logged(block, planned, call, values)
+        else:
+            transaction.check_tables(planned.tables)
+            outcome = (
+                locks.run(transaction, call, values, False)
+                if locks.waits and planned.writes
+                else call(transaction, values)
+            )
+        if block.early is not None and planned.writes:
+            self._running.shield()
+            block.early.after_statement(block.enter())  # a replay replaces the transaction
+        return outcome
+
+    def _execute_alone(self, planned: PlannedStatement, call: Call, values: Any) -> Any:
+        """Run a statement as a transaction of its own."""
+        locks, running, settings = self._locks, self._running, self._committer.settings
+        transaction, starts_over = self._block.start(), False
+        try:
+            if planned.dictionary is not self._plans.catalog.dictionary:
+                raise DefinitionsChanged
+            running.thread = get_ident()
+            outcome = (
+                locks.run(transaction, call, values, True)
+                if locks.waits and planned.writes
+                else call(transaction, values)
+            )
+            running.shield()
+            if planned.writes or locks.notifications.pending:
+                self._committer.commit_transaction(transaction)
+            elif self._database.storage is not None:
+                self._consistency.after_query()
+            if settings.before is not None:  # the statement called set_config
+                settings.end_transaction(undo=False)
+            return outcome
+        except DefinitionsChanged:
+            starts_over = True
+            raise
+        finally:
+            running.thread = BUSY
+            if running.requested:
+                try:
+                    running.settle()
+                except StatementCancelled:
+                    running.settle()
+            if transaction.is_open:
+                try:
+                    transaction.rollback()
+                except (KeyboardInterrupt, SystemExit):  # before it began: a snapshot must not stay open
+                    transaction.rollback()
+                    raise
+            if settings.before is not None:
+                settings.end_transaction(undo=True)
+            if locks.active and not starts_over:
+                locks.end()
+
+    def run_many(self, sql: str, rows: Sequence[Any]) -> Answer:
+        """Run one statement for each row of parameters, as one statement: all or nothing."""
+        self.last_query, self._timer.started, block = sql, perf_counter(), self._block
+        planned = self._plans.current(sql, rows[0] if rows else None)
+        if not isinstance(planned, PlannedStatement) or planned.gives_rows:
+            raise InterfaceError("executemany requires a data-modifying statement that returns no rows")
+        if (
+            0 < len(rows) <= SMALL_BATCH
+            and planned.may_run_singly
+            and not block.modes.checks_statements
+            and block.is_open
+        ):
+            try:  # an error fails the block, so separate statements are atomic too
+                return planned.shape, None, sum([self.run(sql, row)[2] for row in rows]), None
+            except (KeyboardInterrupt, SystemExit):
+                block.fail()
+                raise
+        try:
+            count = self.run_batch(planned, rows, planned.run_many)
+        except DefinitionsChanged:
+            return self.run_many(sql, rows)
+        self._timer.finish_many(planned, sql, len(rows), count)
+        return planned.shape, None, count, None
+
+    def run_batch(self, planned: PlannedStatement, rows: Sequence[Any], call: Call) -> int:
+        """Run `call` with a transaction and the rows as one statement. Return its row count."""
+        if self._block.modes.steps > LOCKS and not self._block.autocommitting:
+            rows = self._guard.run_guarded(lambda rows, _: kept_rows(rows), rows, None)
+        count: int = self._guard.run_guarded(partial(self._execute, planned), call, rows)
+        return count
+
+    def run_nested(self, transaction: Transaction, planned: PlannedStatement, values: tuple[Any, ...]) -> Any:
+        """Run a plan within a running statement. It sees that statement's rows, and is locked and undone with it."""
+        self.check_may_run(planned)
+        self.lock_weakly(planned)
+        transaction.note_reads(planned.tables)
+        transaction.check_tables(planned.tables)
+        if self._running.thread:
+            return planned.statement.call(transaction, values)
+        return self._guard.run_cancellable(planned.statement.call, transaction, values)
+
+    # Statements without a plan
+
+    def enter_statement(self, *, replicated: bool) -> Transaction:
+        """Return the block's transaction, with the snapshot for a new statement.
+
+        Raises:
+            ConflictError: under READ COMMITTED, the earlier statements cannot be repeated.
+            NoQuorumError: a linearizable read of `replicated` tables is not possible now.
+        """
+        block = self._block
+        self._consistency.before_statement(block, uses_replicated=replicated)
+        if block.enter().log is not None:
+            follow(block)
+        self._plans.follow_ddl()
+        return block.enter()  # a replay replaces the transaction
+
+    def perform(self, change: Callable[[Transaction], None], *, replicated: bool = True) -> None:
+        """Run a change in the open transaction, or as a transaction of its own. It must have its table locks."""
+        block, autocommitting, is_first = self._block, self._block.autocommitting, self._block.transaction is None
+        try:
+            transaction = self.enter_statement(replicated=replicated)
+            change(transaction)
+            if is_first and transaction.catalog is not None:
+                transaction.has_unlisted_reads = False
+            if autocommitting:
+                self._committer.commit_block()
+        except BaseException as problem:
+            if isinstance(problem, Error):
+                self._guard.redact(problem)
+            if autocommitting:
+                block.rollback()
+            raise
+        finally:
+            self._running.thread = self._running.at_rest
+        if transaction.log is not None:
+            transaction.log.append(None)
+        self._plans.choose_catalog()

@@ -1,0 +1,260 @@
+"""Selects the catalog that a session plans against, looks up its plans, and checks its privileges.
+
+Most sessions use the database's catalog. A session with uncommitted DDL (:mod:`exdbsql.engine.txn.catalogs`) or
+temporary tables (:mod:`exdbsql.engine.ddl.temporary`) has a private catalog and private plans.
+"""
+
+from contextlib import suppress
+from threading import get_ident
+from typing import Any, Final
+
+from exdbsql.commands.control import Control, Truncate
+from exdbsql.commands.copy.statement import Copy
+from exdbsql.commands.resolution import WITH_NAMES, resolved_statement
+from exdbsql.commands.roles import AccessText, hide_passwords
+from exdbsql.commands.settings import Settings
+from exdbsql.commands.statement_cache import DdlText, PlannedStatement, StatementCache
+from exdbsql.commands.truncate import named_table
+from exdbsql.common.statement_arguments import check_text
+from exdbsql.engine.ddl.rebase import rebase
+from exdbsql.engine.mvcc.catalog import Catalog
+from exdbsql.engine.txn.catalogs import SessionCatalog
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK
+from exdbsql.schema.base.stored_names import bare_name, split_name
+from exdbsql.schema.errors import Error, IntegrityError, NoQuorumError, ProgrammingError
+from exdbsql.schema.model.access import ObjectKey, denied
+from exdbsql.schema.model.search_path import Names, SearchPath, split_identifiers
+from exdbsql.schema.model.table import Table
+from exdbsql.schema.values.date_style import DEFAULT
+from exdbsql.session.authorization import Authorization, redact_values
+from exdbsql.session.concurrency_guard import ConcurrencyGuard
+from exdbsql.session.owner import SessionOwner
+from exdbsql.session.transaction_block import TransactionBlock
+
+SHORT_TEXT: Final = 4096
+"""The longest text whose literals an event loop extracts."""
+
+
+class SessionPlans:
+    """The plans of one session.
+
+    Attributes:
+        catalog: the definitions and tables that the session sees.
+        statements: the statement cache for them.
+        planned: the cached plans that the session may run, by text.
+        path: the database and search path.
+        authorization: the session's roles.
+    """
+
+    def __init__(
+        self, database: SessionOwner, settings: Settings, block: TransactionBlock, guard: ConcurrencyGuard
+    ) -> None:
+        self._database, self._engine, self._settings, self._block, self._guard = (
+            database,
+            database.engine,
+            settings,
+            block,
+            guard,
+        )
+        self.catalog: Catalog = database.engine
+        self.statements = database.statements
+        self.planned = database.statements.planned
+        self.path = SearchPath(default_database=database.name)
+        self._is_provisional = False
+        block.definitions_changed = self.choose_catalog
+        block.dictionary = lambda: self.catalog.dictionary
+        self.authorization = Authorization(self._engine, settings, block)
+        settings.identity_changed = self._follow_identity
+        guard.redact = self.redact
+
+    def mark_provisional(self) -> None:
+        """Note that the login used the initial password before the node had the cluster's roles."""
+        self._is_provisional = True
+        self.choose_catalog()
+
+    def _confirm_login(self, *, wait: bool) -> None:
+        """Check a provisional login against the cluster's roles. `wait` is for work that would wait for them later."""
+        if not self._is_provisional:
+            return
+        if wait:
+            self._database.wait_ready()
+        has_joined = not self._database.is_joining
+        self.authorization.check_initial_password()
+        if has_joined:
+            self._is_provisional = False
+            self.choose_catalog()
+
+    def follow_path(self) -> None:
+        """Apply the setting `search_path`."""
+        schemas = split_identifiers(self._settings.get("search_path"), ",")
+        if schemas != self.path.schemas:
+            self.use_path(self.path._replace(schemas=schemas))
+
+    def use_path(self, path: SearchPath) -> None:
+        """Plan the next statements for a database and search path."""
+        self.path = self._block.given_values.path = path
+        self.choose_catalog()
+
+    def require_superuser(self, what: str) -> None:
+        """Raise 42501 unless the current role is a superuser. `what` completes "must be superuser to"."""
+        self._confirm_login(wait=False)
+        if not self.authorization.access().is_superuser(self._settings.current_user):
+            raise denied(f"must be superuser to {what}")
+
+    def require_privilege(self, table: Table, *privileges: str) -> None:
+        """Raise 42501 unless the current role has one of the privileges."""
+        if not table.is_temporary:
+            self._confirm_login(wait=True)
+            key = ObjectKey("table", table.name)
+            self.authorization.access().require_use(self._settings.current_user, key, *privileges)
+
+    def require_create(self, *, temporary: bool) -> None:
+        """Raise 42501 unless the current role may create a temporary relation. Permanent DDL checks its schema."""
+        access = self.authorization.access()
+        if temporary:
+            access.require(self._settings.current_user, ObjectKey("database", self.path.database), "TEMPORARY")
+
+    def redact(self, error: Error) -> None:
+        """Remove from an error passwords and the row values that the current role may not read."""
+        if error.statement and "password" in error.statement.lower():
+            hide_passwords(error)
+        redact_values(error, self.catalog.dictionary, self._settings.current_user)
+        if isinstance(error, IntegrityError):
+            error.schema = error.schema or (error.table and split_name(error.table)[1])
+            error.table, error.constraint = (name and bare_name(name) for name in (error.table, error.constraint))
+
+    def _follow_identity(self) -> None:
+        values = self._block.given_values
+        values.current_user, values.session_user = self._settings.current_user, self._settings.session_user
+        self.use_path(self.path._replace(user=values.current_user))
+
+    def choose_catalog(self) -> None:
+        """Plan the next statements against what the transaction sees."""
+        transaction = self._block.transaction
+        private = None if transaction is None else transaction.catalog
+        temporary = self._block.temporary_catalog
+        if private is None and temporary is None and self._guard.date_style is DEFAULT:
+            self.catalog, self.statements = self._engine, self._database.statements.for_path(self.path)
+        else:
+            below = private or self._engine
+            self.catalog = below if temporary is None else SessionCatalog(below, temporary)
+            self.statements = StatementCache(self.catalog, self._database.statements.user_functions, self.path)
+        # A private catalog does not follow a concurrent REVOKE, so each of its statements is authorized anew.
+        identity = self.authorization.identity
+        if self._is_provisional or (identity is not None and private is not None):
+            self.planned = {}
+        else:
+            self.planned = self.statements.planned if identity is None else self.statements.authorized(identity)
+
+    def follow_ddl(self) -> None:
+        """With waiting locks, let a transaction with DDL see the DDL that others have committed."""
+        transaction = self._block.transaction
+        if transaction is None or transaction.catalog is None or not transaction.takes_locks or self._block.failed:
+            return
+        if transaction.catalog.base is not self._engine.dictionary:
+            rebase(self._engine, transaction, transaction.catalog)
+            self.choose_catalog()
+
+    def of_known_shape(self, sql: str) -> PlannedStatement | None:
+        """The authorized plan of a short text that differs from a planned one only in its literals, or None."""
+        if self._is_provisional or self.catalog is not self._engine:
+            return None  # see `choose_catalog`
+        try:
+            if len(sql) > SHORT_TEXT or self._database.is_joining:
+                return None
+            check_text(sql)
+            planned: PlannedStatement | None = self._guard.in_own_context(self.statements.of_known_shape, sql)
+            if planned is not None and (identity := self.authorization.identity) is not None:
+                self.authorization.authorize(planned)
+                self.statements.note_authorized(identity, sql, planned)
+        except Exception:  # noqa: BLE001 - `prepare` reports it
+            return None
+        return planned
+
+    def known_plan(self, sql: str) -> PlannedStatement | None:
+        """Return the plan of a text if it needs no planning. This is for scheduling, and checks no privileges."""
+        planned = self.planned.get(sql)
+        if planned is None and len(sql) <= SHORT_TEXT and not self._guard.running.thread:
+            with suppress(Exception):  # running the statement reports it
+                planned = self._guard.in_own_context(self.statements.find_shape, sql)
+        return planned
+
+    def current(self, sql: str, parameters: Any = None) -> PlannedStatement | Control | DdlText:
+        """Like `prepare`, but quick for a cached plan."""
+        planned = self.planned.get(sql)
+        is_current = planned is not None and planned.dictionary is self.catalog.dictionary
+        return planned if planned is not None and is_current else self.prepare(sql, parameters)
+
+    def check_preparable(self, sql: str) -> None:
+        """Plan a text for PREPARE, so that its errors are found now. A utility statement raises 42601."""
+        if not isinstance(self._guard.run_guarded(self._look_up, sql, None), PlannedStatement):
+            raise ProgrammingError(
+                "only queries and statements that change rows can be prepared", sqlstate=states.SYNTAX_ERROR
+            )
+
+    def prepare(self, sql: str, parameters: Any = None) -> PlannedStatement | Control | DdlText:
+        """Look up or plan; an error here fails the transaction just as one of the running statement does."""
+        found: PlannedStatement | Control | DdlText = self._guard.run_guarded(self._look_up_authorized, sql, parameters)
+        return found
+
+    def _look_up(self, sql: str, parameters: Any, has_waited: bool = False) -> PlannedStatement | Control | DdlText:
+        """A node that has yet to join its cluster waits here before it touches a replicated table, and before it says that there is no such
+        table or column: the others may have it. Until then statements are not kept, so that later ones pass without a question.
+        """
+        keep = has_waited or not self._database.is_joining
+        self.follow_ddl()
+        running, dictionary = self._guard.running, self.catalog.dictionary
+        running.thread = get_ident()
+        try:
+            found = self.statements.prepare(sql, keep=keep, parameters=parameters)
+            if isinstance(found, WITH_NAMES):
+                found = resolved_statement(found, sql, Names(self.catalog.dictionary, self.path))
+            missing = "" if keep else self._missing_table(found)
+        except ProgrammingError as error:
+            if error.sqlstate == states.SYNTAX_ERROR:
+                raise
+            self._block.check_not_failed()  # what is missing now may come back with the rollback
+            running.shield()
+            if self._block.locks.waits and error._table_ids:  # a migration may be about to add what is missing
+                self._block.locks.lock_weakly(frozenset((table, ACCESS_SHARE_LOCK) for table in error._table_ids))
+                self.follow_ddl()
+                if self.catalog.dictionary is not dictionary:
+                    return self._look_up(sql, parameters, has_waited)
+            if keep:
+                raise
+            missing = error.message
+        running.shield()
+        if missing:
+            self._wait_for_definitions(missing)
+            return self._look_up(sql, parameters, has_waited=True)
+        if isinstance(found, PlannedStatement) and found.uses_replicated:
+            self._database.wait_ready()
+        return found
+
+    def _look_up_authorized(self, sql: str, parameters: Any) -> PlannedStatement | Control | DdlText:
+        found = self._look_up(sql, parameters)
+        if self._is_provisional:
+            self._confirm_login(wait=isinstance(found, (DdlText, AccessText)))
+            found = self._look_up(sql, parameters)  # the catalog may have changed
+            self._confirm_login(wait=False)
+        identity = self.authorization.identity
+        if identity is not None and isinstance(found, PlannedStatement):
+            self._block.check_not_failed()
+            self.authorization.authorize(found)
+            self.statements.note_authorized(identity, sql, found)
+        return found
+
+    def _missing_table(self, found: PlannedStatement | Control | DdlText) -> str:
+        """What a COPY or TRUNCATE, which are not planned, will say where there is no such table; else ""."""
+        names = found.tables if isinstance(found, Truncate) else (found.table,) if isinstance(found, Copy) else ()
+        missing = [name for name in names if name and named_table(self.catalog.tables, name) is None]
+        return f'relation "{missing[0]}" does not exist' if missing else ""
+
+    def _wait_for_definitions(self, missing: str) -> None:
+        """Until this node knows what its cluster has; `missing` is what it would say now."""
+        try:
+            self._database.wait_ready()
+        except NoQuorumError as error:
+            error.hint = f"This node may not have received the definition yet: {missing}."
+            raise

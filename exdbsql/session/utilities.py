@@ -1,0 +1,125 @@
+"""Runs a session's utility statements, and remembers its transaction control statements by text."""
+
+from collections.abc import Callable
+from functools import partial
+from time import perf_counter
+from typing import Final
+
+from exdbsql.commands.context import CommandSession
+from exdbsql.commands.control import Begin, Commit, Control, Modes, Release, Rollback, RollbackTo, SetSavepoint
+from exdbsql.commands.statement_cache import DdlText, DefinitionsChanged
+from exdbsql.commands.utility import run_utility
+from exdbsql.common.result import Answer, Parameters, Shape
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.values.date_style import DEFAULT
+from exdbsql.session.commits import Committer
+from exdbsql.session.concurrency_guard import ConcurrencyGuard
+from exdbsql.session.owner import SessionOwner
+from exdbsql.session.statement_timer import StatementTimer
+from exdbsql.session.transaction_block import TransactionBlock
+
+_BEGUN: Final[Answer] = (Shape("BEGIN"), None, 0, None)
+_COMMITTED: Final[Answer] = (Shape("COMMIT"), None, 0, None)
+_SAVED: Final[Answer] = (Shape("SAVEPOINT"), None, 0, None)
+_RELEASED: Final[Answer] = (Shape("RELEASE"), None, 0, None)
+_PLAIN_BEGIN: Final = Begin(Modes())
+_PLAIN_COMMIT: Final = Commit()
+_TRANSACTION_CONTROL: Final = (Begin, Commit, Rollback, SetSavepoint, Release, RollbackTo)
+_MOST_CONTROLS: Final = 64
+
+
+class Utilities:
+    """The utility statements of one session.
+
+    Attributes:
+        controls: the functions that run the transaction control statements which the session has parsed.
+    """
+
+    def __init__(
+        self,
+        session: CommandSession,
+        database: SessionOwner,
+        block: TransactionBlock,
+        guard: ConcurrencyGuard,
+        timer: StatementTimer,
+        committer: Committer,
+    ) -> None:
+        self.controls: dict[str, Callable[[str], Answer]] = {}
+        self._session, self._database, self._block, self._guard, self._timer = session, database, block, guard, timer
+        self._commit = committer.commit
+
+    def run(self, sql: str, statement: Control | DdlText, parameters: Parameters) -> Answer:
+        """Run a parsed statement."""
+        if isinstance(statement, _TRANSACTION_CONTROL):
+            self._remember_control(sql, statement)
+        answer = self._run(sql, statement, parameters)
+        if self._block.locks.active and not self._block.is_open:
+            self._block.locks.end()
+        return answer
+
+    def _remember_control(self, sql: str, statement: Control) -> None:
+        if len(self.controls) >= _MOST_CONTROLS:
+            self.controls.clear()
+        if statement == _PLAIN_BEGIN:
+            self.controls[sql] = self._run_begin
+        elif statement == _PLAIN_COMMIT:
+            self.controls[sql] = self._run_commit
+        elif isinstance(statement, (SetSavepoint, Release)):
+            self.controls[sql] = partial(self._run_savepoint, statement)
+        else:
+            self.controls[sql] = partial(self._run_control, statement)
+
+    def _run_control(self, statement: Control, sql: str) -> Answer:
+        timer = self._timer
+        if not timer.untimed_above:
+            timer.started = None
+            return self._run(sql, statement, None)
+        timer.started = started = perf_counter()
+        return timer.finish_utility(sql, started, self._run(sql, statement, None))
+
+    def _run_savepoint(self, statement: SetSavepoint | Release, sql: str) -> Answer:
+        block = self._block
+        if block.failed or self._timer.untimed_above:
+            return self._run_control(statement, sql)
+        try:
+            if isinstance(statement, Release):
+                block.release(statement.name)
+                return _RELEASED
+            block.set_savepoint(statement.name)
+        except BaseException:
+            block.fail()
+            raise
+        return _SAVED
+
+    def _run_begin(self, sql: str) -> Answer:
+        block = self._block
+        if not block.autocommitting and block.is_open:
+            return self._run_control(_PLAIN_BEGIN, sql)
+        block.is_explicit, block.autocommitting = True, False
+        if self._timer.untimed_above:
+            block.started = self._timer.started = self._timer.ended = perf_counter()
+        return _BEGUN
+
+    def _run_commit(self, sql: str) -> Answer:
+        if self._block.failed or self._block.autocommitting:
+            return self._run_control(_PLAIN_COMMIT, sql)
+        self._commit()
+        return _COMMITTED
+
+    def _run(self, sql: str, statement: Control | DdlText, parameters: Parameters) -> Answer:
+        if parameters:
+            raise ProgrammingError("this statement takes no parameters", sqlstate=states.UNDEFINED_PARAMETER)
+        try:
+            if not isinstance(statement, (Commit, Rollback, RollbackTo)):
+                self._block.check_not_failed()
+            if self._guard.date_style is not DEFAULT:
+                return self._guard.date_style.run(run_utility, self._session, self._database, statement)
+            return run_utility(self._session, self._database, statement)
+        except DefinitionsChanged:
+            raise
+        except BaseException:
+            if not isinstance(statement, Commit):
+                self._timer.end(sql)
+            self._block.fail()
+            raise
