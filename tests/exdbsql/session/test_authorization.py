@@ -4,7 +4,7 @@ import pytest
 
 import exdbsql as exdb
 from exdbsql.client.remote_session import connect_remote
-from exdbsql.commands.truncate import truncate
+from exdbsql.commands.truncate import _empty
 from exdbsql.dbapi.connection import Connection
 
 from ..real_nodes import nodes
@@ -125,10 +125,10 @@ def test_truncate_does_not_reveal_a_conflicting_key(admin, app, monkeypatch):
     admin.execute("REVOKE SELECT ON pay FROM app")
 
     def truncate_and_lose(*arguments):
-        truncate(*arguments)
+        _empty(*arguments)
         admin.execute("UPDATE pay SET amount = 2")
 
-    monkeypatch.setattr("exdbsql.commands.utility.truncate", truncate_and_lose)
+    monkeypatch.setattr("exdbsql.commands.truncate._empty", truncate_and_lose)
     assert "4711" not in str(fails(app.execute, "TRUNCATE pay", sqlstate="40001"))
 
 
