@@ -94,7 +94,6 @@ class Transaction(Reads):
     arbiters: frozenset[tuple[str, tuple[str, ...]]] = frozenset()
     deferral = AS_DEFINED
     bytes_bound = 0
-    has_one_snapshot = True
     began_during_ddl = takes_locks = False
     needs: "LockNeeds | None" = None
     log: list[Any] | None = None
@@ -120,7 +119,7 @@ class Transaction(Reads):
         self.isolation = isolation
         self.given_values = given_values
         self.is_plain = is_plain
-        self.is_open = True
+        self.is_open = self.has_one_snapshot = True
         self.has_savepoints = False
         self.catalog: PrivateCatalog | None = None
         self.temporary: PrivateCatalog | None = None

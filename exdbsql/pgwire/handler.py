@@ -150,7 +150,7 @@ class MessageHandler:
 
     def _is_quick(self, message: Message) -> bool:
         kind = message[0]
-        if kind in (PARSE, BIND) and self.session.coordination.manager.weak.contested:
+        if kind in (PARSE, BIND) and self.session.coordination.contested:
             return False  # it may wait for a table lock
         if kind == QUERY:
             return len(message[1]) <= SHORT_TEXT

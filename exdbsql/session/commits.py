@@ -19,7 +19,7 @@ from exdbsql.schema.model.table import REPLICATED
 from exdbsql.session.concurrency_guard import ConcurrencyGuard
 from exdbsql.session.consistency import Consistency
 from exdbsql.session.coordination import SessionCoordination
-from exdbsql.session.read_committed import commit_logged, follow
+from exdbsql.session.read_committed import commit_again
 from exdbsql.session.statement_timer import StatementTimer
 from exdbsql.session.transaction_block import TransactionBlock
 from exdbsql.session.transaction_modes import UNSPECIFIED
@@ -59,27 +59,29 @@ class Committer:
                 transaction is None
                 or not transaction.is_plain
                 or transaction.has_savepoints
-                or transaction.log is not None
                 or block.cursors
                 or self.settings.before is not None
                 or block.modes.chosen is not UNSPECIFIED
             ):
                 self.commit_block()
                 return
-            # The block has no state besides its transaction, so this is all that `take` would do.
+            try:
+                try:
+                    self.commit_transaction(transaction)
+                except ConflictError as conflict:
+                    if transaction.log is None:
+                        raise
+                    commit_again(block, self.commit_transaction, conflict)
+            except BaseException:
+                block.rollback()
+                raise
+            # The block has no state besides its transaction, so this is all that `finish` would do.
             block.transaction = None
             block.is_explicit = False
             block.started = 0.0
             block.autocommitting = block.default_autocommit
-            try:
-                self.commit_transaction(transaction)
-            except BaseException:
-                block.locks.counters.rollbacks += 1
-                transaction.rollback()
-                raise
-            finally:
-                if block.locks.active:
-                    block.locks.end()
+            if block.locks.active:
+                block.locks.end()
         except Error as error:
             self._guard.redact(error)
             raise
@@ -106,9 +108,10 @@ class Committer:
         transaction = block.transaction
         if transaction is not None and transaction.log is not None:
             try:
-                if transaction.position < self._engine.head[1] - WINDOW // 2:  # certification would find it too old
-                    follow(block)
-                commit_logged(block, self.commit_transaction)
+                try:
+                    self.commit_transaction(transaction)
+                except ConflictError as conflict:
+                    commit_again(block, self.commit_transaction, conflict)
             except BaseException:
                 block.rollback()
                 raise
@@ -142,7 +145,9 @@ class Committer:
         """Every transaction of a session commits through this method. If it raises, the caller must roll back."""
         locks = self._locks
         try:
-            if locks.guarded:
+            if locks.guarded and (
+                not locks.waits or locks.checks_commit or self._engine.code.has_deferrable or not transaction.is_plain
+            ):
                 self._lock(transaction)
             if not transaction.is_plain or self._commits_wait or (locks.active and locks.notifications.pending):
                 self._commit_with_steps(transaction)
@@ -183,6 +188,8 @@ class Committer:
         """Commit with the steps that notifications, temporary tables, disks and clusters add."""
         temporary = self._block.temporary
         before = temporary.catalog
+        if transaction.position < self._engine.head[1] - WINDOW // 2 and transaction.log is not None:
+            transaction.refresh()  # certification would find the snapshot too old
         try:
             if self._locks.notifications.pending:
                 temporary.commit(transaction, self._commit_notifying)

@@ -160,7 +160,7 @@ class SessionCoordination(SessionLocks):
     def _need_leader(self) -> None:
         self.database.require_quorum()
         self.database.require_level(LOCK_LEVEL, "a table or advisory lock")
-        self.verifies = True
+        self.verifies = self.checks_commit = True
 
     @property
     def _advisory_space(self) -> Space:

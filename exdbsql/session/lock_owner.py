@@ -43,6 +43,7 @@ class LockOwner:
         counters: those of the session's database.
         awaited: the request for which the session waits, and the wall-clock time at which the wait began.
         weak: the weak table locks of the transaction's statements.
+        contested: the tables on which weak locks must be requested.
         on_wait: called when a wait begins.
         lock_timeout_s, statement_timeout_s: the settings, or infinity.
     """
@@ -63,7 +64,7 @@ class LockOwner:
         self._used_for_session: set[Locks] = set()
         self._local, self._thin = manager.local, ThinLocks(self.owner)
         self._holder = manager.weak.holders[self.owner] = WeakHolder(self.owner)
-        self.weak, self._contested = self._holder.entries, manager.weak.contested
+        self.weak, self.contested = self._holder.entries, manager.weak.contested
         self.on_wait: Callable[[], None] = lambda: None
 
     def begin_statement(self) -> None:
@@ -84,7 +85,7 @@ class LockOwner:
         """Take weak table locks. Return False if a bounded wait has ended. A node without a quorum goes without."""
         self.active = True
         self.weak[wanted] = None
-        if not self._contested:
+        if not self.contested:
             return True
         self.begin_statement()
         for request, cluster_wide in self.manager.weak.to_request(self._holder, wanted):
@@ -97,9 +98,11 @@ class LockOwner:
         return True
 
     def take(self, needs: Iterable[Need]) -> bool:
-        """Take thin locks in a standalone database. Return False, perhaps holding some, if the lock table must decide."""
+        """Take thin locks in a standalone database. Return False, perhaps holding some, if the lock table must decide.
+
+        The caller has taken a weak lock, so `active` is set.
+        """
         local, own = self._local, self._thin
-        self.active = True
         with local.mutex:
             for need in needs:
                 if (local.spaces and need[0][0] in local.spaces) or local.thin.setdefault(need[0], own) is not own:
@@ -258,7 +261,7 @@ class LockOwner:
     def _unlock_weak_from(self, length: int) -> None:
         while len(self.weak) > length:
             self.weak.popitem()
-        if self._contested or self._holder.registered:  # in this order; see `WeakLocks`
+        if self.contested or self._holder.registered:  # in this order; see `WeakLocks`
             for request, cluster_wide in self.manager.weak.to_release(self._holder):
                 if not request.keys <= self._held.get((request.space, request.mode), set()):  # LOCK TABLE has it too
                     ((cluster_wide and self.manager.cluster) or self._local).unlock(request)
@@ -275,7 +278,7 @@ class LockOwner:
                 own.clear()
                 own.copied = 0
         self.weak.clear()
-        if self._contested or self._holder.registered:
+        if self.contested or self._holder.registered:
             for _, cluster_wide in self.manager.weak.to_release(self._holder):
                 self._used.add((cluster_wide and self.manager.cluster) or local)
         if self._used:

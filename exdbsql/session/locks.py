@@ -67,6 +67,7 @@ class SessionLocks(LockOwner):
         notifications: the session's notifications, which are undone together with the locks.
         conflicts: the node's conflict counts by table ID.
         verifies: whether the session may hold table or advisory locks, which a commit must verify.
+        checks_commit: whether `verifies` may be set, or the transaction has selected rows.
         guarded: false if `before_commit` may be skipped.
         losses: the recent conflicts, or None.
         selected: the rows that the running statement has selected for locking.
@@ -79,13 +80,12 @@ class SessionLocks(LockOwner):
         self.notifications = notifications
         self.conflicts: defaultdict[int, int] = defaultdict(int)
         self._counted: weakref.ref[ConflictError] | None = None
-        self.verifies = False
+        self.verifies = self.checks_commit = False
         self.waits = False
         self.guarded = manager.may_guard
         self.selected: list[tuple[TableStore, Sequence[Key], int]] = []
         self._engine = engine
         self._shared: dict[tuple[TableStore, Key], Row | None] = {}
-        self._is_standalone = manager.is_standalone
         self._attempt_from: int | None = None
         """The position of the first lock of a statement that gave up and is about to run again."""
         self.losses: Losses | None = None
@@ -108,13 +108,10 @@ class SessionLocks(LockOwner):
 
     def lock(self, transaction: Transaction, needs: list[Need], children: tuple[TableStore, ...]) -> bool:
         """Take the locks of a short form. Return whether its rows, and the referencing tables, are unchanged."""
-        position = len(self._journal) + len(self._thin)
-        is_thin = self._is_standalone and self.take(needs)
-        if is_thin and self._engine.head[0] == transaction.snapshot:
-            return True
+        position = self.position - sum(any(need is one for one in needs) for need in self._thin[-len(needs) :])
         locks = LockNeeds(transaction)
         locks.add_short(needs)
-        if not is_thin:
+        if self.position - position < len(needs):  # otherwise `take` has them all
             self.begin_statement()
             self.acquire_all(self._wanted(locks.keys))
         if locks.conflict() is None and all(child.changed_at <= transaction.snapshot for child in children):
@@ -264,7 +261,7 @@ class SessionLocks(LockOwner):
     def share(self, transaction: Transaction, store: TableStore, keys: Collection[Key]) -> None:
         """Require that selected rows stay unchanged until the commit."""
         own = transaction.by_table[store].writes if store in transaction.by_table else ()
-        self.active = self.guarded = True
+        self.active = self.guarded = self.checks_commit = True
         for key in keys if transaction.is_shared(store) else ():
             if key not in own and (transaction.former is not None or (store, key) not in self._shared):
                 self._shared[store, key] = transaction.get(store, key)
@@ -310,7 +307,7 @@ class SessionLocks(LockOwner):
     def _lock_for_commit(self, transaction: Transaction) -> None:
         began, stores = monotonic(), [store for store in transaction.by_table if transaction.is_shared(store)]
         if not self.lock_weakly(frozenset([(store.definition.id, COMMIT) for store in stores])):
-            name = next((store for store in stores if store.definition.id in self._contested), stores[0]).name
+            name = next((store for store in stores if store.definition.id in self.contested), stores[0]).name
             raise self.locked(f"table {name}", name, began)
         locks_all = self.manager.has_waiting_sessions
         guarded = () if locks_all else self.manager.guarded()
@@ -407,7 +404,8 @@ class SessionLocks(LockOwner):
             self.notifications.rollback_to(0)
         if self._shared:
             self._shared.clear()
-        self.guarded = self.manager.may_guard
+        if self.checks_commit:
+            self.guarded, self.checks_commit = self.manager.may_guard, self.verifies
         if not self._has_lost:
             self.losses = None
             self.active = False

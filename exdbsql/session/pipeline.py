@@ -23,7 +23,6 @@ from exdbsql.common.cancellation import BUSY, StatementCancelled
 from exdbsql.common.result import Answer, Parameters
 from exdbsql.engine.query.codegen.write_fast_path import COMMITS, LOCKS
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan
-from exdbsql.engine.txn.serializable import SERIALIZABLE
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.statements import FAST_S
 from exdbsql.schema.errors import ConflictError, Error, InterfaceError
@@ -77,24 +76,35 @@ class Pipeline:
             if planned is None or running.thread:
                 return self._run_general(sql, None, parameters)
         block, timer, usage = self._block, self._timer, planned.usage
-        modes, outcome = block.modes, None
+        modes, outcome, begun = block.modes, None, None
         running.thread = BUSY
         try:
             timer.started = None if usage.credit > timer.untimed_above else perf_counter()
-            if modes.checks_statements:
-                self._before_snapshot(planned)
             transaction = block.transaction
+            if modes.checks_statements:
+                if modes.only_locks and (
+                    transaction is None or transaction.is_plain and transaction.snapshot == self._engine.head[0]
+                ):
+                    locks = self._locks  # all that `_before_snapshot` would do
+                    locks.weak[planned.table_locks], locks.active = None, True
+                    if locks.contested:
+                        self._before_snapshot(planned)
+                else:
+                    self._before_snapshot(planned)
+                transaction = block.transaction
+            if transaction is None and not block.autocommitting and self._locks.losses is None:
+                transaction = begun = block.transaction = block.start()
+                if planned.dictionary is not plans.catalog.dictionary:
+                    raise DefinitionsChanged
             if transaction is not None:
                 if (short := planned.short[modes.steps]) is not None:
                     if transaction.is_plain and block.early is None:
                         outcome = short(planned, parameters, transaction)
                 elif (read := planned.read) is not None and transaction.is_plain:
                     outcome = read(planned.literals, parameters, transaction.snapshot, transaction.by_table)
-                    if transaction.log and outcome is not None:
+                    if modes.steps and transaction.log and outcome is not None:
                         log_read(transaction, planned, parameters, outcome)
-            elif not block.autocommitting:
-                outcome = self._begin_short(planned, parameters)
-            else:
+            elif block.autocommitting:
                 if (read := planned.read) is not None:
                     outcome = read(planned.literals, parameters, self._engine.head[0], ())
                 elif self._commits_directly and (modes.waits or not self._locks.guarded):
@@ -112,6 +122,9 @@ class Pipeline:
         finally:
             running.thread = running.at_rest
         if outcome is None or planned is None:
+            if begun is not None and not self._locks.position:  # invalid parameters must not open a transaction
+                block.transaction = None
+                begun.end()
             return self._run_general(sql, planned, parameters, has_begun=True)
         if planned.gives_rows:
             count = len(outcome)
@@ -125,28 +138,6 @@ class Pipeline:
                 usage.rows += count - 1
         return planned.shape, outcome, count, None
 
-    def _begin_short(self, planned: PlannedStatement, parameters: Parameters) -> Any:
-        """Begin the block's transaction with a short form. Return None, with no effect, if that is not possible."""
-        block = self._block
-        short, read, outcome = planned.short[block.modes.steps], planned.read, None
-        if (
-            (short is None and read is None)
-            or self._locks.losses
-            or block.early
-            or block.modes.isolation == SERIALIZABLE
-        ):
-            return None
-        transaction = block.transaction = block.start()
-        if transaction.is_plain and planned.dictionary is self._plans.catalog.dictionary:
-            if short is not None:
-                outcome = short(planned, parameters, transaction)
-            elif read is not None:
-                outcome = read(planned.literals, parameters, transaction.snapshot, ())
-        if outcome is None and not self._locks.position:  # invalid parameters must not open a transaction
-            transaction.end()
-            block.transaction = None
-        return outcome
-
     # The steps before the snapshot
 
     def _before_snapshot(self, planned: PlannedStatement) -> None:
@@ -157,14 +148,16 @@ class Pipeline:
             self.check_may_run(planned)
         elif not modes.steps:
             modes.checks_statements = False
+        else:
+            modes.only_locks = modes.waits
         transaction = block.transaction
         if transaction is not None and transaction.catalog is not None:
             self.lock_weakly(planned)
-        elif modes.waits and planned.table_locks not in locks.weak:
+        elif modes.waits:
             locks.lock_weakly(planned.table_locks)
         if self._in_cluster:
             self._consistency.before_statement(block, uses_replicated=planned.uses_replicated)
-        if transaction is not None and transaction.log is not None and transaction.snapshot != self._engine.head[0]:
+        if transaction is not None and transaction.snapshot != self._engine.head[0] and transaction.log is not None:
             follow(block)
         if planned.dictionary is not self._plans.catalog.dictionary:
             raise DefinitionsChanged
@@ -185,8 +178,7 @@ class Pipeline:
             catalog = None if block.transaction is None else block.transaction.catalog
             if catalog is not None:
                 wanted = frozenset(lock for lock in wanted if lock[0] < catalog.base.next_table_id)
-            if wanted not in self._locks.weak:
-                self._locks.lock_weakly(wanted)
+            self._locks.lock_weakly(wanted)
             if catalog is not None:
                 self._plans.follow_ddl()
 

@@ -111,27 +111,26 @@ def run_logged(block: TransactionBlock, planned: PlannedStatement, call: Call, v
             session.statement = None
         if planned.dictionary is not block.dictionary():
             raise DefinitionsChanged
-    _note(transaction, planned, values, outcome, _General(call, before, given))
+    if planned.writes or any(store.name in planned.tables for store in transaction.by_table):
+        _note(transaction, planned, values, outcome, _General(call, before, given))
     return outcome
 
 
 def log_read(transaction: Transaction, planned: PlannedStatement, parameters: Any, rows: list[Any]) -> None:
-    """Log a query that ran in its short form."""
-    try:
-        _note(transaction, planned, planned.bind(parameters), rows, ())
-    except NeedsTypedPlan:
-        planned = planned.typed_for(parameters)
-        _note(transaction, planned, planned.bind(parameters), rows, ())
+    """Log a query that ran in its short form, if it reads a table that the transaction has changed."""
+    for store in transaction.by_table:
+        if store.name in planned.tables:
+            try:
+                values = planned.bind(parameters)
+            except NeedsTypedPlan:
+                planned = planned.typed_for(parameters)
+                values = planned.bind(parameters)
+            _note(transaction, planned, values, rows, ())
+            return
 
 
 def _note(transaction: Transaction, planned: PlannedStatement, values: Any, outcome: Any, how: tuple[Any, ...]) -> None:
     assert transaction.log is not None
-    if not planned.writes:
-        for store in transaction.by_table:
-            if store.name in planned.tables:
-                break
-        else:
-            return
     if type(outcome) is not list:
         transaction.log.append((planned, values, outcome, transaction.deferral, how))
     else:  # the caller may change the list that it got
@@ -184,14 +183,13 @@ def _repeat(block: TransactionBlock, conflict: ConflictError) -> None:
     block.replace(transaction, marks)
 
 
-def commit_logged(block: TransactionBlock, commit: Callable[[Transaction], None]) -> None:
-    """Call `commit`. After a conflict, run all statements again and repeat the call."""
-    attempt = 0
-    while True:
+def commit_again(block: TransactionBlock, commit: Callable[[Transaction], None], conflict: ConflictError) -> None:
+    """After a commit has failed, run all statements again and call `commit`, until it succeeds."""
+    attempt = 1
+    while block.locks.retries(conflict, attempt):
+        _repeat(block, conflict)
         try:
             return commit(block.enter())
-        except ConflictError as conflict:
-            attempt += 1
-            if not block.locks.retries(conflict, attempt):
-                raise
-            _repeat(block, conflict)
+        except ConflictError as later:
+            conflict, attempt = later, attempt + 1
+    raise conflict

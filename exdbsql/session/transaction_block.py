@@ -8,10 +8,11 @@ is *failed* until ROLLBACK or ROLLBACK TO SAVEPOINT.
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from exdbsql.commands.control import READ_COMMITTED, Modes
+from exdbsql.commands.control import Modes
 from exdbsql.commands.declared_cursors import DeclaredCursor
 from exdbsql.commands.settings import Settings, Values
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.query.codegen.write_fast_path import LOGS
 from exdbsql.engine.txn.catalogs import PrivateCatalog
 from exdbsql.engine.txn.serializable import SERIALIZABLE
 from exdbsql.engine.txn.session_sequences import SessionValues
@@ -144,13 +145,13 @@ class TransactionBlock:
             transaction = Transaction(self._engine, modes.read_only, modes.isolation, self.given_values, True)
         if modes.steps:
             transaction.takes_locks = modes.waits
-            if modes.isolation == READ_COMMITTED and not self.autocommitting:
+            if modes.steps & LOGS and not self.autocommitting:
                 transaction.log = []
         if self._savepoints:
             transaction.has_savepoints = True
         if self.temporary.catalog is not None:
             transaction.use_temporary(self.temporary.catalog)
-        if modes.isolation != SERIALIZABLE:
+        if modes.isolation != SERIALIZABLE:  # last, so that an interrupt cannot leak it
             transaction.open_snapshot()
         return transaction
 
@@ -256,7 +257,7 @@ class TransactionBlock:
 
     def fail(self) -> None:
         """A statement failed: refuse the next ones, where there is a block; undo it, where it was alone."""
-        self.modes.checks_statements = True
+        self.modes.checks_statements, self.modes.only_locks = True, False
         if self.autocommitting and self.transaction is not None:
             self.rollback()
         self.failed = self.is_open

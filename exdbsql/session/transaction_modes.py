@@ -25,6 +25,7 @@ class TransactionModes:
         waits: whether `row_locks` is ``wait``.
         steps: the steps of a change's short form in a transaction block.
         checks_statements: whether a statement has work before its snapshot. An error also sets it.
+        only_locks: whether that work is only to lock tables and to renew the snapshot. The pipeline sets it.
     """
 
     __slots__ = (
@@ -34,6 +35,7 @@ class TransactionModes:
         "chosen",
         "isolation",
         "isolation_name",
+        "only_locks",
         "read_only",
         "steps",
         "waits",
@@ -92,3 +94,4 @@ class TransactionModes:
         self.waits = self._settings.get("row_locks") == "wait"
         self.steps: int = LOCKS * self.waits | LOGS * (self.isolation == READ_COMMITTED)
         self.checks_statements = bool(self.steps) or self.read_only or self._in_cluster
+        self.only_locks = False

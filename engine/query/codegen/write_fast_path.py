@@ -95,7 +95,7 @@ class _Compiler(ChangeCompiler):
         self.database = module.bind("database", database)
         self.brief = BriefExpressions(module, in_utc=signature.style.zone is None)
         self.signature = signature
-        self.may_draw = database.sequence_log is None  # otherwise nextval may wait for the cluster
+        self.is_standalone = database.sequence_log is None  # otherwise nextval may wait for the cluster
         self.proof = RowProof(
             self.store, database.links, module.bind, "return None", self.in_transaction, bool(steps & LOCKS)
         )
@@ -153,7 +153,10 @@ class _Compiler(ChangeCompiler):
             return self.proof.unless("not session.locker.take(needs)")
         incoming = self.proof.links.incoming.get(self.store, ()) if isinstance(self.change, Delete) else ()
         children = "".join(f"{self.module.bind('child', reference.child)}, " for reference in incoming)
-        return self.proof.unless(f"needs and not txn.given_values.locker.lock(txn, needs, ({children}))")
+        tests = [f"needs and not txn.given_values.locker.lock(txn, needs, ({children}))"]
+        if self.is_standalone:
+            tests.insert(0, f"not (txn.given_values.locker.take(needs) and {self.database}.head[0] == txn.snapshot)")
+        return self.proof.unless(" and ".join(tests))
 
     def _logging(self, outcome: str) -> list[str]:
         """Lines that add an entry to the log; see :mod:`exdbsql.session.read_committed`."""
@@ -259,7 +262,7 @@ class _Compiler(ChangeCompiler):
         return [*lines, "row = None", *self.proof.of_delete("old", self._deleted_from)]
 
     def _inserted(self, values: tuple[Expr, ...]) -> tuple[Expr, ...]:
-        values = self.brief.rewritten(values, may_draw=self.may_draw)
+        values = self.brief.rewritten(values, may_draw=self.is_standalone)
         self._require_brief(values)
         return values
 
