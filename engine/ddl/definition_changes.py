@@ -69,6 +69,14 @@ def only_renames(step: DdlStatement) -> bool:
     )
 
 
+def is_same_table(before: Table, after: Table) -> bool:
+    """Whether two definitions are equal, apart from the names of the tables that they reference."""
+    if before is after or len(before.foreign_keys) != len(after.foreign_keys):
+        return before is after
+    keys = zip(before.foreign_keys, after.foreign_keys, strict=True)
+    return replace(before, foreign_keys=tuple(replace(old, parent=new.parent) for old, new in keys)) == after
+
+
 def only_validates(step: DdlStatement) -> bool:
     """Whether an action is VALIDATE CONSTRAINT."""
     return isinstance(step, AlterTable) and all(isinstance(action, ValidateConstraint) for action in step.actions)

@@ -13,7 +13,13 @@ from dataclasses import dataclass, field
 from typing import Final, Protocol
 
 from exdbsql.engine.ddl.alterations import check_expressions, check_first_values, row_change, single_steps
-from exdbsql.engine.ddl.definition_changes import needs_rebuild, only_renames, only_validates, refuse_by_rows
+from exdbsql.engine.ddl.definition_changes import (
+    is_same_table,
+    needs_rebuild,
+    only_renames,
+    only_validates,
+    refuse_by_rows,
+)
 from exdbsql.engine.ddl.new_columns import computes_values, refuse_at_commit, volatile_column
 from exdbsql.engine.ddl.node_local_rows import another_origin, followed, former_table
 from exdbsql.engine.mvcc.catalog import Definitions
@@ -260,7 +266,7 @@ def _single_step(
             continue
         old, indexes = old_tables[table.id], new_indexes[table.name]
         own_values = computes_values(statement, before, old)
-        if old == table and indexes == old_indexes[old.name] and not own_values:
+        if is_same_table(old, table) and indexes == old_indexes[old.name] and not own_values:
             continue
         rows_differ = in_log and table.kind is not TableKind.REPLICATED and table.id in database.tables_by_id
         if rows_differ and not isinstance(statement, AlterType) and not only_renames(statement):

@@ -16,7 +16,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.ddl.alterations import check_expressions, check_now, row_change, single_steps
-from exdbsql.engine.ddl.definition_changes import needs_rebuild, only_validates
+from exdbsql.engine.ddl.definition_changes import is_same_table, needs_rebuild, only_validates
 from exdbsql.engine.ddl.new_columns import (
     computes_values,
     fill,
@@ -81,7 +81,7 @@ def _single_step(
         if store is None:
             tables[name] = TableStore(table, 0, sized=transaction.counts_memory)
         elif (
-            old_tables[table.id] == table
+            (old_tables[table.id] == table or (store.changed_at > 0 and is_same_table(old_tables[table.id], table)))
             and indexes == old_indexes.get(store.definition.name, [])
             and not computes_values(statement, before, store.definition)
         ):

@@ -7,6 +7,7 @@ one has changed, so their private copies stay. Only the ids of new tables and se
 from dataclasses import replace
 
 from exdbsql.engine.ddl.ddl_commits import definitions_conflict
+from exdbsql.engine.ddl.definition_changes import is_same_table
 from exdbsql.engine.ddl.private_catalog import move_writes
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.catalogs import PrivateCatalog
@@ -35,7 +36,11 @@ def rebase(database: EngineState, transaction: Transaction, catalog: PrivateCata
         store = private.pop(name, None)
         if store is None and table.id in shared:
             tables[name] = shared[table.id]
-        elif store is None or (store in copied) != (table.id in shared) or not _has_rows_of(store.definition, table):
+        elif (
+            store is None
+            or (store in copied) != (table.id in shared)
+            or not is_same_table(replace(store.definition, id=table.id), table)
+        ):
             raise definitions_conflict()
         else:
             tables[name] = _redefined(transaction, store, catalog.dictionary, table, made)
@@ -65,13 +70,6 @@ def rebase(database: EngineState, transaction: Transaction, catalog: PrivateCata
         links=foreign_key_graph(made, tables),
         own_sequences=frozenset(ids.values()),
         sequence_values=values,
-    )
-
-
-def _has_rows_of(old: Table, new: Table) -> bool:
-    """Whether rows of one definition are rows of the other. A referenced table may have been renamed."""
-    return replace(old, id=new.id, foreign_keys=new.foreign_keys) == new and len(old.foreign_keys) == len(
-        new.foreign_keys
     )
 
 

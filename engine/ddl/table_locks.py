@@ -3,6 +3,7 @@
 from collections.abc import Collection
 from typing import Final
 
+from exdbsql.engine.ddl.definition_changes import is_same_table
 from exdbsql.schema.base import lock_modes as modes
 from exdbsql.schema.model.ddl_actions import AddConstraint, AlterAction, StorageSetting, ValidateConstraint
 from exdbsql.schema.model.ddl_statements import AlterIndex, AlterTable, CreateIndex, DdlStatement, DropIndex, DropTable
@@ -74,7 +75,7 @@ def implied_locks(before: Dictionary, made: Dictionary) -> dict[int, int]:
         new = tables.get(old.id)
         if new is None or new.name != old.name or new.column_names != old.column_names:
             locks[old.id] = modes.ACCESS_EXCLUSIVE_LOCK
-        elif new != old or indexes[new.name] != old_indexes[old.name]:
+        elif not is_same_table(old, new) or indexes[new.name] != old_indexes[old.name]:
             locks[old.id] = modes.SHARE_ROW_EXCLUSIVE_LOCK
     had, has = _references(before), _references(made)
     for references, mode in ((has - had, modes.SHARE_ROW_EXCLUSIVE_LOCK), (had - has, modes.ACCESS_EXCLUSIVE_LOCK)):

@@ -107,8 +107,11 @@ class LockNeeds:
         changes = self._changes(store, keys)
         if store.deferrable_keys and self._transaction.is_shared(store):
             self._add_unique_values(store, changes)
-            for group, values in self.deferred.items():
-                self.keys.setdefault(group, {}).update(values)
+            values = self.deferred.get(group := (unique_values_of(store), EXCLUSIVE), {})
+            self.keys.setdefault(group, {}).update(values)
+            others = [key for name, value in values for key in store.indexes[name].keys(value) if key not in keys]
+            if others:
+                self.add(store, others, PROBE)
         self._add_references(store, changes, deferred=True)
 
     def _changes(self, store: TableStore, keys: Collection[Key]) -> list[tuple[Key, Row | None, Row | None]]:

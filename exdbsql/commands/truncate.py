@@ -39,7 +39,7 @@ def truncate(session: CommandSession, database: CommandDatabase, statement: Trun
         if store.definition.query is not None:
             raise ProgrammingError(f'"{name}" is not a table', sqlstate=WRONG_OBJECT_TYPE)
         stores[store] = None
-    _add_referring(stores, tables, cascade=statement.cascade)
+    _add_referring(stores, session, cascade=statement.cascade)
     for store in stores:
         session.require_privilege(store.definition, "TRUNCATE")
     is_replicated = any(store.kind is TableKind.REPLICATED for store in stores)
@@ -84,13 +84,14 @@ def named_table(tables: Mapping[str, TableStore], name: str) -> TableStore | Non
     return found if schema == ("pg_temp" if found.definition.is_temporary else "public") else None
 
 
-def _add_referring(stores: dict[TableStore, None], tables: Mapping[str, TableStore], *, cascade: bool) -> None:
+def _add_referring(stores: dict[TableStore, None], session: CommandSession, *, cascade: bool) -> None:
+    definitions = session.dictionary.tables
     waiting = list(stores)
     while waiting:
         parent = waiting.pop()
-        for child in tables.values():
+        for child in session.tables.values():
             is_related = child.definition.is_temporary == parent.definition.is_temporary and child not in stores
-            if not (is_related and any(key.parent == parent.name for key in child.definition.foreign_keys)):
+            if not (is_related and any(key.parent == parent.name for key in definitions[child.name].foreign_keys)):
                 continue
             if not cascade:
                 raise NotSupportedError(

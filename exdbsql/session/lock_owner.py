@@ -118,7 +118,7 @@ class LockOwner:
             with self._local.mutex:
                 self._local.inflate(own)
                 for (space, key), mode in own:
-                    held = self._held.setdefault((space, mode), set())
+                    held = set() if mode == PROBE else self._held.setdefault((space, mode), set())
                     self._journal.append((self._local, LockRequest(self.owner, space, {key} - held, mode)))
                     held.add(key)
                 own.clear()
@@ -246,7 +246,7 @@ class LockOwner:
             self._journal_thin_locks()
         while len(self._journal) > position:
             locks, request = self._journal.pop()
-            self._held[request.space, request.mode] -= request.keys
+            self._held.get((request.space, request.mode), set()).difference_update(request.keys)
             locks.unlock(request)
 
     def _unlock_some(self, position: int, choose: Callable[[LockRequest], set[Hashable]]) -> None:
@@ -254,7 +254,7 @@ class LockOwner:
         self._journal_thin_locks()
         for locks, request in self._journal[position:]:
             if keys := choose(request):
-                self._held[request.space, request.mode] -= keys
+                self._held.get((request.space, request.mode), set()).difference_update(keys)
                 request.keys = request.keys - keys
                 locks.unlock(LockRequest(self.owner, request.space, keys, request.mode))
 

@@ -320,7 +320,9 @@ class SessionLocks(LockOwner):
             if self._engine.code.has_deferrable:
                 needs.add_deferred(store, writes)
         wanted = [
-            (space, keys, _COMMIT_MODES.get(mode, COMMIT), wide) for space, keys, mode, wide in self._wanted(needs.keys)
+            (space, keys, _COMMIT_MODES.get(mode, COMMIT), wide)
+            for space, keys, mode, wide in self._wanted(needs.keys)
+            if mode != modes.PROBE
         ]
         if (
             locks_all

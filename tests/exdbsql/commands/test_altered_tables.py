@@ -36,7 +36,7 @@ def when_it_begins(monkeypatch: pytest.MonkeyPatch) -> Callable[[Callable[[], ob
 
         return patched
 
-    for name in ("start", "start_plain"):
+    for name in ("start",):
         monkeypatch.setattr(TransactionBlock, name, hooked(getattr(TransactionBlock, name)))
     return pending.append
 
