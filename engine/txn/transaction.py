@@ -78,7 +78,7 @@ class Transaction(Reads):
         needs: with waiting locks, collects the locks of the running statement.
         log: under READ COMMITTED, the statements that a conflict would run again.
         emptied: the tables that TRUNCATE has emptied.
-        read_at: by table id, the snapshot of the first statement that has used the table since the first DDL.
+        read_at: by table id, the snapshot of the first statement that has read the table since the first DDL.
         has_unlisted_reads: whether statements may have run before the first DDL.
         first_snapshot: its first snapshot, once `refresh` has moved it.
         began_during_ddl: whether its snapshot may have constraints that its plans do not know.

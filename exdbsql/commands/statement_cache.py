@@ -222,6 +222,13 @@ class PlannedStatement:
         return None if self.read is None else self.read(literals, parameters, snapshot, own)
 
     @property
+    def read_tables(self) -> frozenset[str]:
+        """`tables` without those into which the statement only inserts."""
+        needed = self.statement.requirements
+        inserted = {one.key.name for one in needed if one.privilege == "INSERT"}
+        return self.tables - inserted.difference(one.key.name for one in needed if one.privilege != "INSERT")
+
+    @property
     def is_short(self) -> bool:
         """Whether it surely ends soon, and waits for nothing: see :mod:`exdbsql.engine.query.short_statements`."""
         return self._lazy_short.get() is True

@@ -282,7 +282,7 @@ class Pipeline:
             raise DefinitionsChanged
         self._running.thread = get_ident()
         if transaction.catalog is not None:
-            transaction.note_reads(planned.tables)
+            transaction.note_reads(planned.read_tables)
         if transaction.log is not None:
             outcome = run_logged(block, planned, call, values)
         else:
@@ -374,7 +374,7 @@ class Pipeline:
         """Run a plan within a running statement. It sees that statement's rows, and is locked and undone with it."""
         self.check_may_run(planned)
         self.lock_weakly(planned)
-        transaction.note_reads(planned.tables)
+        transaction.note_reads(planned.read_tables)
         transaction.check_tables(planned.tables)
         if self._running.thread:
             return planned.statement.call(transaction, values)
