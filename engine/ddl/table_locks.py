@@ -6,8 +6,18 @@ from typing import Final
 from exdbsql.engine.ddl.definition_changes import is_same_table
 from exdbsql.schema.base import lock_modes as modes
 from exdbsql.schema.model.ddl_actions import AddConstraint, AlterAction, StorageSetting, ValidateConstraint
-from exdbsql.schema.model.ddl_statements import AlterIndex, AlterTable, CreateIndex, DdlStatement, DropIndex, DropTable
+from exdbsql.schema.model.ddl_statements import (
+    AlterIndex,
+    AlterSequence,
+    AlterTable,
+    CreateIndex,
+    CreateView,
+    DdlStatement,
+    DropIndex,
+    DropTable,
+)
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.table import ForeignKey, ReferentialAction, Table
 
 _ONLY_CHECKS: Final = (ReferentialAction.NO_ACTION, ReferentialAction.RESTRICT)
@@ -50,6 +60,11 @@ def named_locks(dictionary: Dictionary, statement: DdlStatement) -> dict[int, in
             mode = modes.ACCESS_EXCLUSIVE_LOCK
         case AlterIndex(name=name) if name in dictionary.indexes:
             names, mode = [dictionary.indexes[name].table], modes.SHARE_LOCK
+        case CreateView(view=view):
+            names, mode = list(read_relations(view.query)), modes.ACCESS_SHARE_LOCK
+        case AlterSequence(name=name) if name in dictionary.sequences and statement.options.restart:
+            owner = dictionary.sequences[name].owned_by  # inserts into that table take its values
+            names, mode = [] if owner is None else [owner[0]], modes.SHARE_ROW_EXCLUSIVE_LOCK
         case _:
             return {}
     return {dictionary.tables[name].id: mode for name in names if name in dictionary.tables}
@@ -83,6 +98,17 @@ def implied_locks(before: Dictionary, made: Dictionary) -> dict[int, int]:
             if parent < before.next_table_id:
                 locks[parent] = max(locks.get(parent, 0), mode)
     return locks
+
+
+def name_locks(before: Dictionary, made: Dictionary) -> dict[str, int]:
+    """The lock modes by name for new relations, for changed types, and for the types of changed tables."""
+    changed = [table for name, table in made.tables.items() if before.tables.get(name) != table]
+    types = [column.domain or column.type.element or column.type for table in changed for column in table.columns]
+    return {
+        **{f"type {kind.name}": modes.SHARED for kind in types if kind.name in before.types},
+        **{f"type {name}": modes.EXCLUSIVE for name, kind in before.types.items() if made.types.get(name) != kind},
+        **{f"relation {name}": modes.EXCLUSIVE for name in made.relation_names() - before.relation_names()},
+    }
 
 
 def _references(dictionary: Dictionary) -> set[tuple[tuple[int, int], int]]:

@@ -213,8 +213,8 @@ class CommandSession(Protocol):
     def run_nested(self, transaction: Transaction, planned: PlannedStatement, values: tuple[Any, ...]) -> Any:
         """Run a plan within the running statement."""
 
-    def lock_tables(self, wanted: Mapping[int, int], names: Collection[str] = ()) -> None:
-        """With waiting locks, lock tables by id, and the names of new relations."""
+    def lock_tables(self, wanted: Mapping[int, int], names: Mapping[str, int] | None = None) -> None:
+        """With waiting locks, lock tables by id, and relations and types by name."""
 
     def commit_ddl(self, ddl: DdlText, tables: Collection[int]) -> None:
         """Execute DDL on these tables as a transaction of its own."""

@@ -7,7 +7,7 @@ from typing import Final
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.statement_cache import DdlText
 from exdbsql.engine.ddl.new_columns import needs_transaction
-from exdbsql.engine.ddl.table_locks import implied_locks, named_locks
+from exdbsql.engine.ddl.table_locks import implied_locks, name_locks, named_locks
 from exdbsql.engine.ddl.temporary import for_temporary
 from exdbsql.engine.query.definitions.date_literals import converting_in_session
 from exdbsql.schema.changes.ownership import authorize_ddl
@@ -56,7 +56,7 @@ def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText) -
             authorize_ddl(session.dictionary, ddl.statement)  # before any row is read, locked or logged
     database.require_quorum()
     is_alone = session.block.autocommitting and not needs_transaction(ddl.statement, session.dictionary)
-    locks, names = _locks_of(session, ddl.statement) if session.coordination.waits or is_alone else ({}, set())
+    locks, names = _locks_of(session, ddl.statement) if session.coordination.waits or is_alone else ({}, {})
     session.lock_tables(locks, names)
     if is_alone:
         session.commit_ddl(ddl, locks)
@@ -64,15 +64,15 @@ def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText) -
         session.perform(lambda transaction: transaction.execute_ddl(ddl.statement, ddl.text))
 
 
-def _locks_of(session: CommandSession, statement: DdlStatement) -> tuple[dict[int, int], set[str]]:
-    """The table locks of a statement, and the names of its new relations. An invalid one may be valid after the wait."""
+def _locks_of(session: CommandSession, statement: DdlStatement) -> tuple[dict[int, int], dict[str, int]]:
+    """The table locks of a statement, and its locks on names. An invalid one may be valid after the wait."""
     before = session.permanent_dictionary
     named = named_locks(before, statement)
     if session.coordination.meets_locks:
         with suppress(Error, RecursionError):
             made = before.with_ddl(statement)
-            return implied_locks(before, made) | named, made.relation_names() - before.relation_names()
-    return named, set()
+            return implied_locks(before, made) | named, name_locks(before, made)
+    return named, {}
 
 
 def _is_about_temporary(session: CommandSession, ddl: DdlText) -> bool:

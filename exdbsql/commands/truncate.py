@@ -11,6 +11,7 @@ from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.control import Truncate
 from exdbsql.commands.statement_cache import DdlText
 from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.txn.constraints import changed_source_conflict
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.identifiers import did_you_mean, quote_name
 from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK
@@ -54,7 +55,12 @@ def _empty(session: CommandSession, statement: Truncate, names: list[str], trans
     transaction.check_tables(names)
     if not session.block.autocommitting:  # alone, it may as well precede a concurrent insert
         copied = {} if transaction.catalog is None else transaction.catalog.copied
-        transaction.emptied |= {copied.get(store, store) for store in stores if transaction.is_shared(store)}
+        emptied = {copied.get(store, store) for store in stores if transaction.is_shared(store)}
+        if transaction.has_writes and not (transaction.takes_locks or transaction.has_one_snapshot):
+            for store in emptied - transaction.emptied:  # an earlier statement may have copied its rows
+                if store.changed_at > transaction.first_snapshot:
+                    raise changed_source_conflict(store.name)
+        transaction.emptied |= emptied
     try:
         for store in stores:
             for key, _ in transaction.items(store):

@@ -109,13 +109,13 @@ class SessionCoordination(SessionLocks):
             self._need_leader()
         return self._lock_tables([store], mode, waits)
 
-    def lock_tables(self, wanted: Mapping[int, int], names: Collection[str] = ()) -> None:
-        """Wait for the table locks of a statement, by table id, and for the names of the relations that it creates."""
+    def lock_tables(self, wanted: Mapping[int, int], names: Mapping[str, int]) -> None:
+        """Wait for the table locks of a statement, by table id, and for its locks on names."""
         self.begin_statement()
         tables = self._engine.tables_by_id
         for mode in sorted(set(wanted.values()), reverse=True):
             self._lock_tables([tables[one] for one in wanted if wanted[one] == mode and one in tables], mode, True)
-        self.acquire(modes.CATALOG, sorted(names), modes.EXCLUSIVE)
+        self.acquire_all([(modes.CATALOG, [name], mode, True) for name, mode in sorted(names.items())])
 
     def _lock_tables(self, stores: list[TableStore], mode: int, waits: bool) -> bool:
         wanted: list[Wanted] = [

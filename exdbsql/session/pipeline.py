@@ -11,7 +11,7 @@ A step that waits may find that DDL has been committed. It raises `DefinitionsCh
 """
 
 import itertools
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from threading import get_ident
 from time import perf_counter
@@ -182,12 +182,14 @@ class Pipeline:
             if catalog is not None:
                 self._plans.follow_ddl()
 
-    def lock_tables(self, wanted: Mapping[int, int], names: Collection[str] = ()) -> None:
-        """With waiting locks, take those of a utility statement, by table id, and lock the names that it creates."""
+    def lock_tables(self, wanted: Mapping[int, int], names: Mapping[str, int] | None = None) -> None:
+        """With waiting locks, take those of a utility statement, by table id, and its locks on names."""
         if self._locks.waits:
             transaction, dictionary = self._block.transaction, self._plans.catalog.dictionary
             base = dictionary if transaction is None or transaction.catalog is None else transaction.catalog.base
-            self._locks.lock_tables({one: mode for one, mode in wanted.items() if one < base.next_table_id}, names)
+            self._locks.lock_tables(
+                {one: mode for one, mode in wanted.items() if one < base.next_table_id}, names or {}
+            )
             self._plans.follow_ddl()
             if self._plans.catalog.dictionary is not dictionary:
                 raise DefinitionsChanged
@@ -311,7 +313,7 @@ class Pipeline:
                 else call(transaction, values)
             )
             running.shield()
-            if planned.writes or locks.notifications.pending:
+            if planned.writes or transaction.by_table or locks.notifications.pending:
                 self._committer.commit_transaction(transaction)
             elif self._database.storage is not None:
                 self._consistency.after_query()
@@ -376,9 +378,17 @@ class Pipeline:
         self.lock_weakly(planned)
         transaction.note_reads(planned.read_tables)
         transaction.check_tables(planned.tables)
-        if self._running.thread:
-            return planned.statement.call(transaction, values)
-        return self._guard.run_cancellable(planned.statement.call, transaction, values)
+        call: Call = planned.statement.call
+        if planned.writes and transaction.needs is None:  # the outer statement neither locks rows nor is replayed
+            if transaction.log is not None:
+                transaction.log.append(None)
+            if self._locks.waits:
+                call = lambda transaction, values: self._locks.run(transaction, planned.statement.call, values, False)
+        return (
+            call(transaction, values)
+            if self._running.thread
+            else self._guard.run_cancellable(call, transaction, values)
+        )
 
     # Statements without a plan
 

@@ -6,7 +6,7 @@ RELATIONS: Final = ("relation",)
 """The lock space whose keys are table ids."""
 
 CATALOG: Final = ("catalog",)
-"""The lock space whose keys are the names of new relations, and 0 for the right to commit DDL."""
+"""The lock space whose keys are the names of new relations and of types, and 0 for the right to commit DDL."""
 
 TableLocks = frozenset[tuple[int, int]]
 """Pairs of a table id and a mode."""
