@@ -1,0 +1,56 @@
+"""Weak and strong table locks in the simulator, and faults that its checks must detect."""
+
+import pytest
+
+from exdbsim.checks import Violation
+from exdbsim.table_lock_world import TableLockWorld
+from exdbsql.cluster.locks.client import LockClient
+from exdbsql.cluster.locks.server import LockServer
+from exdbsql.cluster.locks.table import LockTable
+from exdbsql.cluster.locks.weak import WeakLocks
+from exdbsql.schema.base.lock_modes import UNREPORTED
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_seed(seed):
+    TableLockWorld(seed).run()
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("first", range(100, 1100, 100))
+def test_many_seeds(first):
+    for seed in range(first, first + 100):
+        TableLockWorld(seed).run()
+
+
+def report_nothing(contest):
+    return lambda *arguments, **options: contest(*arguments, **options)[:0]
+
+
+def ignore_position(report):
+    return lambda client, serial, tables, _: report(client, serial, tables, 0)
+
+
+def skip_placeholders(grant):
+    return lambda table, request: None if request.mode == UNREPORTED else grant(table, request)
+
+
+def do_nothing(_):
+    return lambda *_: None
+
+
+@pytest.mark.patches
+@pytest.mark.parametrize(
+    ("target", "method", "breaker", "symptom"),
+    [
+        pytest.param(WeakLocks, "contest", report_nothing, "both hold", id="no report of weak locks"),
+        pytest.param(LockClient, "_report", ignore_position, "before its node has applied", id="contest ends early"),
+        pytest.param(LockTable, "grant", skip_placeholders, "both hold", id="no placeholder locks"),
+        pytest.param(LockTable, "expire", do_nothing, "wait for ever", id="no late cycle detection"),
+        pytest.param(LockServer, "end_contests", do_nothing, "locks remain.*contested", id="contest never ends"),
+    ],
+)
+def test_a_broken_rule_is_detected(monkeypatch, target, method, breaker, symptom):
+    monkeypatch.setattr(target, method, breaker(getattr(target, method)))
+    with pytest.raises(Violation, match=symptom):
+        [TableLockWorld(seed).run() for seed in range(100)]
