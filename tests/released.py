@@ -18,36 +18,37 @@ import loopback
 from local_cluster import EXDBSQL, LocalCluster
 
 COMMIT = "e820670"
+LEVEL_1_COMMIT = "2b5eeb6c"
+"""The release of feature level 1, which has row locks but no weak table locks."""
 ROOT = Path(__file__).parent.parent
 
 
 @functools.cache
-def source():
+def source(commit=COMMIT):
     """The folder with the released source. Outside CI, the test is skipped if the history lacks the commit."""
-    command = ["git", "-C", str(ROOT), "archive", COMMIT, "exdbsql", "engine", "cluster", "schema", "shell"]
+    command = ["git", "-C", str(ROOT), "archive", commit, "exdbsql", "engine", "cluster", "schema", "shell"]
     try:
         archive = subprocess.run(command, capture_output=True, check=True).stdout
     except (OSError, subprocess.CalledProcessError):
         if os.environ.get("CI"):
             raise
-        pytest.skip(f"this test needs git and the released commit {COMMIT}")
+        pytest.skip(f"this test needs git and the released commit {commit}")
     folder = tempfile.mkdtemp(prefix="exdbsql-released-")
     atexit.register(shutil.rmtree, folder)
     subprocess.run(["tar", "-xC", folder], input=archive, check=True)
     return folder
 
 
-def python(code):
+def python(code, commit=COMMIT):
     """The command that runs `code` with the released package."""
-    select = (
-        f"import sys; sys.path.insert(0, {source()!r}); import exdbsql; assert exdbsql.__file__.startswith(sys.path[0])"
-    )
+    select = f"import sys; sys.path.insert(0, {source(commit)!r})"
+    select += "; import exdbsql; assert exdbsql.__file__.startswith(sys.path[0])"
     return [sys.executable, "-c", f"{select}\n{code}"]
 
 
-def run(code, *arguments):
+def run(code, *arguments, commit=COMMIT):
     """Run `code` with the released package and return its output."""
-    done = subprocess.run([*python(code), *map(str, arguments)], capture_output=True, text=True, check=False)
+    done = subprocess.run([*python(code, commit), *map(str, arguments)], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
     return done.stdout
 
@@ -56,9 +57,10 @@ class MixedCluster(LocalCluster):
     """Three nodes that the release configured. The nodes in `upgraded` start with the current code."""
 
     upgraded = frozenset()
+    commit = COMMIT
 
     def initialize(self, first_port, schema, is_disk):
-        run(CLI, "init", self.folder, "--sql-port", first_port, "--cluster-port", first_port + 3)
+        run(CLI, "init", self.folder, "--sql-port", first_port, "--cluster-port", first_port + 3, commit=self.commit)
         (self.folder / "schema.sql").write_text(schema, encoding="utf-8")
         if is_disk:
             for path in self.folder.glob("node*.toml"):
@@ -66,7 +68,7 @@ class MixedCluster(LocalCluster):
 
     def command(self, node):
         current = super().command(node)
-        return current if node in self.upgraded else [*python(CLI), *current[1:]]
+        return current if node in self.upgraded else [*python(CLI, self.commit), *current[1:]]
 
     def start(self, node):
         self.popen = forked.Popen if node in self.upgraded else subprocess.Popen
@@ -104,8 +106,9 @@ class MixedCluster(LocalCluster):
 
 
 @contextmanager
-def running(folder, schema, *, is_disk=False, upgraded=()):
+def running(folder, schema, *, is_disk=False, upgraded=(), commit=COMMIT):
     cluster = MixedCluster(folder)
+    cluster.commit = commit
     cluster.initialize(loopback.free_ports(6).start, schema, is_disk)
     cluster.upgraded = frozenset(upgraded)
     try:
