@@ -368,7 +368,7 @@ class LockTable:
             and self._is_awaited(request)
             and (cycle := self._cycle(request))
         ):
-            for waiter, awaited in zip(cycle, [*cycle[1:], request], strict=True):
+            for waiter, awaited in reversed([*zip(cycle, [*cycle[1:], request], strict=True)]):
                 if all(hold[0] != awaited.owner for hold in self._holders(waiter)):
                     waiter.overtakes = True
                     self.try_again(waiter)

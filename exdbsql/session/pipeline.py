@@ -11,6 +11,7 @@ A step that waits may find that DDL has been committed. It raises `DefinitionsCh
 """
 
 import itertools
+import operator
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from threading import get_ident
@@ -231,7 +232,7 @@ class Pipeline:
             try:
                 call = guard.in_callers_context if functions.functions or functions.aggregates else guard.in_own_context
                 planned, values = self._bind(call, planned, parameters)
-                outcome = call(self._execute, planned, planned.run, values, has_begun)
+                outcome = self._execute(planned, planned.run, values, call, has_begun)
             finally:
                 running.thread = BUSY
                 if running.requested:
@@ -266,8 +267,18 @@ class Pipeline:
         self._running.shield()
         return planned, planned.bind(parameters, call)
 
-    def _execute(self, planned: PlannedStatement, call: Call, values: Any, has_begun: bool = False) -> Any:
-        """Take all steps from the table locks on. An autocommit statement starts over if another commit came first."""
+    def _execute(
+        self,
+        planned: PlannedStatement,
+        call: Call,
+        values: Any,
+        in_context: Callable[..., Any] = operator.call,
+        has_begun: bool = False,
+    ) -> Any:
+        """Take all steps from the table locks on. An autocommit statement starts over if another commit came first.
+
+        Only the run step is called through `in_context`, because a commit reads the caller's context variables.
+        """
         block, locks = self._block, self._locks
         for attempt in itertools.count(1):
             if block.modes.checks_statements and (attempt > 1 or not has_begun):
@@ -275,7 +286,7 @@ class Pipeline:
             if not block.autocommitting:
                 break
             try:
-                return self._execute_alone(planned, call, values)
+                return self._execute_alone(planned, call, values, in_context)
             except ConflictError as conflict:
                 if not (planned.writes and locks.retries(conflict, attempt)):
                     raise
@@ -286,20 +297,20 @@ class Pipeline:
         if transaction.catalog is not None:
             transaction.note_reads(planned.read_tables)
         if transaction.log is not None:
-            outcome = run_logged(block, planned, call, values)
+            outcome = in_context(run_logged, block, planned, call, values)
         else:
             transaction.check_tables(planned.tables)
             outcome = (
-                locks.run(transaction, call, values, False)
+                in_context(locks.run, transaction, call, values, False)
                 if locks.waits and planned.writes
-                else call(transaction, values)
+                else in_context(call, transaction, values)
             )
         if block.early is not None and planned.writes:
             self._running.shield()
             block.early.after_statement(block.enter())  # a replay replaces the transaction
         return outcome
 
-    def _execute_alone(self, planned: PlannedStatement, call: Call, values: Any) -> Any:
+    def _execute_alone(self, planned: PlannedStatement, call: Call, values: Any, in_context: Callable[..., Any]) -> Any:
         """Run a statement as a transaction of its own."""
         locks, running, settings = self._locks, self._running, self._committer.settings
         transaction, starts_over = self._block.start(), False
@@ -308,9 +319,9 @@ class Pipeline:
                 raise DefinitionsChanged
             running.thread = get_ident()
             outcome = (
-                locks.run(transaction, call, values, True)
+                in_context(locks.run, transaction, call, values, True)
                 if locks.waits and planned.writes
-                else call(transaction, values)
+                else in_context(call, transaction, values)
             )
             running.shield()
             if planned.writes or transaction.by_table or locks.notifications.pending:

@@ -95,16 +95,14 @@ def test_a_write_that_commits_first_aborts_the_migration(connections, level, mig
 @each_level
 @pytest.mark.parametrize("migration", ["copy and swap", "copy and drop", "reload"])
 @each_write
-def test_a_write_between_the_copy_and_the_ddl_aborts_the_migration(request, connections, level, migration, write):
-    if (migration, level) == ("reload", "READ COMMITTED"):
-        reason = "TRUNCATE is checked from its own snapshot, not from that of the copy"
-        request.applymarker(pytest.mark.xfail(reason=reason, strict=True))
+def test_a_write_between_the_copy_and_the_ddl_aborts_the_migration(connections, level, migration, write):
     (migrator, writer, reader), (sql, expected) = connections, WRITES[write]
     copy, *rest = MIGRATIONS[migration]
     run(migrator, f"BEGIN ISOLATION LEVEL {level}", copy)
     writer.execute(sql)
     with pytest.raises(ConflictError):
         run(migrator, *rest, "COMMIT")
+    migrator.rollback()
     assert rows(reader) == expected
 
 

@@ -106,7 +106,7 @@ def test_it_is_undone_with_the_outer_statement(con, other, undone):
     "outer",
     [
         "INSERT INTO t (id, price) VALUES (1, nested(1))",
-        pytest.param("SELECT nested(1)", marks=pytest.mark.xfail(reason="a query takes no row locks", strict=True)),
+        "SELECT nested(1)",
     ],
 )
 @pytest.mark.parametrize("sql", ["UPDATE notes SET n = 1 WHERE id = ?", "SELECT n FROM notes WHERE id = ? FOR UPDATE"])
