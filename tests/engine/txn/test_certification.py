@@ -15,6 +15,7 @@ from exdbsql.engine.mvcc.gc_tuning import BULK
 from exdbsql.engine.txn import certification
 from exdbsql.engine.txn.certification import WINDOW
 from exdbsql.engine.txn.serializable import SERIALIZABLE, SerializableTransaction
+from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.engine.txn.write_set import TableWrites, WriteSet
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import (
@@ -502,10 +503,11 @@ create index divided on pairs ((100 / (c - 3)));
 
 @pytest.mark.parametrize("seed", range(6))
 def test_short_form_and_bulk_give_the_verdicts_of_the_general_way(make_database: Make, seed: int) -> None:
-    """A node that counts memory goes row by row through the general form; the other one takes every short cut."""
+    """A node without generated checks goes row by row through the general form; the other one takes every short cut."""
     rng = random.Random(seed)
     cluster = Cluster(make_database)
     cluster.nodes = [make_database(FORMS), make_database(FORMS, memory_limit=1 << 40)]
+    cluster.nodes[1].code = SchemaCode({}, cluster.nodes[1].links)
     for number, node in enumerate(cluster.nodes):
         node.enter_cluster(number, incarnation=1)
     waiting: list[Any] = []

@@ -422,13 +422,13 @@ def test_a_commit_whose_session_is_ended_before_it_begins_is_refused(
 ) -> None:
     """It would find no transaction any more, and that is no success."""
     session: Any = con._session
-    check = session._check_not_running
+    check = session._guard.check_not_running
 
     def checked(call: str) -> None:
         check(call)
         session.end(1.0)  # as `close` does in another thread
 
-    monkeypatch.setattr(session, "_check_not_running", checked)
+    monkeypatch.setattr(session._guard, "check_not_running", checked)
     con.autocommit = False
     con.execute("INSERT INTO loose VALUES (1), (2)")
     monkeypatch.setattr("exdbsql.cluster.threads.callbacks.inside", [0])  # otherwise commit() omits the call
