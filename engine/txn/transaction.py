@@ -92,11 +92,9 @@ class Transaction(Reads):
     former: "Transaction | None" = None
     temporary_before: PrivateCatalog | None = None
     arbiters: frozenset[tuple[str, tuple[str, ...]]] = frozenset()
-    deferral = AS_DEFINED
     bytes_bound = 0
     began_during_ddl = takes_locks = False
     needs: "LockNeeds | None" = None
-    log: list[Any] | None = None
     emptied: frozenset[TableStore] = frozenset()
     read_at: Mapping[int, int] = MappingProxyType({})
     has_unlisted_reads = True
@@ -121,6 +119,8 @@ class Transaction(Reads):
         self.is_plain = is_plain
         self.is_open = self.has_one_snapshot = True
         self.has_savepoints = False
+        self.deferral = AS_DEFINED
+        self.log: list[Any] | None = None
         self.catalog: PrivateCatalog | None = None
         self.temporary: PrivateCatalog | None = None
         self.by_table: dict[TableStore, Overlay] = {}

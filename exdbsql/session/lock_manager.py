@@ -19,13 +19,14 @@ _WAITING_SESSIONS: Final = ("waiting sessions",)
 """A guard that makes all optimistic commits of a standalone database take locks."""
 
 
-class ThinLocks(list[Need]):
-    """The uncontended row locks of a transaction. The first `copied` of them are also in the lock table."""
+class ThinLocks:
+    """The uncontended row locks of a transaction. The first `copied` of the `needs` are also in the lock table."""
 
-    __slots__ = ("copied", "owner")
+    __slots__ = ("copied", "needs", "owner")
 
     def __init__(self, owner: Owner) -> None:
         self.owner, self.copied = owner, 0
+        self.needs: list[Need] = []
 
 
 class LocalLocks:
@@ -47,10 +48,10 @@ class LocalLocks:
 
     def inflate(self, *more: ThinLocks) -> None:
         """Move the thin locks into the table. The caller holds the mutex."""
-        for locks in {id(locks): locks for locks in (*self.thin.values(), *more)}.values():
-            for (space, key), mode in locks[locks.copied :]:
+        for locks in {*self.thin.values(), *more}:
+            for (space, key), mode in locks.needs[locks.copied :]:
                 self._table.grant(LockRequest(locks.owner, space, {key}, mode))
-            locks.copied = len(locks)
+            locks.copied = len(locks.needs)
         self.thin.clear()
 
     def acquire(self, *requests: LockRequest) -> Call | int:

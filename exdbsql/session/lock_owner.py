@@ -48,6 +48,9 @@ class LockOwner:
         lock_timeout_s, statement_timeout_s: the settings, or infinity.
     """
 
+    # Every statement with waiting locks reads these attributes, and slots are faster than a large dictionary.
+    __slots__ = ("__dict__", "_holder", "_local", "_thin", "_used", "active", "contested", "counters", "weak")
+
     def __init__(self, manager: LockManager, running: Cancellation) -> None:
         self.manager = manager
         self.owner = manager.new_owner()
@@ -107,27 +110,27 @@ class LockOwner:
             for need in needs:
                 if (local.spaces and need[0][0] in local.spaces) or local.thin.setdefault(need[0], own) is not own:
                     return False
-                own.append(need)
+                own.needs.append(need)
         return True
 
     def _journal_thin_locks(self) -> None:
         """Turn the thin locks into entries of the journal, one each, so that positions stay valid."""
         own = self._thin
-        if own:
+        if own.needs:
             self._used.add(self._local)
             with self._local.mutex:
                 self._local.inflate(own)
-                for (space, key), mode in own:
+                for (space, key), mode in own.needs:
                     held = set() if mode == PROBE else self._held.setdefault((space, mode), set())
                     self._journal.append((self._local, LockRequest(self.owner, space, {key} - held, mode)))
                     held.add(key)
-                own.clear()
+                own.needs.clear()
                 own.copied = 0
 
     @property
     def position(self) -> int:
         """The number of granted requests."""
-        return len(self._journal) + len(self._thin)
+        return len(self._journal) + len(self._thin.needs)
 
     def acquire(
         self,
@@ -269,13 +272,14 @@ class LockOwner:
     def release(self) -> None:
         """Release the transaction's locks."""
         local, own = self._local, self._thin
-        if own:
+        if own.needs:
             with local.mutex:
                 if own.copied:
                     self._used.add(local)
-                for need in own[own.copied :] if own.copied else own:
+                    del own.needs[: own.copied]
+                for need in own.needs:
                     local.thin.pop(need[0], None)
-                own.clear()
+                own.needs.clear()
                 own.copied = 0
         self.weak.clear()
         if self.contested or self._holder.registered:

@@ -73,6 +73,17 @@ class SessionLocks(LockOwner):
         selected: the rows that the running statement has selected for locking.
     """
 
+    __slots__ = (
+        "_attempt_from",
+        "_has_lost",
+        "_shared",
+        "checks_commit",
+        "guarded",
+        "losses",
+        "notifications",
+        "waits",
+    )
+
     def __init__(
         self, manager: LockManager, engine: Engine, running: Cancellation, notifications: SessionNotifications
     ) -> None:
@@ -108,7 +119,7 @@ class SessionLocks(LockOwner):
 
     def lock(self, transaction: Transaction, needs: list[Need], children: tuple[TableStore, ...]) -> bool:
         """Take the locks of a short form. Return whether its rows, and the referencing tables, are unchanged."""
-        position = self.position - sum(any(need is one for one in needs) for need in self._thin[-len(needs) :])
+        position = self.position - sum(any(need is one for one in needs) for need in self._thin.needs[-len(needs) :])
         locks = LockNeeds(transaction)
         locks.add_short(needs)
         if self.position - position < len(needs):  # otherwise `take` has them all

@@ -164,7 +164,7 @@ class _Compiler(ChangeCompiler):
             return []
         values, drawn = "".join(f"{name}, " for name in self.signature.variables), self._drawn()
         kept = "result.copy()" if outcome == "result" else outcome
-        entry = f"txn.log.append((plan, plan.literals + ({values}), {kept}, txn.deferral, ({drawn})))"
+        entry = f"txn.log.append((plan, {'plan.literals + ' * bool(self.signature.literals)}({values}), {kept}, txn.deferral, ({drawn})))"
         return [entry] if self.proof.locks else [*self.proof.unless(f"{self.database}.head[0] != txn.snapshot"), entry]
 
     def _drawn(self) -> str:
