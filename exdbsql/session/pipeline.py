@@ -306,7 +306,6 @@ class Pipeline:
                 else in_context(call, transaction, values)
             )
         if block.early is not None and planned.writes:
-            self._running.shield()
             block.early.after_statement(block.enter())  # a replay replaces the transaction
         return outcome
 
