@@ -339,7 +339,7 @@ def test_a_change_that_may_wait_for_rows_sent_early_is_not_for_the_loop(tmp_path
                     assert replication is not None
                     send = replication.node.send_ahead
                     replication.node.send_ahead = lambda command, send=send: Late(send(command), waits, goes_on)
-                    assert not con._here.forecast.is_short(text)  # type: ignore[union-attr]  # it is in this process
+                    assert not con._here.forecast.is_short(text)
                 waiting.append(asyncio.create_task(con.execute(text, range(first, first + 100))))
             await asyncio.to_thread(waits.wait)
             con.cancel()

@@ -36,7 +36,7 @@ def warm_up(connection: Connection) -> None:
         connection.execute(POINT, (1,)).fetchall()
         connection.execute(SEEK, (1,)).fetchall()
         connection.execute(RANGE, (1, 3)).fetchall()
-    planned = connection._session.plans.planned  # type: ignore[attr-defined]
+    planned = connection._session.plans.planned
     assert all(planned[sql].read is not None for sql in (POINT, SEEK))
     connection.rollback()
 
