@@ -22,7 +22,7 @@ help:
 	@echo "make test-threads   run the threading and cancellation tests; PYTHON and VENV select the interpreter"
 	@echo "make test-clients   run PostgreSQL's clients against three nodes; needs psql, pgbench, npm, Java and JDBC"
 	@echo "make test-integrations  test Dask, Arrow, pandas, polars and the status page; needs Chromium and promtool"
-	@echo "make conformance    run Django's, SQLAlchemy's and PostgreSQL's isolation suites (docs/conformance.md)"
+	@echo "make conformance    run Django's, SQLAlchemy's and PostgreSQL's own test suites (docs/conformance.md)"
 	@echo "make soak           run the soak tests, then randomized tests with new seeds until Ctrl-C"
 	@echo "make bench          compare the embedded engine with sqlite3, and with DuckDB and PostgreSQL if installed"
 	@echo "make bench-cluster  compare the commit rate of three nodes with other stores; needs a C compiler"

@@ -7,10 +7,11 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from . import django_suite, isolation_suite, report, servers, sqlalchemy_suite
+from . import django_suite, isolation_suite, regress_suite, report, servers, sqlalchemy_suite
 from .suite import Suite, read_outcomes
 
 SUITES = {suite.package: suite for suite in (django_suite.SUITE, sqlalchemy_suite.SUITE)}
+POSTGRESQL_SUITES = {suite.NAME: suite.check for suite in (isolation_suite, regress_suite)}
 
 
 def check(suite: Suite, options: argparse.Namespace) -> bool:
@@ -40,7 +41,9 @@ def check(suite: Suite, options: argparse.Namespace) -> bool:
         actual = folder / f"{suite.package}-{driver}.jsonl"
         tests = report.failures(outcomes(actual)) if options.failed else options.tests
         if tests or not options.failed:
-            server = TemporaryDirectory() if driver.startswith("embedded") else servers.exdbsql(options.nodes)
+            server = (
+                TemporaryDirectory() if driver.startswith("embedded") else servers.exdbsql(options.nodes, options.port)
+            )
             run(server, driver, actual, tests)
         text = report.render(outcomes(actual))
         actual.with_suffix(".md").write_text(text + "\n", encoding="utf-8")
@@ -51,20 +54,24 @@ def check(suite: Suite, options: argparse.Namespace) -> bool:
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.conformance", description=__doc__)
-    parser.add_argument("suite", nargs="?", choices=[*SUITES, isolation_suite.NAME], help="default: all suites")
-    parser.add_argument("tests", nargs="*", help="modules, classes, tests or specs of the suite")
+    parser.add_argument("suite", nargs="?", choices=[*SUITES, *POSTGRESQL_SUITES], help="default: all suites")
+    parser.add_argument("tests", nargs="*", help="modules, classes, tests, specs or files of the suite")
     parser.add_argument("--failed", action="store_true", help="repeat the failures of the last run, on exdbsql only")
     parser.add_argument("--driver", action="append", choices=sqlalchemy_suite.DRIVERS, help="default: all of the suite")
     parser.add_argument("--nodes", type=int, default=1, help="size of the exdbsql cluster")
+    parser.add_argument("--port", type=int, help="first of the cluster's ports, two per node; default: free ones")
     parser.add_argument("--folder", type=Path, default=Path("build/conformance"), help="for sources and results")
     specs = os.environ.get("EXDBSQL_ISOLATION_SPECS") or None
     parser.add_argument("--specs", type=Path, default=specs, help="folder of PostgreSQL's isolation specs")
     parser.add_argument("--timeout", type=float, default=120, help="seconds for each isolation spec")
+    regress = os.environ.get("EXDBSQL_REGRESS_SQL") or None
+    parser.add_argument("--regress", type=Path, default=regress, help="folder of PostgreSQL's regression SQL")
+    running = os.environ.get("EXDBSQL_POSTGRESQL") or None
+    parser.add_argument("--postgresql", default=running, help="connection string of a running server, for regress")
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # The servers must stop too.
     results = [check(suite, options) for name, suite in SUITES.items() if options.suite in (None, name)]
-    if options.suite in (None, isolation_suite.NAME):
-        results.append(isolation_suite.check(options))
+    results += [run(options) for name, run in POSTGRESQL_SUITES.items() if options.suite in (None, name)]
     return 0 if all(results) else 1
 
 

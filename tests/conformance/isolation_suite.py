@@ -134,7 +134,7 @@ def check(options: argparse.Namespace) -> bool:
         selected, specs = specs, run_specs(servers.postgresql, specs, folder, "postgresql", options.timeout)
         if omitted := [spec.stem for spec in selected if spec not in specs]:
             print(f"omitted, because they do not run on PostgreSQL: {', '.join(omitted)}")
-    run_specs(lambda: servers.exdbsql(1), specs, folder, "exdbsql", options.timeout)
+    run_specs(lambda: servers.exdbsql(1, options.port), specs, folder, "exdbsql", options.timeout)
     with results.open("a", encoding="utf-8") as records:
         for spec in specs:
             outputs = (folder / f"{spec.stem}.{suffix}" for suffix in ("postgresql", "exdbsql"))

@@ -19,8 +19,8 @@ def postgresql() -> Iterator[str]:
 
 
 @contextmanager
-def exdbsql(nodes: int) -> Iterator[str]:
-    ports = loopback.free_ports(2 * nodes)
+def exdbsql(nodes: int, first_port: int | None = None) -> Iterator[str]:
+    ports = range(first_port, first_port + 2 * nodes) if first_port else loopback.free_ports(2 * nodes)
     with tempfile.TemporaryDirectory() as temporary:
         folder = Path(temporary) / "cluster"
         local_cluster.init(folder, nodes, ports[0], ports[nodes])
