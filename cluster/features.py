@@ -29,7 +29,10 @@ CURRENT_RULES: Final = 1
 TABLE_LOCKS: Final = 2
 """Lock messages with weak table locks and four row lock modes. They need no activation in the log."""
 
-SUPPORTED_LEVEL: Final = TABLE_LOCKS
+LEVEL_2_DDL: Final = 2
+"""DDL and definitions that a node of level 1 rejects or applies differently (:mod:`exdbsql.schema.ddl.features`)."""
+
+SUPPORTED_LEVEL: Final = 2
 """The highest level of this version. A level includes all lower ones."""
 
 VERSION: Final = f"{version('exdbsql')}+level{SUPPORTED_LEVEL}"

@@ -38,10 +38,11 @@ def exit_of(number: int) -> bytes:
 def activation_of(level: int) -> bytes:
     """The entry data that activates a feature level.
 
-    A node of level 0 fails on a list of one element. It therefore stops here if it replays this log from a disk, instead
-    of skipping the entries that it cannot read and saving the wrong state in a checkpoint.
+    An older node must stop here if it replays this log from a disk. It would otherwise skip the entries that it cannot
+    read, and save the wrong state in a checkpoint. A node of level 0 fails on a list of one element, and a node of level 1
+    only on an empty list. Later nodes refuse every entry that they do not know.
     """
-    return bytes(msgpack.packb([f"feature level {level}"]))
+    return bytes(msgpack.packb([] if level == 2 else [f"feature level {level}"]))
 
 
 _ACTIVATIONS: Final = {activation_of(level): level for level in range(1, SUPPORTED_LEVEL + 1)}
@@ -50,7 +51,7 @@ _ACTIVATIONS: Final = {activation_of(level): level for level in range(1, SUPPORT
 def left_by(data: bytes) -> int:
     """The number of the barrier call that this MEETING withdraws, or 0."""
     value = msgpack.unpackb(data)
-    return value[1] if isinstance(value, list) and value[0] == BARRIER_EXIT else 0
+    return value[1] if isinstance(value, list) and value[:1] == [BARRIER_EXIT] else 0
 
 
 def is_sound(kind: int, data: bytes) -> bool:
@@ -111,6 +112,8 @@ class Agreements:
         if what == BARRIER:
             self.inside.setdefault((entry.node_id, entry.incarnation), []).append(entry.number)
             return self.release(members)
+        if what not in (STOP, STOP_DONE):
+            raise ProtocolError(f"the log needs a later version of exdbsql: {what!r:.40}")
         if what == STOP:
             self.asked_to_stop[entry.node_id] = (entry.incarnation, entry.number)
             return []
@@ -166,8 +169,10 @@ class Agreements:
 
     def to_wire(self) -> list[Any]:
         """Encode the state for a snapshot. An active level comes first, so that a node of level 0 refuses it."""
+        # A node of level 1 would read any number, and fails on a string.
+        level = [str(self.feature_level) if self.feature_level > 1 else 1] if self.feature_level else []
         return [
-            *([self.feature_level] if self.feature_level else []),
+            *level,
             [[*caller, numbers] for caller, numbers in sorted(self.inside.items())],
             [[i, *e] for i, e in sorted(self.asked_to_stop.items())],
             sorted(self.stopped.items()),
@@ -178,8 +183,10 @@ class Agreements:
     def from_wire(cls, wire: list[Any]) -> "Agreements":
         """Decode the state from a snapshot."""
         made = cls()
-        if isinstance(wire[0], int):
-            made.feature_level, wire = wire[0], wire[1:]
+        if isinstance(wire[0], (int, str)):
+            made.feature_level, wire = int(wire[0]), wire[1:]
+        if made.feature_level > SUPPORTED_LEVEL:
+            raise ValueError(f"it needs feature level {made.feature_level}")
         made.inside = {(i, inc): list(numbers) for i, inc, numbers in wire[0]}
         made.asked_to_stop = {i: (inc, number) for i, inc, number in wire[1]}
         made.stopped = dict(wire[2])

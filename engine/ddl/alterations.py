@@ -196,6 +196,12 @@ def check_first_values(before: Dictionary, old: Table, made: Dictionary, new: Ta
     )
 
 
+def check_using(step: DdlStatement, before: Dictionary, made: Dictionary) -> None:
+    """Bind the conversion of a single step that changes the type of a column."""
+    if isinstance(step, AlterTable) and isinstance(step.actions[0], SetType):
+        row_change(step, before, before.tables[step.name], made, made.tables[step.name])
+
+
 def check_expressions(before: Dictionary, made: Dictionary) -> None:
     """Reject expressions and views that cannot be bound, and volatile generated columns or indexes.
 

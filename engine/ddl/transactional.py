@@ -9,6 +9,7 @@ from exdbsql.engine.txn.catalogs import (
 )
 from exdbsql.engine.txn.state import EngineState
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.base.coercion_rules import LEVEL_2_RULES, rules
 from exdbsql.schema.model.ddl_statements import DdlStatement, DropTable
 
 
@@ -19,14 +20,15 @@ def execute_in_transaction(database: EngineState, transaction: Transaction, stat
     if temporary is not None:
         transaction.temporary = execute_temporary(transaction, transaction.temporary, temporary, transaction.below)
         return
-    if database.before_ddl is not None:
-        database.before_ddl(text, statement, transaction.below)
+    admit = database.before_ddl
+    version = LEVEL_2_RULES if admit is None else admit(text, statement, transaction.below)
     if catalog is None:
         with database.commit_lock:  # dictionary and tables that belong together
             _check_written_tables(transaction)
             catalog = PrivateCatalog(database.dictionary, database.dictionary, database.tables, links=database.links)
     try:
-        made = execute_privately(transaction, catalog, Step(statement, text))
+        with rules(version):
+            made = execute_privately(transaction, catalog, Step(statement, text))
     except BaseException:
         transaction.discard_writes_outside(transaction.catalog)
         raise

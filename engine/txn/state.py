@@ -67,7 +67,8 @@ class EngineState:
         pending_reads: prepared SERIALIZABLE commits that read LOCAL or DISTRIBUTED tables.
         redo: logs changes before they are published; None if the database is not durable.
         on_database_removed: called under the commit lock with the name of a dropped or renamed database.
-        before_ddl: called with the text, statement and dictionary of permanent DDL in a transaction. It may refuse it.
+        before_ddl: called with the text, statement and dictionary of permanent DDL in a transaction. It may refuse it,
+            and returns the version of the rules that apply to it.
     """
 
     # Every commit reads these attributes, and slots are faster than the dictionary that holds the others.
@@ -104,7 +105,7 @@ class EngineState:
         self.prune_wanted = False
         self.redo: Redo | None = None
         self.on_database_removed: Callable[[str], None] = lambda name: None
-        self.before_ddl: Callable[..., object] | None = None
+        self.before_ddl: Callable[..., int] | None = None
         self._closed = False
         self.origin = node_id
 

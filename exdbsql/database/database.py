@@ -10,7 +10,7 @@ from time import monotonic
 from typing import Final, Self
 
 from exdbsql.backup.source import BackupSource
-from exdbsql.cluster.features import EXTENDED_DDL
+from exdbsql.cluster.features import CURRENT_RULES, EXTENDED_DDL, LEVEL_2_DDL
 from exdbsql.cluster.threads import callbacks
 from exdbsql.commands.statement_cache import DdlText, StatementCache
 from exdbsql.common.forking import close_in_children, hint_after_fork
@@ -21,13 +21,14 @@ from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.query.definitions.corrected_definitions import corrected_feature, evaluates_stored_rows
-from exdbsql.engine.query.definitions.new_expressions import new_expression
+from exdbsql.engine.query.definitions.new_expressions import level_2_use, new_expression
 from exdbsql.engine.query.definitions.view_checks import check_new_view
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.statistics import Statistics
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
+from exdbsql.schema.base.coercion_rules import LEVEL_1_RULES, LEVEL_2_RULES
 from exdbsql.schema.base.locks import new_reentrant_lock
 from exdbsql.schema.ddl.features import new_feature
 from exdbsql.schema.errors import IntegrityError, InterfaceError
@@ -80,7 +81,7 @@ class Database:
         self.backups = BackupSource(engine, replication)
         self._sessions: set[Session] = set()
         engine.on_database_removed = partial(end_sessions, self._sessions)
-        engine.before_ddl = self._admit_ddl
+        engine.before_ddl = self._admit_ddl_in_transaction
         self._lock = new_reentrant_lock()  # a forgotten connection may be collected, and forgets its session, inside it
         self._closed = False
         close_in_children(self)
@@ -255,9 +256,22 @@ class Database:
             with_room(partial(check_new_view, statement.view))
         return self.replication is not None and self._require_ddl_level(text, statement, dictionary)
 
+    def _admit_ddl_in_transaction(self, text: str, statement: DdlStatement, dictionary: Dictionary) -> int:
+        """Like `_admit_ddl`, but return the version of the rules under which the transaction runs the statement."""
+        self._admit_ddl(text, statement, dictionary)
+        return LEVEL_2_RULES if self.replication is None else max(self.replication.ddl_rules(), LEVEL_1_RULES)
+
     def _require_ddl_level(self, text: str, statement: DdlStatement, dictionary: Dictionary) -> bool:
-        """Call `require_level` if a statement over `dictionary` needs EXTENDED_DDL, and return whether it does."""
+        """Activate the level that a statement over `dictionary` needs, and return whether it may use EXTENDED_DDL."""
         assert self.replication is not None
+        if self.replication.ddl_rules() < LEVEL_2_RULES:
+            use = with_room(partial(level_2_use, text, dictionary))
+            if use.needed_by is not None:
+                self.require_level(LEVEL_2_DDL, use.needed_by)
+            elif use.differs:
+                self.replication.prefer_level(LEVEL_2_DDL)
+        if self.replication.ddl_rules() == LEVEL_2_RULES:
+            return True
         feature = with_room(
             lambda: (
                 new_feature(text, dictionary)
@@ -268,7 +282,7 @@ class Database:
         if feature is not None:
             self.require_level(EXTENDED_DDL, feature)
         elif with_room(lambda: evaluates_stored_rows(statement, dictionary)):
-            self.replication.prefer_current_rules()
+            self.replication.prefer_level(CURRENT_RULES)
         return feature is not None
 
     def execute_ddl(self, ddl: DdlText) -> None:

@@ -21,7 +21,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.cluster.features import CURRENT_RULES, EXTENDED_DDL
+from exdbsql.cluster.features import CURRENT_RULES, EXTENDED_DDL, LEVEL_2_DDL
 from exdbsql.cluster.parameters import ClusterParams, ModeMask
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.cluster.state_machine import transaction_id as proposal_id
@@ -49,6 +49,7 @@ from exdbsql.replication.state_machine import (
     transaction_command,
     with_notifications,
 )
+from exdbsql.schema.base.coercion_rules import LEVEL_0_RULES, LEVEL_1_RULES, LEVEL_2_RULES
 from exdbsql.schema.errors import ClusterError, CommitOutcomeUnknownError, Error, NoQuorumError
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.types import codec
@@ -320,13 +321,13 @@ class Replication:
         try:
             self.require_quorum()
             if self._engine.certification.has_old_rules and depends_on_rules(transaction):
-                self.prefer_current_rules()
+                self.prefer_level(CURRENT_RULES)
             prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
             if ahead is not None and prepared.definitions is None and ahead.arrived():
                 command = codec.pack(ahead.command(token, prepared.write_set))
             else:
-                old_rules = prepared.definitions is not None and not self.node.supports_level(CURRENT_RULES)
-                command = transaction_command(token, prepared, old_rules=old_rules)
+                rules = LEVEL_2_RULES if prepared.definitions is None else self.ddl_rules()
+                command = transaction_command(token, prepared, rules=rules)
                 if self.log.early is not None:
                     self.log.early.drop(ahead)
             if sent is not None:
@@ -348,12 +349,18 @@ class Replication:
             raise outcome
         self._settle(token, committed=True)
 
-    def prefer_current_rules(self) -> None:
-        """Activate CURRENT_RULES if all members support it. Otherwise all of them apply entries under the old rules."""
+    def ddl_rules(self) -> int:
+        """The version of :mod:`exdbsql.schema.base.coercion_rules` under which DDL is logged now."""
+        if self.node.feature_level >= LEVEL_2_DDL:
+            return LEVEL_2_RULES
+        return LEVEL_1_RULES if self.node.supports_level(CURRENT_RULES) else LEVEL_0_RULES
+
+    def prefer_level(self, level: int) -> None:
+        """Activate a feature level if all members support it. Otherwise they apply entries under earlier rules."""
         if self._detachment is None:
             self.wait_member()
-            if self.node.supports_level(CURRENT_RULES):
-                self.node.require_level(CURRENT_RULES, "a corrected expression")
+            if self.node.supports_level(level):
+                self.node.require_level(level, "a corrected result")
 
     def _allow_infinite_dates(self) -> None:
         self.wait_member()
@@ -447,8 +454,7 @@ class Replication:
         if self._detachment is not None:
             raise refuse_ddl()
         self.require_quorum()
-        old_rules = not self.node.supports_level(CURRENT_RULES)
-        outcome = self.node.submit(ddl_command(text, extended=extended, old_rules=old_rules))
+        outcome = self.node.submit(ddl_command(text, extended=extended, rules=self.ddl_rules()))
         if isinstance(outcome, Error):
             raise outcome
 

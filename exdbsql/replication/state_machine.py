@@ -38,7 +38,7 @@ from exdbsql.replication.backup_marks import MARK, BackupMarks
 from exdbsql.replication.detachment import KeptTables
 from exdbsql.replication.node_local_writes import OWN_PART, LocalWriteTokens, command_in
 from exdbsql.replication.node_storage import NodeStorage
-from exdbsql.schema.base.coercion_rules import marked, under_rules_of
+from exdbsql.schema.base.coercion_rules import LEVEL_1_RULES, marked, under_rules_of
 from exdbsql.schema.ddl.features import new_definition
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error, NotSupportedError, ProtocolError
@@ -277,12 +277,12 @@ class ReplicatedStateMachine:
             return [f"the other node's dictionary cannot be read: {error.message}"]
 
 
-def transaction_command(token: bytes, prepared: PreparedCommit, *, old_rules: bool = False) -> bytes:
-    """Encode a prepared commit. `token` identifies it on its origin. `old_rules` applies to its DDL."""
+def transaction_command(token: bytes, prepared: PreparedCommit, *, rules: int = LEVEL_1_RULES) -> bytes:
+    """Encode a prepared commit. `token` identifies it on its origin. `rules` is the version of its DDL."""
     definitions = prepared.definitions
     if definitions is None:
         return _TRANSACTION + token + prepared.to_bytes()
-    texts = [text if old_rules else marked(text) for text in definitions.texts]
+    texts = [marked(text, rules) for text in definitions.texts]
     moved = sorted(definitions.sequences.items())
     return codec.pack([_DDL_AND_ROWS, token, definitions.base, texts, moved, prepared.to_bytes()])
 
@@ -304,9 +304,9 @@ def closing_command(name: commit_ids.BoundCommitId, over: Iterable[commit_ids.Is
     return codec.pack([CLOSE, name.name, name.node_id, name.incarnation, [[*issuer] for issuer in over]])
 
 
-def ddl_command(text: str, *, extended: bool = False, old_rules: bool = False) -> bytes:
+def ddl_command(text: str, *, extended: bool = False, rules: int = LEVEL_1_RULES) -> bytes:
     """Encode a DDL statement that is its own transaction."""
-    return codec.pack([_EXTENDED_DDL if extended else _DDL, text if old_rules else marked(text)])
+    return codec.pack([_EXTENDED_DDL if extended else _DDL, marked(text, rules)])
 
 
 def _read_definitions(texts: list[Any], moved: list[Any]) -> tuple[str, dict[int, int]]:

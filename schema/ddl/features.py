@@ -2,6 +2,20 @@
 
 DDL is replicated as text, and every node parses and applies it. A statement that only some versions accept would
 leave the nodes with different definitions. The names that these functions return are the subjects of error messages.
+
+Feature level 2 needs no list here. The code that accepts more than level 1 says so where it does, be it in the lexer, a
+parser, the binder or :mod:`exdbsql.schema.changes`. Both calls are in :mod:`exdbsql.schema.base.coercion_rules`:
+
+- ``needs_level_2("CREATE TABLE ... LIKE")`` where level 1 rejects the statement. Never call it for DDL that level 1
+  accepts: an old log would no longer replay.
+- ``if follows_level_2():`` around a new outcome for DDL that level 1 accepts, including a new refusal. The other branch
+  keeps the outcome of level 1. Ask only once the outcomes are known to differ.
+
+Outside logged DDL, the first call does nothing and the second returns true. Until level 2 is active, the origin of a
+statement tries it under the rules of level 1 (`level_2_use`). The first call then activates the level or fails with
+0A000. The second activates it if all members support it. DDL that is logged without the level is applied under the
+earlier rules on every node and in every replay, so an entry that a release rejected is rejected again.
+A cache around either call needs ``rules_version()`` in its key.
 """
 
 import re

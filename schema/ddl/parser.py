@@ -21,6 +21,7 @@ from exdbsql.schema.ddl.access import AccessParser, is_access_statement
 from exdbsql.schema.ddl.alter import read_alter_table
 from exdbsql.schema.ddl.comments import read_comment
 from exdbsql.schema.ddl.domains import read_alter_domain, read_create_domain
+from exdbsql.schema.ddl.extensions import read_create_extension
 from exdbsql.schema.ddl.indexes import read_create_index
 from exdbsql.schema.ddl.materialized_views import read_materialized_view_statement
 from exdbsql.schema.ddl.member_names import with_member_names
@@ -88,14 +89,6 @@ _NO_TYPES: Final[Mapping[str, SqlType]] = MappingProxyType({})
 _DDL_WORDS = frozenset({"CREATE", "DROP", "ALTER", "TRUNCATE", "COMMENT", "RENAME"})
 _TEMPORARY: Final = tuple((*scope, word) for scope in ((), ("local",), ("global",)) for word in ("temp", "temporary"))
 """LOCAL and GLOBAL mean nothing before them, as in PostgreSQL."""
-_BUILT_IN: Final = (
-    "create extension if not exists plpgsql with schema pg_catalog",
-    "create extension if not exists plpgsql",
-    "create extension if not exists pg_stat_statements with schema public",
-    "create extension if not exists pg_stat_statements",
-    "create extension pg_stat_statements",
-)
-"""Statements in dumps that create what every database already has."""
 
 
 def parse_ddl(text: str, types: Mapping[str, SqlType] = _NO_TYPES) -> list[DdlStatement]:
@@ -156,9 +149,6 @@ def read_ddl(reader: TokenReader) -> DdlStatement:
     start = reader.peek()
     if start is None or not start.is_word(*(word.lower() for word in _DDL_WORDS)):
         raise _not_ddl(reader)
-    for words in map(str.split, _BUILT_IN):
-        if reader.accept_new(*words):
-            return NoEffect(" ".join(words[:2]).upper())
     if (found := read_namespace_statement(reader)) is not None:
         return found
     if (found := read_materialized_view_statement(reader)) is not None:
@@ -176,6 +166,8 @@ def _not_ddl(reader: TokenReader) -> ProgrammingError:
 
 
 def _read_create(reader: TokenReader, start: Token) -> DdlStatement | None:
+    if reader.next_is("extension"):
+        return read_create_extension(reader, start)
     if reader.next_is("index") or reader.next_is("unique", "index"):
         return read_create_index(reader)
     if reader.accept("type"):

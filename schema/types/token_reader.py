@@ -5,6 +5,7 @@ from contextlib import contextmanager
 from types import MappingProxyType
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.base.identifiers import NOT_A_NAME, check_name, quote_name
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, TEMPORARY_SCHEMA
 from exdbsql.schema.base.tokens import Token, TokenKind
@@ -74,6 +75,13 @@ class TokenReader:
         found = self.accept(*words)
         if found:
             self.uses(" ".join(words).upper())
+        return found
+
+    def accept_level_2(self, *words: str) -> bool:
+        """Like `accept`, for keywords that feature level 1 cannot parse."""
+        found = self.accept(*words)
+        if found:
+            needs_level_2(" ".join(words).upper())
         return found
 
     def accept_one_of(self, *words: str) -> Token | None:

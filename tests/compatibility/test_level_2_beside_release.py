@@ -1,0 +1,97 @@
+"""DDL that the release of feature level 1 rejects waits for level 2, and its rejected log entries stay rejected."""
+
+import json
+
+import pytest
+import released
+
+import exdbsql
+from exdbsql.cluster.replica.agreements import Agreements
+from exdbsql.engine.query.definitions.new_expressions import level_2_use
+from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.model.dictionary import Dictionary
+
+OLD, NEW = 0, 2
+SCHEMA = """
+CREATE TABLE t (id int PRIMARY KEY, a int NOT NULL, b text);
+CREATE UNIQUE INDEX i ON t (a); CREATE SEQUENCE s; CREATE VIEW v AS SELECT id FROM t
+"""
+LEVEL_1 = [
+    "CREATE EXTENSION IF NOT EXISTS plpgsql WITH SCHEMA pg_catalog",
+    "CREATE TABLE o1 (id int REFERENCES t, c text DEFAULT lower('X')) /* feature level 2 */",
+    "ALTER TABLE o1 ADD n int, ALTER c TYPE varchar(9) USING upper(c)",
+]
+LOGGED_BY_THE_RELEASE = []
+"""The release parses these, and rejects them when it applies the log entry. Each succeeds only once."""
+LEVEL_2 = [
+    *LOGGED_BY_THE_RELEASE,
+    'CREATE EXTENSION IF NOT EXISTS "plpgsql"',
+]
+APPLY = """
+import json
+connection = exdbsql.connect()
+connection.autocommit = True
+failed = []
+for text in sys.argv[1:]:
+    try:
+        connection.execute(text)
+    except exdbsql.Error:
+        failed.append(text)
+print(json.dumps(failed))
+"""
+
+
+def test_exactly_the_statements_that_the_release_rejects_need_the_level():
+    failed = released.run(APPLY, *SCHEMA.split(";"), *LEVEL_1, *LEVEL_2, commit=released.LEVEL_1_COMMIT)
+    assert json.loads(failed) == LEVEL_2
+    dictionary = Dictionary().with_all(parse_ddl(SCHEMA))
+    for text in LEVEL_1:
+        assert level_2_use(text, dictionary).needed_by is None, text
+        dictionary = dictionary.with_all(parse_ddl(text))
+    assert [text for text in LEVEL_2 if not level_2_use(text, dictionary).needed_by] == []
+
+
+@pytest.mark.slow
+def test_rolling_upgrade_to_level_2(tmp_path):
+    options = {"is_disk": True, "upgraded": {1, NEW}, "commit": released.LEVEL_1_COMMIT}
+    with released.running(tmp_path, SCHEMA, **options) as cluster:
+        with cluster.connect_consistent(OLD) as old, cluster.connect_consistent(NEW) as new:
+            for text in LOGGED_BY_THE_RELEASE:
+                with pytest.raises(exdbsql.Error):
+                    old.execute(text)
+            for text in LEVEL_1:
+                new.execute(text)
+            for new.autocommit in (True, False):
+                for text in LEVEL_2:
+                    with pytest.raises(exdbsql.NotSupportedError, match=r"(?s)level 2.*Node 0 runs an older version"):
+                        new.execute(text)
+                    new.rollback()
+            assert old.execute("SELECT n FROM o1").fetchall() == []
+        cluster.upgrade(OLD)
+        assert cluster.status(OLD)["cluster"]["feature_level"] == 1
+        with cluster.connect_consistent(OLD) as upgraded:
+            for text in LEVEL_2:
+                upgraded.execute(text)
+        assert cluster.status(NEW)["cluster"]["feature_level"] == 2
+
+        assert cluster.terminate(OLD) == 0
+        cluster.upgraded -= {OLD}
+        assert cluster.start(OLD).wait(30) != 0
+        assert "IndexError" in cluster.log(OLD)
+        cluster.upgraded |= {OLD}
+        cluster.start(OLD)
+        cluster.wait_ready(OLD)
+        catalogs = set()
+        for node in range(3):
+            with cluster.connect_consistent(node) as connection:
+                catalogs.add(tuple(connection.execute("SELECT relname, relnatts FROM pg_class ORDER BY 1, 2")))
+        assert len(catalogs) == 1
+
+
+def test_the_release_refuses_a_checkpoint_of_level_2():
+    agreements = Agreements()
+    agreements.feature_level = 2
+    assert Agreements.from_wire(agreements.to_wire()).feature_level == 2
+    code = f"from exdbsql.cluster.replica.agreements import Agreements; Agreements.from_wire({agreements.to_wire()})"
+    with pytest.raises(AssertionError, match="ValueError"):
+        released.run(code, commit=released.LEVEL_1_COMMIT)
