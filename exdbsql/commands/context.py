@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from exdbsql.commands.cluster_calls import NodeCalls
     from exdbsql.commands.control import Modes
     from exdbsql.commands.copy.copy_in import CopyIn
-    from exdbsql.commands.declared_cursors import DeclaredCursor
+    from exdbsql.commands.declared_cursors import OpenCursor
     from exdbsql.commands.prepared import Prepare
     from exdbsql.commands.settings import Settings
     from exdbsql.commands.statement_cache import DdlText, PlannedStatement, StatementCache
@@ -46,7 +46,7 @@ class CommandBlock(Protocol):
 
     autocommitting: bool
     failed: bool
-    cursors: dict[str, DeclaredCursor]
+    cursors: dict[str, OpenCursor]
     given_values: SessionValues
     transaction: Transaction | None
 

@@ -2,12 +2,13 @@
 
 DECLARE runs the query and stores its rows. Every cursor is therefore insensitive, and scrollable unless declared NO
 SCROLL. A cursor closes with its transaction. A cursor WITH HOLD survives COMMIT until CLOSE or the end of the session.
-WHERE CURRENT OF and binary cursors are not supported.
+WHERE CURRENT OF is not supported.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from time import time
 from typing import Final
 
 from exdbsql.commands.context import CommandSession
@@ -23,12 +24,14 @@ ALL: Final = 2**62
 
 @dataclass(frozen=True, slots=True)
 class Declare:
-    """DECLARE name CURSOR FOR query."""
+    """DECLARE name CURSOR FOR query. `text` is the whole statement."""
 
     name: str
     query: str
     backward: bool
     hold: bool
+    is_binary: bool
+    text: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,35 +55,51 @@ class Close:
     name: str | None
 
 
-@dataclass(slots=True)
-class DeclaredCursor:
+@dataclass(slots=True, eq=False)
+class OpenCursor:
     """An open SQL cursor.
 
     Attributes:
-        position: 0 before the first row; the row count plus 1 after the last.
+        text: the statement that opened it.
+        backward: whether it can move backward.
         hold: whether the cursor was declared WITH HOLD.
         held: whether the cursor has outlived its transaction.
+        is_binary: whether FETCH sends binary values in a simple query of PostgreSQL's protocol.
+        position: 0 before the first row; the row count plus 1 after the last.
+        opened_at: seconds since the epoch.
     """
 
+    text: str
     shape: Shape
-    rows: list[Row]
-    backward: bool
-    hold: bool
+    rows: list[Row] = field(default_factory=list)
+    backward: bool = False
+    hold: bool = False
     held: bool = False
+    is_binary: bool = False
     position: int = 0
+    opened_at: float = field(default_factory=time)
+
+    def all_rows(self, session: CommandSession) -> list[Row]:
+        """The result of the query."""
+        return self.rows
 
 
 def read_declare(reader: TokenReader) -> Declare:
     """What follows DECLARE."""
     name = reader.name("the name of a cursor")
-    backward = True
+    options = set()
     while not reader.accept("cursor"):
-        if reader.next_is("binary"):
-            raise reader.not_supported("BINARY")
         if reader.accept("no", "scroll"):
-            backward = False
-        elif not reader.accept_one_of("scroll", "insensitive", "asensitive"):
+            options.add("no scroll")
+        elif option := reader.accept_one_of("binary", "scroll", "insensitive", "asensitive"):
+            options.add(option.value)
+        else:
             raise reader.syntax_error(expected="CURSOR")
+    for one, other in (("scroll", "no scroll"), ("asensitive", "insensitive")):
+        if {one, other} <= options:
+            raise ProgrammingError(
+                f"cannot specify both {one.upper()} and {other.upper()}", sqlstate=states.INVALID_CURSOR_DEFINITION
+            )
     hold = reader.accept("with", "hold")
     if not hold:
         reader.accept("without", "hold")
@@ -90,7 +109,8 @@ def read_declare(reader: TokenReader) -> Declare:
         raise reader.syntax_error(expected="a query")
     while reader.peek() is not None:
         reader.take()
-    return Declare(name, reader.slice(start, reader.previous_end()), backward, hold)
+    query = reader.slice(start, reader.previous_end())
+    return Declare(name, query, "no scroll" not in options, hold, "binary" in options, reader.text)
 
 
 def read_fetch(reader: TokenReader) -> Fetch:
@@ -156,7 +176,7 @@ def run_cursor(session: CommandSession, statement: Declare | Fetch | Close) -> A
         case Declare():
             return _declare(session, statement)
         case Fetch(name):
-            return _fetch(_known(cursors, name), statement)
+            return _fetch(session, _known(cursors, name), statement)
         case Close(None):
             cursors.clear()
             return Shape("CLOSE CURSOR ALL"), None, 0, None
@@ -181,12 +201,13 @@ def _declare(session: CommandSession, statement: Declare) -> Answer:
     elif session.plan(statement.query).writes and statement.hold:
         raise NotSupportedError("DECLARE CURSOR WITH HOLD does not support locking clauses")
     shape, rows, _, _ = session.run(statement.query)
-    cursor = DeclaredCursor(shape, rows or [], statement.backward, statement.hold, held=block.autocommitting)
-    block.cursors[statement.name] = cursor
+    block.cursors[statement.name] = OpenCursor(
+        statement.text, shape, rows or [], statement.backward, statement.hold, block.autocommitting, statement.is_binary
+    )
     return Shape("DECLARE CURSOR"), None, 0, None
 
 
-def _known(cursors: dict[str, DeclaredCursor], name: str) -> DeclaredCursor:
+def _known(cursors: dict[str, OpenCursor], name: str) -> OpenCursor:
     found = cursors.get(name)
     if found is None:
         raise ProgrammingError(
@@ -195,40 +216,44 @@ def _known(cursors: dict[str, DeclaredCursor], name: str) -> DeclaredCursor:
     return found
 
 
-def _fetch(cursor: DeclaredCursor, statement: Fetch) -> Answer:
-    before = cursor.position
-    rows = _move(cursor, statement)
-    is_backward = statement.how == "backward" or cursor.position < before or statement.count < 0
-    if is_backward and not cursor.backward:
-        cursor.position = before
+def _fetch(session: CommandSession, cursor: OpenCursor, statement: Fetch) -> Answer:
+    result = cursor.all_rows(session)
+    if not cursor.backward and _goes_back(statement, cursor.position, len(result)):
         raise OperationalError(
             "cursor can only scan forward",
             sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE,
             hint="Declare it with SCROLL option to enable backward scan.",
         )
+    rows, cursor.position = _move(result, cursor.position, statement)
     if not statement.rows:
         return Shape("MOVE"), None, len(rows), None
     return Shape("FETCH", cursor.shape.columns), rows, len(rows), None
 
 
-def _move(cursor: DeclaredCursor, statement: Fetch) -> list[Row]:
-    """The rows on the way, and where the cursor is then."""
-    total, count, at = len(cursor.rows), statement.count, cursor.position
-    match statement.how:
-        case "absolute":
-            return _go_to(cursor, count if count >= 0 else total + 1 + count)
-        case "relative":
-            return _go_to(cursor, at + count)
+def _goes_back(statement: Fetch, at: int, total: int) -> bool:
+    """Whether the statement needs a scrollable cursor. Fetching the current row again does."""
+    count = statement.count
+    if statement.how == "absolute":
+        return count < 0 or (at > 0 and count <= min(at, total))
     if count == 0:
-        return _go_to(cursor, at)
+        return statement.rows and 0 < at <= total
+    if statement.how == "backward" and count == ALL and not statement.rows:
+        return at > 0
+    return statement.how == "backward" or count < 0
+
+
+def _move(rows: list[Row], at: int, statement: Fetch) -> tuple[list[Row], int]:
+    """The rows on the way from position `at`, and the new position."""
+    total, count = len(rows), statement.count
+    if statement.how == "absolute":
+        return _go_to(rows, count if count >= 0 else total + 1 + count)
+    if statement.how == "relative" or count == 0:
+        return _go_to(rows, at + count)
     if statement.how == "forward":
-        cursor.position = min(at + count, total + 1)
-        return cursor.rows[at : at + count]
-    cursor.position = max(at - count, 0)
-    return cursor.rows[max(at - 1 - count, 0) : max(at - 1, 0)][::-1]
+        return rows[at : at + count], min(at + count, total + 1)
+    return rows[max(at - 1 - count, 0) : max(at - 1, 0)][::-1], max(at - count, 0)
 
 
-def _go_to(cursor: DeclaredCursor, position: int) -> list[Row]:
-    cursor.position = min(max(position, 0), len(cursor.rows) + 1)
-    at = cursor.position
-    return cursor.rows[at - 1 : at] if 0 < at <= len(cursor.rows) else []
+def _go_to(rows: list[Row], position: int) -> tuple[list[Row], int]:
+    at = min(max(position, 0), len(rows) + 1)
+    return rows[at - 1 : at] if at else [], at

@@ -10,6 +10,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK, EXCLUSIVE_LOCK
+from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.changes.materialized_views import require_materialized_view
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.ddl.resolution import resolved_ddl
@@ -29,7 +30,8 @@ def materialize(session: CommandSession, statement: Materialize) -> tuple[str, i
     session.block.check_writable(tag)
     name = session.names.new(statement.name) if is_new else session.names.relation(statement.name)
     if statement.if_not_exists and name in session.permanent_dictionary.relation_names():
-        session.notice(f'NOTICE: relation "{statement.name[-1]}" already exists, skipping')
+        message = f'NOTICE: relation "{statement.name[-1]}" already exists, skipping'
+        session.notice(Notice(message, sqlstate.DUPLICATE_TABLE))
         return tag, count
 
     def change(transaction: Transaction) -> None:

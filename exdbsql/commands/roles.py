@@ -10,6 +10,7 @@ from itertools import islice
 from typing import Final
 
 from exdbsql.commands.context import CommandDatabase, CommandSession
+from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.base.passwords import redact
 from exdbsql.schema.base.stored_names import without_prefixes
 from exdbsql.schema.base.tokens import Token, scan, tokenize
@@ -123,4 +124,5 @@ def skips_unknown_role(session: CommandSession, setting: str, name: str | None) 
 
 
 def _notice(session: CommandSession, text: str) -> None:
-    session.notice(without_prefixes(text), "warning")  # Every dump sets client_min_messages to warning.
+    # Every dump sets client_min_messages to warning.
+    session.notice(Notice.of(text).reworded(without_prefixes(text)), "warning")

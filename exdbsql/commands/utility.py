@@ -49,8 +49,17 @@ from exdbsql.commands.truncate import truncate
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.errors import InternalError, OperationalError
 from exdbsql.schema.model.access_actions import ConfigureRole
+
+NO_TRANSACTION: Final = Notice("WARNING: there is no transaction in progress", states.NO_ACTIVE_SQL_TRANSACTION)
+_ROLLED_BACK: Final = Notice(
+    "WARNING: the transaction was rolled back, because a statement in it had failed", is_native_only=True
+)
+_ENCODING_IGNORED: Final = Notice(
+    "NOTICE: client_encoding applies only to script files and to PostgreSQL's protocol", is_native_only=True
+)
 
 
 def run_utility(session: CommandSession, database: CommandDatabase, statement: Control | DdlText) -> Answer:
@@ -151,7 +160,7 @@ def _change_access(session: CommandSession, database: CommandDatabase, statement
 
 def _begin(session: CommandSession, modes: Modes, tag: str) -> Answer:
     if session.block.is_open:
-        session.notice("WARNING: there is already a transaction in progress")
+        session.notice(Notice("WARNING: there is already a transaction in progress", states.ACTIVE_SQL_TRANSACTION))
         session.block.set_modes(modes)
     else:
         session.block.begin(modes)
@@ -162,11 +171,11 @@ def _commit(session: CommandSession, chain: bool) -> Answer:
     block = session.block
     modes = _modes_to_chain(session, "COMMIT") if chain else None
     if block.autocommitting:
-        session.notice("WARNING: there is no transaction in progress")
+        session.notice(NO_TRANSACTION)
     has_failed = block.failed
     if has_failed:
         block.rollback()
-        session.notice("WARNING: the transaction was rolled back, because a statement in it had failed")
+        session.notice(_ROLLED_BACK)
     else:
         session.commit()
     if modes is not None:
@@ -176,10 +185,16 @@ def _commit(session: CommandSession, chain: bool) -> Answer:
 
 def _rollback(session: CommandSession, chain: bool) -> Answer:
     modes = _modes_to_chain(session, "ROLLBACK") if chain else None
+    if session.block.autocommitting:
+        session.notice(NO_TRANSACTION)
     session.block.rollback()
     if modes is not None:
         session.block.begin(modes)
     return _done("ROLLBACK")
+
+
+def _warn_of_no_block(session: CommandSession, what: str) -> None:
+    session.notice(Notice(f"WARNING: {what} can only be used in transaction blocks", states.NO_ACTIVE_SQL_TRANSACTION))
 
 
 def _modes_to_chain(session: CommandSession, what: str) -> Modes:
@@ -203,7 +218,7 @@ def _set_modes(session: CommandSession, modes: Modes, for_session: bool) -> Answ
     if for_session:
         session.block.modes.choose_for_session(modes, in_transaction=_is_undone(session, _DEFAULTS))
     elif session.block.autocommitting:
-        session.notice("WARNING: SET TRANSACTION can only be used in transaction blocks")
+        _warn_of_no_block(session, "SET TRANSACTION")
     else:
         session.block.set_modes(modes)
     return _done("SET")
@@ -213,7 +228,7 @@ def _create_table_as(session: CommandSession, database: CommandDatabase, stateme
     known = session.tables.get(statement.name)
     is_temporary = statement.on_commit is not None
     if statement.if_not_exists and known is not None and known.definition.is_temporary >= is_temporary:
-        session.notice(f'NOTICE: relation "{statement.name}" already exists, skipping')
+        session.notice(Notice(f'NOTICE: relation "{statement.name}" already exists, skipping', states.DUPLICATE_TABLE))
         return _done("CREATE TABLE AS")
     if not is_temporary:
         database.require_quorum()
@@ -231,7 +246,7 @@ def _create_table_as(session: CommandSession, database: CommandDatabase, stateme
 
 def _set_constraints(session: CommandSession, names: tuple[str, ...] | None, deferred: bool) -> Answer:
     if session.block.autocommitting:
-        session.notice("WARNING: SET CONSTRAINTS can only be used in transaction blocks")
+        _warn_of_no_block(session, "SET CONSTRAINTS")
     else:
         if not deferred and session.block.transaction is not None:
             session.coordination.lock_deferred(session.block.transaction)
@@ -250,12 +265,12 @@ def _set(session: CommandSession, statement: SetVariable) -> Answer:
     if name == "all":
         session.settings.reset_all(in_transaction=in_transaction)
     elif statement.local and not in_transaction:
-        session.notice("WARNING: SET LOCAL can only be used in transaction blocks")
+        _warn_of_no_block(session, "SET LOCAL")
     elif not skips_unknown_role(session, name, statement.value):
         undone = statement.local or _is_undone(session, name)
         session.settings.set(name, statement.value, local=statement.local, in_transaction=undone)
         if name == "client_encoding" and session.settings.get(name) not in ("UTF8", "SQL_ASCII"):
-            session.notice("NOTICE: client_encoding applies only to script files and to PostgreSQL's protocol")
+            session.notice(_ENCODING_IGNORED)
     return _done(statement.tag)
 
 

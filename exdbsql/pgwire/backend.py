@@ -7,6 +7,7 @@ from typing import Final
 from exdbsql.common.binary_values import INT32
 from exdbsql.common.interface import DISCONNECTED, FAILED, IDLE, OPEN
 from exdbsql.common.notifications import Notification
+from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.base.stored_names import bare_name, split_name
 from exdbsql.schema.errors import Error, NotSupportedError
 
@@ -34,6 +35,9 @@ class ResultTypeChanged(NotSupportedError):
     """DDL has changed the columns of a prepared statement. Drivers recognize the routine and prepare it again."""
 
     routine = "RevalidateCachedQuery"
+
+    def __init__(self) -> None:
+        super().__init__("cached plan must not change result type")
 
 
 def string(text: str, encoding: str = "utf-8") -> bytes:
@@ -95,12 +99,12 @@ def error_response(error: Error, severity: str = "ERROR", encoding: str = "utf-8
     return _report(b"E", severity, fields, encoding)
 
 
-def notice_response(notice: str, encoding: str) -> bytes:
+def notice_response(notice: Notice, encoding: str) -> bytes:
     """NoticeResponse for a session's notice, which may begin with its severity."""
     severity, _, text = notice.partition(": ")
     if severity not in ("WARNING", "NOTICE", "INFO"):
         severity, text = "NOTICE", notice
-    return _report(b"N", severity, {"C": "01000" if severity == "WARNING" else "00000", "M": text}, encoding)
+    return _report(b"N", severity, {"C": notice.sqlstate, "M": text}, encoding)
 
 
 def _report(kind: bytes, severity: str, fields: Mapping[str, str | None], encoding: str) -> bytes:

@@ -9,21 +9,21 @@ The statements before a Sync form an implicit transaction. A single statement ru
 
 from collections import deque
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any, Final
 
-from exdbsql.commands.control import parse_control
+from exdbsql.commands.control import Commit, Release, Rollback, RollbackTo, parse_control
 from exdbsql.commands.copy.copy_in import CopyIn
 from exdbsql.commands.copy.copy_out import CopyOut
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.resolution import resolved_statement
-from exdbsql.commands.statement_cache import PlannedStatement
+from exdbsql.commands.utility import NO_TRANSACTION
 from exdbsql.common.binary_values import decode_text
 from exdbsql.common.interface import DISCONNECTED, IDLE
 from exdbsql.common.result import Answer, Shape
 from exdbsql.pgwire import backend, frontend
 from exdbsql.pgwire.frontend import BIND, DESCRIBE, EXECUTE, PARSE, QUERY, SYNC, Message
+from exdbsql.pgwire.portals import BoundCursor, Portal, fetches_binary, portal_of
 from exdbsql.pgwire.results import CHUNK_BYTES, RowFormat
 from exdbsql.pgwire.settings import reported
 from exdbsql.pgwire.statements import (
@@ -37,7 +37,6 @@ from exdbsql.pgwire.statements import (
 from exdbsql.replication import commit_ids
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.encodings import python_encoding
-from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.errors import DataError, Error, NotSupportedError, OperationalError, ProgrammingError, ProtocolError
 from exdbsql.schema.values.date_style import DEFAULT
@@ -56,21 +55,11 @@ _CACHED: Final = 128
 _BUFFERED_BYTES: Final = 8192
 _ENDS_TRANSACTION: Final = frozenset({"COMMIT", "END", "ROLLBACK", "ABORT"})
 _BEGINS_TRANSACTION: Final = frozenset({"BEGIN", "START"})
+_NEEDS_EXPLICIT_BLOCK: Final = _ENDS_TRANSACTION | {"SAVEPOINT", "RELEASE"}
+_ALL_BINARY: Final = b"\0\1"
 _WAITS_FOR_NODES: Final = frozenset({"SCATTER", "GATHER"})
 _OPENS_NO_BLOCK: Final = _ENDS_TRANSACTION | _BEGINS_TRANSACTION | _WAITS_FOR_NODES | {"DISCARD", "VACUUM", "SAVEPOINT"}
 _DURING_COPY: Final = (frontend.COPY_DATA, frontend.COPY_DONE, frontend.COPY_FAIL, frontend.TERMINATE)
-
-
-@dataclass(slots=True)
-class Portal:
-    """A statement with its parameters. The first Execute computes the whole answer."""
-
-    statement: Statement
-    values: tuple[Any, ...] = ()
-    formats: bytes = b""
-    is_small: bool = True
-    answer: Answer | None = None
-    position: int = 0
 
 
 class MessageHandler:
@@ -91,13 +80,15 @@ class MessageHandler:
         self._out = bytearray()
         self._must_flush = self._is_skipping = self._is_implicit = False
         self._unnamed: ParsedStatement | None = None
-        self._portals: dict[bytes, Portal] = {}
+        self._portal: Portal | None = None
         self._parsed: dict[tuple[bytes, tuple[int, ...]], ParsedStatement] = {}
         self._row_formats: dict[tuple[Shape, bytes], RowFormat] = {}
         self._settings: object = None
+        self._encoding_settings: object = None
         self._reported: dict[str, str] = {}
         self._copy_in: CopyIn | None = None
         self._after_copy: list[Message] = []
+        session.activity.statement_views.unnamed_portal = self._unnamed_portal_text
 
     def greeting(self, cancel_key: bytes) -> bytes:
         """The messages that follow a successful login."""
@@ -129,7 +120,7 @@ class MessageHandler:
             message = request[0]
             kind = message[0]
             if kind in _RUNS_STATEMENT:
-                portal = self._portals.get(message[1]) if kind == EXECUTE else message[1]
+                portal = message[1] if kind == _RUN else self._find_portal(message[1]) if message[1] else self._portal
                 if portal is None or portal.answer is not None or len(request) > 2:
                     return "pool"
                 if portal.statement.word in _WAITS_FOR_NODES:
@@ -156,10 +147,15 @@ class MessageHandler:
             return len(message[1]) <= SHORT_TEXT
         if kind == BIND:
             name = message[2]
-            is_parsed = not name or type(self.session.prepared.get(name.decode("latin-1"))) is NamedStatement
-            return is_parsed and sum(map(len, filter(None, message[4]))) <= SHORT_TEXT
+            named = self.session.prepared.get(name.decode("latin-1")) if name else None
+            statement = named.statement if type(named) is NamedStatement else None if name else self._unnamed
+            if statement is None or statement.needs_planning(self.session):
+                return False
+            if message[1] and statement.word in DESCRIBED_LATE:
+                return False
+            return sum(map(len, filter(None, message[4]))) <= SHORT_TEXT
         if kind == DESCRIBE:
-            portal = self._portals.get(message[2]) if message[1] else None
+            portal = (self._find_portal(message[2]) if message[2] else self._portal) if message[1] else None
             return portal is not None and portal.statement.word not in DESCRIBED_LATE
         if kind == PARSE:
             known = self._parsed.get(message[2:])
@@ -210,8 +206,7 @@ class MessageHandler:
 
     def close(self) -> None:
         """Roll back and close the session."""
-        self._portals.clear()
-        self._copy_in = None
+        self._portal = self._copy_in = None
         self.session.close()
 
     def _take_output(self) -> bytes:
@@ -224,6 +219,7 @@ class MessageHandler:
         session, error = self.session, _as_error(problem)
         if self._copy_in is not None:
             self._end_copy(self._copy_in).abort(error.message)
+        self._follow_encoding()  # the error has the encoding from before the rollback
         session.block.fail()
         if self._is_implicit:
             self._is_implicit = False
@@ -241,8 +237,7 @@ class MessageHandler:
 
     def _query(self, message: Message) -> None:
         statements = statements_of(decode_text(message[1], self.encoding))
-        self._unnamed = None
-        self._portals.pop(b"", None)
+        self._unnamed = self._portal = None
         for statement in statements:
             self._request.append((_RUN, Portal(statement)))
         self._request.append(_SYNC)
@@ -273,39 +268,55 @@ class MessageHandler:
 
     def _bind(self, message: Message) -> None:
         _, name, source, formats, fields, result_formats = message
-        statement, style = self._statement(source), self.session.date_style
-        if self.session.block.failed:
+        session = self.session
+        statement, style = self._statement(source), session.date_style
+        if session.block.failed:
             self._check_runs_after_error(statement)
         if statement.plan is not None:
-            self.session.pipeline.lock_weakly(statement.plan)
-        if name and name in self._portals:
-            raise ProgrammingError(f'portal "{decode_text(name, self.encoding)}" already exists', sqlstate="42P03")
+            session.pipeline.lock_weakly(statement.plan)
+        if name and (key := decode_text(name, self.encoding)) in session.block.cursors:
+            raise ProgrammingError(f'cursor "{key}" already exists', sqlstate=states.DUPLICATE_CURSOR)
         if style is DEFAULT:
             values = statement.decode(formats, fields, self.encoding)
         else:
             values = style.run(statement.decode, formats, fields, self.encoding)
+        if statement.needs_planning(session):
+            statement.plan_again(session)
+        if len(result_formats) > 2 and statement.plan is not None and statement.plan.gives_rows:
+            self._row_format(statement.plan.shape, result_formats)  # checks the number of formats
         if statement.takes_literals:
-            self._portals[name] = Portal(style.run(statement.with_literals, values))
+            portal = Portal(style.run(statement.with_literals, values))
         else:
-            self._portals[name] = Portal(
-                statement, values, result_formats, sum(map(len, filter(None, fields))) <= FEW_BYTES
-            )
+            portal = Portal(statement, values, result_formats, sum(map(len, filter(None, fields))) <= FEW_BYTES)
+        if name:
+            session.block.cursors[key] = BoundCursor(statement.source, statement.shape(session), portal=portal)
+        else:
+            self._portal = portal
         self._out += backend.BIND_COMPLETE
 
     def _describe(self, message: Message) -> None:
         _, is_portal, name = message
         if is_portal:
-            portal = self._portals.get(name) or self._cursor_portal(name, 0)
-        else:
-            statement = self._statement(name)
-            portal = Portal(statement)
-            self._out += backend.parameter_description(statement.oids)
-        shape = portal.statement.shape(self.session)
-        self._out += backend.NO_DATA if shape.columns is None else self._row_format(shape, portal.formats).description
+            portal = (not name and self._portal) or self._named_portal(name)
+            shape = portal.statement.shape(self.session) if portal.answer is None else portal.answer[0]
+            if shape.columns is not None and self.session.block.failed:
+                self.session.block.check_not_failed()
+            self._describe_rows(shape, portal.formats)
+            return
+        statement = self._statement(name)
+        if statement.plan is not None and statement.plan.gives_rows:
+            self.session.block.check_not_failed()
+        self._out += backend.parameter_description(statement.oids)
+        if statement.needs_planning(self.session) and not self.session.block.failed:
+            statement.plan_again(self.session)
+        self._describe_rows(statement.shape(self.session), b"")
+
+    def _describe_rows(self, shape: Shape, formats: bytes) -> None:
+        self._out += backend.NO_DATA if shape.columns is None else self._row_format(shape, formats).description
 
     def _execute(self, message: Message) -> None:
         _, name, limit = message
-        portal = self._portals.get(name) or self._cursor_portal(name, limit)
+        portal = (not name and self._portal) or self._named_portal(name)
         if portal.answer is None:
             self._start(portal, limit, is_simple=False)
             return
@@ -319,12 +330,11 @@ class MessageHandler:
 
     def _close(self, message: Message) -> None:
         _, is_portal, name = message
-        key = decode_text(name, self.encoding)
-        if is_portal:
-            self._portals.pop(name, None)
-            self.session.block.cursors.pop(key, None)
-        elif name:
-            self.session.prepared.pop(key, None)
+        if name:
+            named = self.session.block.cursors if is_portal else self.session.prepared
+            named.pop(decode_text(name, self.encoding), None)
+        elif is_portal:
+            self._portal = None
         else:
             self._unnamed = None
         self._out += backend.CLOSE_COMPLETE
@@ -338,11 +348,13 @@ class MessageHandler:
             self._is_implicit = False
             session.commit()
             self._send_notices()
-        if session.settings.values is not self._settings:
+        if session.settings.values is not self._settings or self._settings is not self._encoding_settings:
             self._report_settings()
         state = session.transaction_state
         if state == IDLE:
-            self._portals.clear()
+            self._portal = None
+            if session.block.cursors:  # Bind has opened a portal outside a block
+                session.block.cursors = session.block.held_cursors
             if session.coordination.active:  # Parse or Bind has locked tables
                 session.coordination.end()
             if session.notifications.has_news:
@@ -371,12 +383,20 @@ class MessageHandler:
             raise ProgrammingError(f"{what} does not exist", sqlstate=states.UNDEFINED_PREPARED_STATEMENT)
         return from_sql(self.session, prepared)
 
-    def _cursor_portal(self, name: bytes, limit: int) -> Portal:
-        """A cursor of DECLARE is also a portal."""
+    def _named_portal(self, name: bytes) -> Portal:
         key = decode_text(name, self.encoding)
         if key not in self.session.block.cursors:
-            raise ProgrammingError(f'portal "{key}" does not exist', sqlstate="34000")
-        return Portal(Statement(f"FETCH {limit if limit > 0 else 'ALL'} FROM {quote_name(key)}", 0))
+            raise ProgrammingError(f'portal "{key}" does not exist', sqlstate=states.INVALID_CURSOR_NAME)
+        return portal_of(self.session.block.cursors[key])
+
+    def _find_portal(self, name: bytes) -> Portal | None:
+        """A named portal for scheduling, which reports no errors."""
+        cursor = self.session.block.cursors.get(name.decode(self.encoding, "replace"))
+        return cursor.portal if isinstance(cursor, BoundCursor) else None
+
+    def _unnamed_portal_text(self) -> str | None:
+        statement = self._portal and self._portal.statement
+        return statement.source if isinstance(statement, ParsedStatement) else None
 
     def _check_runs_after_error(self, statement: Statement) -> None:
         if statement.text and statement.word not in _ENDS_TRANSACTION:
@@ -397,39 +417,47 @@ class MessageHandler:
             if statement.word == "COPY" and self._start_copy(statement.text, is_simple=is_simple):
                 return
             plan = statement.plan
-            if plan is not None and plan.dictionary is not session.dictionary:  # before the statement has an effect
-                statement.plan = plan = _replanned(session, statement.text, plan)
+            if plan is not None and plan.dictionary is not session.dictionary:  # DDL has run since Bind
+                assert isinstance(statement, ParsedStatement)
+                statement.plan_again(session)
+                plan = statement.plan
             if self._is_implicit:
-                answer = self._run_in_implicit_block(portal)
+                answer = self._run_in_implicit_block(portal, is_simple=is_simple)
             else:
                 answer = self._policy.run(statement.text, portal.values)
         except Error as error:
             statement.locate(error)
             raise
         shape, rows, count, _ = portal.answer = answer
-        self._send_notices()
+        if session.settings.values is not self._encoding_settings:
+            self._follow_encoding()
+        if session.notices:
+            self._send_notices()
         if rows is None:
             self._out += _completion(shape, count)
-            if statement.word in _ENDS_TRANSACTION and not session.block.has_savepoints:
-                self._portals.clear()
+            if statement.word in _ENDS_TRANSACTION:
+                self._portal = None
             return
         if is_simple:
-            self._out += self._row_format(shape, b"").description
+            if statement.word == "FETCH" and fetches_binary(session, statement.text):
+                portal.formats = _ALL_BINARY
+            self._out += self._row_format(shape, portal.formats).description
         elif plan is not None and shape is not plan.shape:
             _check_same_types(plan.shape, shape)
         self._send_rows((_SEND_ROWS, portal, 0, limit))
 
-    def _run_in_implicit_block(self, portal: Portal) -> Answer:
+    def _run_in_implicit_block(self, portal: Portal, *, is_simple: bool) -> Answer:
         """BEGIN makes the block explicit, and COMMIT and ROLLBACK end it."""
-        word = portal.statement.word
-        if word == "SAVEPOINT":
-            raise OperationalError(
-                "SAVEPOINT can only be used in transaction blocks", sqlstate=states.NO_ACTIVE_SQL_TRANSACTION
-            )
+        session, word = self.session, portal.statement.word
+        if word in _NEEDS_EXPLICIT_BLOCK:
+            _check_outside_block(session, portal.statement.text)
         answer = self._policy.run(portal.statement.text, portal.values)
         if word in _BEGINS_TRANSACTION:
-            self.session.take_notices()  # the warning that a transaction is in progress
-        self._is_implicit = self.session.block.is_open and word not in _BEGINS_TRANSACTION
+            session.notices = [one for one in session.notices if one.sqlstate != states.ACTIVE_SQL_TRANSACTION]
+        self._is_implicit = session.block.is_open and word not in _BEGINS_TRANSACTION
+        if is_simple and answer[1] is None and self._is_implicit and self._request[0] == _SYNC:
+            self._is_implicit = False
+            session.commit()  # a Query answers its last statement with a completion or an error, but not with both
         return answer
 
     # --- output ------------------------------------------------------------------------------------------------------
@@ -453,26 +481,33 @@ class MessageHandler:
             portal.position = style.run(write, self._out, rows, portal.position, end)
         if portal.position < end:
             self._request.appendleft(message)
-        elif is_suspended:
-            self._out += backend.PORTAL_SUSPENDED
-        else:
-            self._out += _completion(shape, count - first)
+            return
+        if portal.cursor is not None:
+            portal.cursor.position = end if is_suspended else end + 1
+        self._out += backend.PORTAL_SUSPENDED if is_suspended else _completion(shape, count - first)
 
     def _send_notices(self) -> None:
-        for notice in self.session.take_notices():
-            self._out += backend.notice_response(notice, self.encoding)
+        notices, self.session.notices = self.session.notices, []
+        for notice in notices:
+            if not notice.is_native_only:
+                self._out += backend.notice_response(notice, self.encoding)
 
-    def _report_settings(self) -> None:
-        self._settings = self.session.settings.values
-        before, self._reported = self._reported, reported(self.session)
-        encoding = python_encoding(self._reported["client_encoding"]) or "utf-8"
+    def _follow_encoding(self) -> None:
+        """A new `client_encoding` applies at once, although ParameterStatus reports it only before ReadyForQuery."""
+        self._encoding_settings = self.session.settings.values
+        encoding = python_encoding(self.session.settings.get("client_encoding")) or "utf-8"
         if encoding != self.encoding:
             self.encoding = encoding
             self._parsed.clear()
             self._row_formats.clear()
+
+    def _report_settings(self) -> None:
+        self._settings = self.session.settings.values
+        self._follow_encoding()
+        before, self._reported = self._reported, reported(self.session)
         for name, value in self._reported.items():
             if before.get(name) != value:
-                self._out += backend.parameter_status(name, value, encoding)
+                self._out += backend.parameter_status(name, value, self.encoding)
 
     # --- COPY --------------------------------------------------------------------------------------------------------
 
@@ -519,6 +554,10 @@ class MessageHandler:
                 parts.append(request.popleft()[1])
             incoming.write(b"".join(parts))
         elif message[0] == frontend.COPY_DONE:
+            following = self._after_copy or self._request
+            if not (following and following[0] == _SYNC) and self.session.block.autocommitting:
+                # The Sync after Execute had no effect, so more statements may join the transaction.
+                self._is_implicit = self.session.block.begin_if_idle()
             self._complete_copy(incoming.finish())
             self._end_copy(incoming)
         else:
@@ -569,17 +608,29 @@ def _opens_block(statement: Statement) -> bool:
     return statement.word not in _OPENS_NO_BLOCK
 
 
-def _replanned(session: Session, text: str, old: PlannedStatement) -> PlannedStatement:
-    new = session.plan(text)
-    _check_same_types(old.shape, new.shape)
-    return new
+def _check_outside_block(session: Session, text: str) -> None:
+    """Give the error or warning of a transaction control statement that no BEGIN precedes."""
+    control = parse_control(text)
+    if isinstance(control, Commit | Rollback) and not control.chain:
+        session.notice(NO_TRANSACTION)
+        return
+    names = {
+        Commit: "COMMIT AND CHAIN",
+        Rollback: "ROLLBACK AND CHAIN",
+        RollbackTo: "ROLLBACK TO SAVEPOINT",
+        Release: "RELEASE SAVEPOINT",
+    }
+    raise OperationalError(
+        f"{names.get(type(control), 'SAVEPOINT')} can only be used in transaction blocks",
+        sqlstate=states.NO_ACTIVE_SQL_TRANSACTION,
+    )
 
 
 def _check_same_types(described: Shape, actual: Shape) -> None:
     if [column.type_name for column in described.columns or ()] != [
         column.type_name for column in actual.columns or ()
     ]:
-        raise backend.ResultTypeChanged("cached plan must not change result type")
+        raise backend.ResultTypeChanged
 
 
 def _as_error(problem: Exception) -> Error:

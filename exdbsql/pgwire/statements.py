@@ -21,6 +21,7 @@ from exdbsql.common.binary_values import binary_codec, decode_text
 from exdbsql.common.result import Shape
 from exdbsql.engine.query.catalog.catalog_types import OID
 from exdbsql.engine.query.catalog.oids import TYPES, type_oid
+from exdbsql.pgwire.backend import ResultTypeChanged
 from exdbsql.pgwire.frontend import binary_flags
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.statements import first_keywords, split_statements
@@ -101,6 +102,7 @@ class ParsedStatement(Statement):
     """The result of Parse.
 
     Attributes:
+        source: the text that the client sent.
         oids: the parameter types.
         plan: the latest plan, or None for a utility statement.
         takes_literals: whether it is a utility statement around a query with parameters.
@@ -113,7 +115,7 @@ class ParsedStatement(Statement):
                 "cannot insert multiple commands into a prepared statement", sqlstate=states.SYNTAX_ERROR
             )
         super().__init__(parts[0].text, parts[0]._shifts[0][1])
-        self.takes_literals = False
+        self.source, self.takes_literals = sql, False
         declared = {n: _declared_type(oid, session) for n, oid in enumerate(oids) if oid not in _UNSPECIFIED}
         try:
             if declared:
@@ -125,7 +127,7 @@ class ParsedStatement(Statement):
             session.redact(error)
             self.locate(error)
             raise
-        self._first_plan = self.plan
+        self._first_plan, self._cache = self.plan, session.plans.statements
         self._used = len(inferred)
         inferred += [TEXT] * (len(oids) - len(inferred))
         self._types = [declared.get(n, kind) for n, kind in enumerate(inferred)]
@@ -151,6 +153,20 @@ class ParsedStatement(Statement):
             return not self.oids
         known = session.known_plan(self.text)
         return known is not None and known.statement is plan.statement and plan.dictionary is session.dictionary
+
+    def needs_planning(self, session: Session) -> bool:
+        """Whether the definitions or the search path have changed since the latest plan."""
+        plan, plans = self.plan, session.plans
+        return plan is not None and (
+            plan.dictionary is not plans.catalog.dictionary or self._cache is not plans.statements
+        )
+
+    def plan_again(self, session: Session) -> None:
+        """Replace the plan. Raise 0A000 if the result columns differ from those that the client knows."""
+        old, new = self.plan, session.plan(self.text)
+        if old is not None and old.shape.columns != new.shape.columns:
+            raise ResultTypeChanged
+        self.plan, self._cache = new, session.plans.statements
 
     def decode(self, formats: bytes, fields: Sequence[bytes | None], encoding: str) -> tuple[Any, ...]:
         """The parameter values of a Bind message."""

@@ -18,6 +18,7 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, Error, OperationalError
 from exdbsql.session.lock_status import blocking_pids, lock_type
 from exdbsql.session.segment_functions import SegmentFunctions
+from exdbsql.session.statement_views import StatementViews
 from exdbsql.session.statistics_views import StatisticsViews
 
 if TYPE_CHECKING:
@@ -44,6 +45,7 @@ class Activity:
         self._sessions = sessions
         self._database = session.coordination.database
         self.views = StatisticsViews(session, self._database)
+        self.statement_views = StatementViews(session)
         self.segments = SegmentFunctions(session, self._database)
         self._client: tuple[str | None, int | None] = None, None
         self._disconnect: Callable[[Error], None] | None = None

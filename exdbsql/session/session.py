@@ -24,6 +24,7 @@ from exdbsql.common.result import Parameters, Result, result_of
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.errors import InterfaceError, ProgrammingError
 from exdbsql.schema.model.access import denied
 from exdbsql.schema.model.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase
@@ -53,6 +54,7 @@ class Session:
     """The :class:`~exdbsql.common.interface.SessionInterface` of a database in this process.
 
     Attributes:
+        notices: those that the client has not received yet.
         prepared: statements that PREPARE has given a name.
         copying: the COPY FROM that is under way.
         may_use_files: whether COPY may read and write files of this process's machine.
@@ -64,7 +66,7 @@ class Session:
         self.prepared: dict[str, Prepare] = {}
         self.engine, self.settings, self.consistency = database.engine, Settings(), Consistency(database)
         self._database, self._running, self._cluster = database, Cancellation(), NodeCalls(database, self)
-        self._notices: list[str] = []
+        self.notices: list[Notice] = []
         in_cluster = database.replication is not None
         locks = SessionCoordination(database, self.settings, self._running, self.notice)
         self.coordination: SessionCoordination = locks
@@ -214,8 +216,10 @@ class Session:
 
     def take_notices(self) -> list[str]:
         """What was to be said beside results since the last call."""
-        notices, self._notices = self._notices, []
-        return notices
+        if not self.notices:
+            return []
+        notices, self.notices = self.notices, []
+        return list(map(str, notices))
 
     def cancel(self) -> None:
         """Stop the statement that runs now, from another thread; a COPY also between two parts of its data, a SCATTER or GATHER until its
@@ -370,5 +374,5 @@ class Session:
     def notice(self, text: str, level: str = "") -> None:
         """Add a notice to the next result. `client_min_messages` filters by `level`, or else by the text's prefix."""
         if self.settings.reports(level or ("warning" if text.startswith("WARNING") else "notice")):
-            self._notices.append(text)
-            del self._notices[:-KEPT_NOTICES]
+            self.notices.append(Notice.of(text))
+            del self.notices[:-KEPT_NOTICES]

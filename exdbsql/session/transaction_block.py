@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from exdbsql.commands.control import Modes
-from exdbsql.commands.declared_cursors import DeclaredCursor
+from exdbsql.commands.declared_cursors import OpenCursor
 from exdbsql.commands.settings import Settings, Values
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.query.codegen.write_fast_path import LOGS
@@ -34,7 +34,7 @@ class NamedSavepoint:
     mark: Savepoint
     statements: int
     values: Values
-    cursors: frozenset[str]
+    cursors: frozenset[OpenCursor]
     read_only: bool
     locks: Mark
 
@@ -55,7 +55,7 @@ class TransactionBlock:
         definitions_changed: called when the session may see other definitions: DDL of the transaction was undone, or it is over.
         dictionary: gives the definitions that the session sees.
         temporary: the session's temporary tables.
-        cursors: those that were declared and are open.
+        cursors: the open cursors and named portals.
         locks: the session's locks.
     """
 
@@ -91,7 +91,7 @@ class TransactionBlock:
         self.locks = locks
         self.given_values.locker = locks
         self.temporary = TemporaryTables(engine)
-        self.cursors: dict[str, DeclaredCursor] = {}
+        self.cursors: dict[str, OpenCursor] = {}
         self._settings = settings
 
     @property
@@ -215,7 +215,7 @@ class TransactionBlock:
         return transaction
 
     @property
-    def held_cursors(self) -> dict[str, DeclaredCursor]:
+    def held_cursors(self) -> dict[str, OpenCursor]:
         """Those of transactions that were committed."""
         return {name: cursor for name, cursor in self.cursors.items() if cursor.held} if self.cursors else self.cursors
 
@@ -330,7 +330,7 @@ class TransactionBlock:
                 mark,
                 len(transaction.log or ()) if transaction else 0,
                 self._settings.values,
-                frozenset(self.cursors),
+                frozenset(self.cursors.values()),
                 self.modes.read_only,
                 self.locks.mark(),
             )
@@ -362,8 +362,7 @@ class TransactionBlock:
             self._set_read_only(savepoint.read_only)
         self.locks.rollback_to(savepoint.locks)
         self._settings.go_back(savepoint.values)
-        for declared in self.cursors.keys() - savepoint.cursors:
-            del self.cursors[declared]
+        self.cursors = {name: cursor for name, cursor in self.cursors.items() if cursor in savepoint.cursors}
         if transaction is not None and transaction.log is not None:
             del transaction.log[savepoint.statements :]
         del self._savepoints[position + 1 :]

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name, split_name, stored_schema
 from exdbsql.schema.changes.ownership import owned_objects, relation_key, require_schema
 from exdbsql.schema.changes.role_changes import RoleChanges, with_role_replaced
@@ -141,7 +142,8 @@ class _Changes(RoleChanges):
             grantor, privileges = self._grantor(key, wanted)
             if len(privileges) < (1 if action.privileges is None else len(wanted)):
                 amount, done = "not all" if privileges else "no", "revoked" if action.revoke else "granted"
-                self.notices.append(f"WARNING: {amount} privileges were {done} for {key}")
+                code = sqlstate.PRIVILEGE_NOT_REVOKED if action.revoke else sqlstate.PRIVILEGE_NOT_GRANTED
+                self.notices.append(Notice(f"WARNING: {amount} privileges were {done} for {key}", code))
             owner, grants = self.access.acl(key)
             grants = _changed_grants(grants, action, grantor, grantees, privileges)
             kept = _derived_from(owner, grants)
@@ -184,7 +186,8 @@ class _Changes(RoleChanges):
             self.notices.append(f'NOTICE: relation "{action.name}" does not exist, skipping')
             return
         if action.kind in ("table", "index") and relation is not None and relation.name != action.name:
-            self.notices.append(f'WARNING: index "{action.name}" always has the owner of its table')
+            message = f'WARNING: index "{action.name}" always has the owner of its table'
+            self.notices.append(Notice(message, sqlstate.WRONG_OBJECT_TYPE))
             return
         key = self._find(action.kind, action.name)
         self.access.require_owner(self.user, key)

@@ -55,6 +55,9 @@ _DATABASES: Final = _columns(
     ("stats_reset", TIMESTAMPTZ),
 )
 _TABLES: Final = _columns(("relid", BIGINT), ("schemaname relname", TEXT), ("n_live_tup n_dead_tup conflicts", BIGINT))
+_CURSORS: Final = _columns(
+    ("name statement", TEXT), ("is_holdable is_binary is_scrollable", BOOLEAN), ("creation_time", TIMESTAMPTZ)
+)
 _MEMBERS: Final = _columns(("node", INTEGER), ("address problem", TEXT))
 _SEGMENT_ROWS: Final = _columns(("count", INTEGER), ("keys dots data", BYTEA))
 _SEGMENT_CHANGES: Final = _columns(("vector", BYTEA), ("position", INTEGER), ("key", TEXT))
@@ -64,6 +67,7 @@ _ZEROS: Final = dict.fromkeys(
 """There are no disk blocks or temporary files. Planning is not tracked, which is also PostgreSQL's default."""
 
 VIEWS: Final = {
+    "pg_cursors": "pg_cursor",
     "pg_stat_activity": "pg_stat_get_activity",
     "pg_stat_database": "pg_stat_get_databases",
     "pg_stat_statements": "pg_stat_statements",
@@ -100,6 +104,7 @@ FUNCTIONS: Final = [
     _function("pg_backend_pid", (), INTEGER, "backend_pid"),
     _function("pg_blocking_pids", (INTEGER,), array_of(INTEGER), "blocking_pids"),
     _function("pg_cancel_backend", (INTEGER,), BOOLEAN, "cancel"),
+    _function("pg_cursor", (), _CURSORS, "statement_views.cursors"),
     _function("pg_isolation_test_session_is_blocked", (INTEGER, array_of(INTEGER)), BOOLEAN, "is_blocked_by"),
     _function("pg_postmaster_start_time", (), TIMESTAMPTZ, "views.start_time"),
     _function("pg_stat_clear_snapshot", (), TEXT, "views.clear_snapshot"),

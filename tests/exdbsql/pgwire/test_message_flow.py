@@ -47,6 +47,9 @@ def packet(code, body=b""):
 SYNC, DONE, DESCRIBE, TERMINATE = message("S"), message("c"), message("D", b"S\0"), message("X")
 STARTUP = packet(3 << 16, b"user\0exdb\0\0")
 INSERT, COPY, COUNT = "INSERT INTO w VALUES (1)", "COPY w (a) FROM STDIN", query("SELECT count(*) FROM w")
+ALL, BEGIN = parse("SELECT * FROM w", "s"), query("BEGIN")
+PORTAL = parse("VALUES (1), (2), (3)") + bind(portal="p")
+LATIN1, ACUTE = "SET client_encoding = LATIN1", "SELECT 'é'"
 NONE, ONE = " T D:0 C ZI", " T D:1 C ZI"
 
 
@@ -55,7 +58,7 @@ def replies(client):
     with client.makefile("rb") as stream, contextlib.suppress(ConnectionResetError):
         while header := stream.read(5):
             kind, body = chr(header[0]), stream.read(int.from_bytes(header[1:]) - 4)
-            if kind == "E":
+            if kind in "EN":
                 kind += ":" + next(field[1:] for field in body.split(b"\0") if field[:1] == b"C").decode()
             elif kind == "D":
                 kind += ":" + body[6:].decode(errors="replace")
@@ -124,12 +127,112 @@ FLOWS = {
     "show": (parse("SHOW DateStyle") + DESCRIBE + SYNC, "1 t T ZI"),
     "status": (
         query("BEGIN; SET application_name = x") + query("ROLLBACK") + query("COMMIT"),
-        "C C S ZT C S ZI N C ZI",
+        "C C S ZT C S ZI N:25P01 C ZI",
     ),
     "copy": (query(f"{COPY}; COPY w TO STDOUT") + message("d", b"1\n2") + SYNC + DONE, "G C H d d c C ZI"),
     "extended copy": (run(COPY) + SYNC + message("d", b"1\n") + DONE + SYNC + COUNT, "1 2 G C ZI" + ONE),
     "copy fail": (query(COPY) + message("d", b"1\n") + message("f", b"no\0") + COUNT, "G E:57014 ZI" + NONE),
     "copy error": (query(COPY) + message("d", b"x\n") * 3 + DONE + COUNT, "G E:22P02 ZI" + NONE),
+    "error after extended copy": (
+        run(COPY) + SYNC + message("d", b"1\n") + DONE + run(INSERT) + SYNC + COUNT,
+        "1 2 G C 1 2 E:23505 ZI" + NONE,
+    ),
+    "flush after extended copy": (
+        run(COPY) + SYNC + message("d", b"1\n") + DONE + message("H") + SYNC + COUNT,
+        "1 2 G C ZI" + ONE,
+    ),
+    "new column": (
+        ALL + SYNC + query("ALTER TABLE w ADD c int") + bind(name="s") + SYNC + message("D", b"Ss\0") + SYNC,
+        "1 ZI C ZI E:0A000 ZI t E:0A000 ZI",
+    ),
+    "renamed column": (ALL + query("ALTER TABLE w RENAME b TO c") + bind(name="s") + SYNC, "1 C ZI E:0A000 ZI"),
+    "longer column": (ALL + query("ALTER TABLE w ALTER b TYPE varchar(9)") + bind(name="s"), "1 C ZI E:0A000"),
+    "same columns": (ALL + query("CREATE INDEX ON w (b)") + bind(name="s") + execute() + SYNC, "1 C ZI 2 C ZI"),
+    "dropped table": (ALL + query("DROP TABLE w") + bind(name="s") + SYNC, "1 C ZI E:42P01 ZI"),
+    "other search path": (
+        query("BEGIN; CREATE SCHEMA f; CREATE TABLE f.x (a int); CREATE SCHEMA g; CREATE TABLE g.x (a text)")
+        + (query("SET search_path = f") + parse("SELECT a FROM x", "s"))
+        + (query("SET search_path = g") + bind(name="s") + SYNC),
+        "C C C C C ZT C ZT 1 C ZT E:0A000 ZE",
+    ),
+    "result formats": (
+        parse(f"{INSERT} RETURNING a") + message("B", b"\0\0" + struct.pack("!5h", 0, 0, 2, 0, 0)) + SYNC,
+        "1 E:08P01 ZI",
+    ),
+    "describe after error": (ALL + query("BEGIN; SELECT x") + message("D", b"Ss\0"), "1 C E:42703 ZE E:25P02"),
+    "encoding within a query": (query(f"{LATIN1}; {ACUTE}"), "C T D:\ufffd C S ZI"),
+    "encoding within a pipeline": (run(LATIN1) + run("SELECT 'é'") + SYNC, "1 2 C 1 2 D:é C S ZI"),
+    "encoding rolled back": (query(f"{LATIN1}; SELECT x") + query(ACUTE), "C E:42703 ZI T D:é C ZI"),
+    "local encoding": (
+        query("SET LOCAL client_encoding = LATIN1; SELECT 1") + query("SELECT chr(233)"),
+        "C T D:1 C ZI T D:é C ZI",
+    ),
+    "portal after savepoint": (
+        query("BEGIN; SAVEPOINT s") + PORTAL + query("ROLLBACK TO s") + execute(1, "p") + SYNC,
+        "C C ZT 1 2 C ZT E:34000 ZE",
+    ),
+    "portal before savepoint": (
+        BEGIN + PORTAL + query("SAVEPOINT s") + execute(1, "p") + query("ROLLBACK TO s") + execute(1, "p") + SYNC,
+        "C ZT 1 2 C ZT D:1 s C ZT D:2 s ZT",
+    ),
+    "cursor declared again": (
+        query("BEGIN; DECLARE c CURSOR FOR SELECT 1; SAVEPOINT s; CLOSE c; DECLARE c CURSOR FOR SELECT 2")
+        + query("ROLLBACK TO s; FETCH c"),
+        "C C C C C ZT C E:34000 ZE",
+    ),
+    "portal as cursor": (
+        BEGIN + PORTAL + query("FETCH p") + execute(1, "p") + query("MOVE p; FETCH p; CLOSE p") + execute(1, "p"),
+        "C ZT 1 2 T D:1 C ZT D:2 s C T C C ZT E:34000",
+    ),
+    "portal scans forward": (BEGIN + PORTAL + query("FETCH 2 p; FETCH 0 p"), "C ZT 1 2 T D:1 D:2 C E:55000 ZE"),
+    "portal ends with sync": (PORTAL + SYNC + query("FETCH p"), "1 2 ZI E:34000 ZI"),
+    "portal ends with commit": (BEGIN + PORTAL + query("COMMIT AND CHAIN; FETCH p"), "C ZT 1 2 C E:34000 ZE"),
+    "one name space": (
+        BEGIN
+        + PORTAL
+        + query("SAVEPOINT s; DECLARE p CURSOR FOR SELECT 1")
+        + (query("ROLLBACK TO s; DECLARE c CURSOR FOR SELECT 1") + parse("SELECT 1") + bind(portal="c")),
+        "C ZT 1 2 C E:42P03 ZE C C ZT 1 E:42P03",
+    ),
+    "pg_cursors": (
+        BEGIN
+        + query("DECLARE c SCROLL CURSOR WITH HOLD FOR SELECT 1")
+        + PORTAL
+        + run("SELECT concat(name, is_holdable, is_scrollable, left(statement, 6)) FROM pg_cursors ORDER BY name")
+        + SYNC,
+        "C ZT C ZT 1 2 1 2 D:ffSELECT D:cttDECLAR D:pffVALUES C ZT",
+    ),
+    "execute moves a cursor": (
+        query("BEGIN; DECLARE c SCROLL CURSOR FOR VALUES (1), (2)")
+        + message("D", b"Pc\0")
+        + execute(0, "c")
+        + query("FETCH PRIOR c")
+        + message("C", b"Pc\0")
+        + query("FETCH c"),
+        "C C ZT T D:1 D:2 C T D:2 C ZT 3 E:34000 ZE",
+    ),
+    "binary cursor": (query("DECLARE c BINARY CURSOR FOR SELECT 16705::int2; FETCH c"), "C T D:AA C ZI"),
+    "conflicting cursor options": (query("DECLARE c SCROLL NO SCROLL CURSOR FOR SELECT 1"), "E:42P11 ZI"),
+    "warnings outside a block": (
+        b"".join(
+            map(query, ["ROLLBACK", "SET LOCAL a.b = 1", "SET CONSTRAINTS ALL DEFERRED", "SET TRANSACTION READ ONLY"])
+        ),
+        " ".join(["N:25P01 C ZI"] * 4),
+    ),
+    "second begin": (query("BEGIN; BEGIN; SELECT x") + query("COMMIT"), "C N:25001 C E:42703 ZE C ZI"),
+    "existing table": (query("CREATE TEMP TABLE IF NOT EXISTS w AS SELECT 1"), "N:42P07 C ZI"),
+    "end of an implicit block": (
+        query(f"{INSERT}; COMMIT; DELETE FROM w; ROLLBACK") + COUNT,
+        "C N:25P01 C C N:25P01 C ZI" + ONE,
+    ),
+    **{
+        f"implicit {sql}": (query(f"{INSERT}; {sql}") + COUNT, "C E:25P01 ZI" + NONE)
+        for sql in ("COMMIT AND CHAIN", "ROLLBACK AND CHAIN", "ROLLBACK TO s", "RELEASE s")
+    },
+    "last statement fails at commit": (
+        query("CREATE TEMP TABLE c (a int REFERENCES w INITIALLY DEFERRED); INSERT INTO c VALUES (1)"),
+        "C E:23503 ZI",
+    ),
 }
 
 

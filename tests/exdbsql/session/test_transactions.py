@@ -252,7 +252,7 @@ def test_what_postgresql_warns_of_is_a_notice(con: Connection) -> None:
     con.execute("BEGIN")
     assert "already" in con.session.execute("BEGIN").notices[0]
     con.session.execute("ROLLBACK")
-    assert con.session.execute("ROLLBACK").notices == ()
+    assert "no transaction" in con.session.execute("ROLLBACK").notices[0]
 
 
 def test_the_first_committer_wins(connect: Connect, query: Query) -> None:

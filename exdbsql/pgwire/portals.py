@@ -1,0 +1,72 @@
+"""Portals: statements with their parameter values.
+
+Named portals and the cursors of DECLARE share one name space, as in PostgreSQL. Both are entries of the transaction
+block's `cursors`, so COMMIT, ROLLBACK TO and CLOSE treat them alike. Only the unnamed portal belongs to the handler.
+"""
+
+from dataclasses import dataclass, field
+from typing import Any
+
+from exdbsql.commands.context import CommandSession
+from exdbsql.commands.control import parse_control
+from exdbsql.commands.declared_cursors import Fetch, OpenCursor
+from exdbsql.common.result import Answer, Row
+from exdbsql.pgwire.statements import Statement
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import OperationalError
+
+
+@dataclass(slots=True)
+class Portal:
+    """A statement with its parameters. The first Execute computes the whole answer.
+
+    Attributes:
+        formats: the packed result formats of Bind.
+        position: the number of rows that have been sent.
+        cursor: the entry of a named portal, which keeps its position between two Executes.
+    """
+
+    statement: Statement
+    values: tuple[Any, ...] = ()
+    formats: bytes = b""
+    is_small: bool = True
+    answer: Answer | None = None
+    position: int = 0
+    cursor: OpenCursor | None = None
+
+
+@dataclass(slots=True, eq=False)
+class BoundCursor(OpenCursor):
+    """The cursor that Bind opens for a named portal."""
+
+    portal: Portal = field(kw_only=True)
+
+    def all_rows(self, session: CommandSession) -> list[Row]:
+        """Run the statement, unless Execute or FETCH has already run it."""
+        portal = self.portal
+        if self.shape.columns is None:
+            raise OperationalError(
+                "cannot fetch from a portal that returns no rows", sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE
+            )
+        if portal.answer is None:
+            portal.answer = session.run(portal.statement.text, portal.values)
+        self.shape = portal.answer[0]
+        return portal.answer[1] or []
+
+
+def fetches_binary(session: CommandSession, text: str) -> bool:
+    """Whether a FETCH reads a cursor that was declared BINARY."""
+    fetch = parse_control(text)
+    return isinstance(fetch, Fetch) and session.block.cursors[fetch.name].is_binary
+
+
+def portal_of(cursor: OpenCursor) -> Portal:
+    """The portal through which Execute reads a cursor, at the cursor's position."""
+    if isinstance(cursor, BoundCursor):
+        portal = cursor.portal
+    else:
+        portal = Portal(Statement(cursor.text, 0, "SELECT"), answer=(cursor.shape, cursor.rows, len(cursor.rows), None))
+    if portal.answer is not None:
+        portal.position = min(cursor.position, len(portal.answer[1] or ()))
+    portal.cursor = cursor
+    return portal

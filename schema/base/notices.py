@@ -1,0 +1,32 @@
+"""Notices and warnings: messages to the client that do not fail the statement."""
+
+from typing import Self
+
+
+class Notice(str):
+    """A message with a SQLSTATE. Its text begins with the severity, as in ``WARNING: ...``.
+
+    A plain string serves as a notice with the general SQLSTATE of its severity: 01000 for a warning, otherwise 00000.
+
+    Attributes:
+        sqlstate: the code that PostgreSQL gives the message.
+        is_native_only: whether PostgreSQL's clients do not receive it, because they expect no message here.
+    """
+
+    sqlstate: str
+    is_native_only: bool
+
+    def __new__(cls, text: str, sqlstate: str = "", *, is_native_only: bool = False) -> Self:
+        notice = super().__new__(cls, text)
+        notice.sqlstate = sqlstate or ("01000" if text.startswith("WARNING") else "00000")
+        notice.is_native_only = is_native_only
+        return notice
+
+    @classmethod
+    def of(cls, text: str) -> "Notice":
+        """The notice itself, or the notice for a plain string."""
+        return text if isinstance(text, Notice) else cls(text)
+
+    def reworded(self, text: str) -> "Notice":
+        """The same notice with another text."""
+        return Notice(text, self.sqlstate, is_native_only=self.is_native_only)
