@@ -6,9 +6,13 @@ misses the registration is therefore included in the snapshot.
 The registered value is a *floor*: a version read before registration. The registry is a dict in registration order.
 Every snapshot is read after its own registration, and hence after the first entry's floor was read. That floor is a
 lower bound for all current and future snapshots, and is found in constant time.
+
+An exported or imported snapshot breaks that order, because it can be older than its holder's floor. Such snapshots are
+listed separately, and count for as long as their holder is open.
 """
 
 from typing import Protocol
+from weakref import ref
 
 
 class SnapshotHolder(Protocol):
@@ -18,24 +22,47 @@ class SnapshotHolder(Protocol):
     """The version that it sees; -1 between registering and reading it."""
 
 
+class Keeper(Protocol):
+    """A transaction that keeps a shared snapshot."""
+
+    is_open: bool
+
+
 class SnapshotRegistry:
     """The open snapshots: `holders` maps each to its floor. `holders[x] = floor` registers, `del` ends."""
 
-    __slots__ = ("holders",)
+    __slots__ = ("_kept", "holders")
 
     def __init__(self) -> None:
         self.holders: dict[SnapshotHolder, int] = {}
+        self._kept: dict[tuple[ref[Keeper], int], None] = {}
 
     def __len__(self) -> int:
         return len(self.holders)
+
+    def keep(self, holder: Keeper, version: int) -> None:
+        """Preserve a version until a registered holder ends. The version must be preserved at the time of the call."""
+        self._kept_versions()
+        self._kept[ref(holder), version] = None
+
+    def _kept_versions(self) -> list[int]:
+        """Call this after reading `holders`: a holder keeps its version before it moves to a newer one."""
+        versions = []
+        for entry in list(self._kept):
+            if (holder := entry[0]()) is not None and holder.is_open:
+                versions.append(entry[1])
+            else:
+                self._kept.pop(entry, None)
+        return versions
 
     def oldest_floor(self) -> int | None:
         """A version that no open snapshot is older than; None if none is open."""
         while self.holders:
             try:
-                return next(iter(self.holders.values()))
+                floor = next(iter(self.holders.values()))
             except (StopIteration, RuntimeError):  # another thread ended or registered between the two calls
                 continue
+            return min([floor, *self._kept_versions()]) if self._kept else floor
         return None
 
     def all_open(self) -> list[int] | None:
@@ -43,4 +70,4 @@ class SnapshotRegistry:
         snapshots = [holder.snapshot for holder in list(self.holders)]
         if snapshots and min(snapshots) < 0:
             return None
-        return sorted(snapshots)
+        return sorted(snapshots + self._kept_versions() if self._kept else snapshots)

@@ -56,6 +56,15 @@ class RecentChanges:
             if self.entries is None:
                 self.entries = deque()
 
+    def watch_since(self, transaction: "SerializableTransaction", other: Transaction) -> bool:
+        """Move a watched transaction back to the snapshot of `other`. Return False if that one is no longer watched."""
+        with self.lock:
+            if other not in self._open:
+                return False
+            transaction.snapshot = other.snapshot
+            self._open = dict.fromkeys(sorted(self._open, key=lambda one: one.snapshot))
+            return True
+
     def leave(self, transaction: "SerializableTransaction") -> None:
         """Unregister a transaction and drop the changes that no other one needs."""
         with self.lock:

@@ -82,6 +82,7 @@ class Transaction(Reads):
         has_unlisted_reads: whether statements may have run before the first DDL.
         first_snapshot: its first snapshot, once `refresh` has moved it.
         began_during_ddl: whether its snapshot may have constraints that its plans do not know.
+        shares_snapshot: whether it has exported or imported a snapshot.
         has_one_snapshot: whether `refresh` has never moved the snapshot.
         has_savepoints: whether completed statements may be undone. Otherwise a fast path need not log its write.
     """
@@ -93,7 +94,7 @@ class Transaction(Reads):
     temporary_before: PrivateCatalog | None = None
     arbiters: frozenset[tuple[str, tuple[str, ...]]] = frozenset()
     bytes_bound = 0
-    began_during_ddl = takes_locks = False
+    began_during_ddl = takes_locks = shares_snapshot = False
     needs: "LockNeeds | None" = None
     emptied: frozenset[TableStore] = frozenset()
     read_at: Mapping[int, int] = MappingProxyType({})

@@ -40,6 +40,12 @@ class CommandModes(Protocol):
     def choose_for_session(self, modes: Modes, *, in_transaction: bool) -> None:
         """Set the default modes of later transactions."""
 
+    def shown(self, name: str) -> str:
+        """The value of a setting such as `transaction_isolation`."""
+
+    def of_setting(self, name: str, value: str | None) -> Modes:
+        """The modes that a value of such a setting selects."""
+
 
 class CommandBlock(Protocol):
     """The transaction block of a session."""
@@ -233,6 +239,9 @@ class CommandSession(Protocol):
 
     def enter_statement(self, *, replicated: bool) -> Transaction:
         """Return the transaction for a new statement."""
+
+    def import_snapshot(self, identifier: str) -> None:
+        """Execute SET TRANSACTION SNAPSHOT."""
 
     def commit(self) -> None:
         """Commit the open transaction."""

@@ -7,6 +7,7 @@ Transaction control follows https://www.postgresql.org/docs/current/sql-begin.ht
     SAVEPOINT name    ROLLBACK [WORK | TRANSACTION] TO [SAVEPOINT] name    RELEASE [SAVEPOINT] name
     SET CONSTRAINTS {ALL | name, …} {DEFERRED | IMMEDIATE}
     SET TRANSACTION mode, …                  SET SESSION CHARACTERISTICS AS TRANSACTION mode, …
+    SET TRANSACTION SNAPSHOT 'identifier'
     SET [SESSION | LOCAL] name {TO | =} value        RESET {name | ALL}        SHOW name…
     DISCARD {ALL | PLANS | SEQUENCES | TEMP}
     DECLARE, FETCH, MOVE, CLOSE              :mod:`exdbsql.commands.declared_cursors`
@@ -42,11 +43,13 @@ from exdbsql.commands.no_effect import (
 )
 from exdbsql.commands.prepared import Deallocate, Execute, Prepare, read_deallocate, read_execute, read_prepare
 from exdbsql.commands.roles import AccessText, access_text
+from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import quote_names
 from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK, KEYWORDS
 from exdbsql.schema.base.tokens import TokenKind, scan, tokenize
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
 from exdbsql.schema.ddl.table import accept_temporary, read_on_commit
+from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.table import OnCommit
 from exdbsql.schema.types.sql_types import INTERVAL
 from exdbsql.schema.types.token_reader import TokenReader
@@ -62,6 +65,7 @@ class Modes:
 
     isolation: str | None = None
     read_only: bool | None = None
+    deferrable: bool | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -113,6 +117,13 @@ class SetModes:
 
     modes: Modes
     for_session: bool
+
+
+@dataclass(frozen=True, slots=True)
+class SetSnapshot:
+    """SET TRANSACTION SNAPSHOT."""
+
+    identifier: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -235,6 +246,7 @@ Control = (
     | Execute
     | Deallocate
     | SetModes
+    | SetSnapshot
     | SetVariable
     | Discard
     | Declare
@@ -258,16 +270,21 @@ def _one_of(reader: TokenReader, *words: str) -> str:
 def _modes(reader: TokenReader) -> Modes:
     isolation: str | None = None
     read_only: bool | None = None
+    deferrable: bool | None = None
     while reader.peek() is not None:
         if reader.accept("isolation"):
             reader.expect("level")
             isolation = _level(reader)
         elif reader.accept("read"):
             read_only = _one_of(reader, "only", "write") == "only"
-        elif not reader.accept("deferrable") and not reader.accept("not", "deferrable"):
+        elif reader.accept("deferrable"):
+            deferrable = True
+        elif reader.accept("not", "deferrable"):
+            deferrable = False
+        else:
             raise reader.syntax_error(expected="ISOLATION LEVEL, READ ONLY, READ WRITE or DEFERRABLE")
         reader.accept_symbol(",")
-    return Modes(isolation, read_only)
+    return Modes(isolation, read_only, deferrable)
 
 
 def _level(reader: TokenReader) -> str:
@@ -322,12 +339,16 @@ def _release(reader: TokenReader) -> Control:
 def _set(reader: TokenReader) -> Control:
     if reader.accept("constraints"):
         return _set_constraints(reader)
-    if reader.accept("transaction"):
-        return SetModes(_modes(reader), for_session=False)
     if reader.accept("session", "characteristics", "as", "transaction"):
         return SetModes(_modes(reader), for_session=True)
     scope = reader.accept_one_of("session", "local")
     local = scope is not None and scope.value == "local"
+    if reader.accept("transaction", "snapshot"):
+        if (token := reader.peek()) is None or token.kind is not TokenKind.STRING:
+            raise reader.syntax_error(expected="the result of pg_export_snapshot() as a string constant")
+        return SetSnapshot(reader.take().value)
+    if reader.accept("transaction"):
+        return SetModes(_modes(reader), for_session=False)
     if reader.accept("time", "zone"):
         return SetVariable("timezone", _time_zone(reader), local)
     if clause := _role_clause(reader):
@@ -342,8 +363,10 @@ def _set(reader: TokenReader) -> Control:
     if reader.accept("default"):
         return SetVariable(name, None, local)
     values = [_value(reader)]
-    while name in _LISTS and reader.accept_symbol(","):
+    while reader.accept_symbol(","):
         values.append(_value(reader))
+    if len(values) > 1 and name not in _LISTS:
+        raise ProgrammingError(f"SET {name} takes only one argument", sqlstate=states.INVALID_PARAMETER_VALUE)
     return SetVariable(name, quote_names(values) if name == "search_path" else ", ".join(values), local)
 
 
@@ -356,7 +379,6 @@ def _time_zone(reader: TokenReader) -> str | None:
         offset = INTERVAL.parse(_value(reader))
         reader.accept("hour", "to", "minute")
         return f"{offset.span / 3_600_000_000:f}"
-    reader.accept_symbol("+")
     return None if reader.accept_one_of("default", "local") else _value(reader)
 
 
@@ -500,11 +522,13 @@ def _dotted(reader: TokenReader, name: str) -> str:
 
 
 def _value(reader: TokenReader) -> str:
-    sign = "-" if reader.accept_symbol("-") else ""
+    sign = "-" if not reader.accept_symbol("+") and reader.accept_symbol("-") else ""
     token = reader.peek()
     if token is None or token.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME, TokenKind.STRING, TokenKind.NUMBER):
         raise reader.syntax_error(expected="a value")
-    return sign + reader.take().value
+    value = reader.take().value
+    is_integer = token.kind is TokenKind.NUMBER and value.isdecimal()
+    return sign + ((value.lstrip("0") or "0") if is_integer else value)  # in a string, a leading zero means octal
 
 
 def _show(reader: TokenReader) -> Control:

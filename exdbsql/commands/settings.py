@@ -7,15 +7,9 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from typing import Final
 
-from exdbsql.commands.setting_definitions import (
-    CUSTOM,
-    LOG_DURATION,
-    MESSAGE_LEVELS,
-    SETTINGS,
-    Setting,
-    find_setting,
-    unknown_setting,
-)
+from exdbsql.commands.setting_definitions import CUSTOM, MESSAGE_LEVELS, SETTINGS, find_setting, unknown_setting
+from exdbsql.commands.setting_types import Setting
+from exdbsql.commands.tuning_settings import TUNING
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.access import SUPERUSER, denied
@@ -121,10 +115,12 @@ class Settings:
         return other
 
     def date_style(self) -> DateStyle:
-        """The values of DateStyle, IntervalStyle and TimeZone."""
+        """The values of DateStyle, IntervalStyle, TimeZone and bytea_output."""
         style, (_, zone) = parse_date_style(self.get("datestyle")), parse_zone(self.get("timezone"))
         if self.get("intervalstyle") == "iso_8601":
             style = replace(style, iso_intervals=True)
+        if self.get("bytea_output") == "escape":
+            style = replace(style, escapes_bytes=True)
         return style if zone is None else replace(style, zone=zone)
 
     def reset_value(self, name: str) -> str:
@@ -146,16 +142,16 @@ class Settings:
 
         Raises:
             ProgrammingError: no such setting (42704), a value that it does not take (22023), one that cannot be changed
-                (55000).
+                (55P02).
         """
         setting = self._find(name)
         if self.is_restricted and name in _IDENTITY:
             raise denied(f'cannot set parameter "{name}" within security-restricted operation')
-        if name == LOG_DURATION and not self.is_superuser(self.current_user):
+        if setting.is_privileged and not self.is_superuser(self.current_user):
             raise denied(f'permission denied to set parameter "{name}"')
         if setting.check is None:
             raise ProgrammingError(
-                f'parameter "{name}" cannot be changed', sqlstate=states.OBJECT_NOT_IN_PREREQUISITE_STATE
+                f'parameter "{name}" cannot be changed', sqlstate=states.CANNOT_CHANGE_RUNTIME_PARAMETER
             )
         new = None if value is None else setting.check(name, value)
         if name == "datestyle" and new is not None:
@@ -204,6 +200,17 @@ class Settings:
     def all(self) -> list[tuple[str, str]]:
         """Every setting with its value, by name."""
         return [(name, self.get(name)) for name in SETTINGS]
+
+
+def usable_settings(stored: Mapping[str, str]) -> dict[str, str]:
+    """The stored settings of a role or database, without the values that only an earlier release accepted."""
+    usable = dict(stored)
+    for name in stored.keys() & TUNING.keys():
+        try:
+            Settings().set(name, stored[name])
+        except ProgrammingError:
+            del usable[name]
+    return usable
 
 
 def _with(values: Mapping[str, str], name: str, value: str | None) -> Mapping[str, str]:

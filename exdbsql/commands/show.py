@@ -24,6 +24,7 @@ from exdbsql.cluster.information import ExchangeReport, MemberInfo, QuorumReport
 from exdbsql.commands.cluster_calls import NodeCalls, SessionWait
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.control import Show
+from exdbsql.commands.setting_definitions import OF_TRANSACTION, shown_name
 from exdbsql.common.result import Answer, ColumnInfo, Row, Shape
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.stored_names import split_name, without_prefixes
@@ -85,14 +86,14 @@ def _show(database: CommandDatabase, session: CommandSession, statement: Show) -
             return _setting("transaction_status", session.cluster.transaction_status(transaction_id))
         case ("all",):
             return _answer(_ALL, session.settings.all())
-        case ("transaction", "isolation", "level") | ("transaction_isolation",):
+        case ("transaction", "isolation", "level"):
             return _setting("transaction_isolation", session.block.modes.isolation_name)
         case ("session", "authorization"):
             return _setting("session_authorization", session.settings.session_user)
         case ("time", "zone"):
             return _setting("timezone", session.settings.get("timezone"))
-        case ("transaction_read_only",):
-            return _setting("transaction_read_only", "on" if session.block.modes.read_only else "off")
+        case (name,) if name in OF_TRANSACTION:
+            return _setting(name, session.block.modes.shown(name))
         case (name,):
             return _setting(name, _value_of(session, name))
     raise ProgrammingError(
@@ -124,7 +125,7 @@ def _value_of(session: CommandSession, name: str) -> str:
 
 
 def _setting(name: str, value: str) -> Answer:
-    return _answer(_shape("SHOW", name), [(value,)])
+    return _answer(_shape("SHOW", shown_name(name)), [(value,)])
 
 
 # --- the dictionary --------------------------------------------------------------------------------------------------

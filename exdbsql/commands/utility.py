@@ -26,6 +26,7 @@ from exdbsql.commands.control import (
     SetConstraints,
     SetModes,
     SetSavepoint,
+    SetSnapshot,
     SetVariable,
     Show,
     Truncate,
@@ -41,10 +42,10 @@ from exdbsql.commands.materialized_views import materialize
 from exdbsql.commands.no_effect import NoEffect
 from exdbsql.commands.prepared import Deallocate, Execute, Prepare, run_prepared
 from exdbsql.commands.roles import AccessText, has_effect, parse_access, skips_unknown_role
-from exdbsql.commands.setting_definitions import LOG_DURATION, SETTINGS
-from exdbsql.commands.settings import Settings
+from exdbsql.commands.setting_definitions import OF_TRANSACTION
 from exdbsql.commands.show import exchange_answer, show
 from exdbsql.commands.statement_cache import DdlText
+from exdbsql.commands.stored_settings import check_stored_setting
 from exdbsql.commands.truncate import truncate
 from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.txn.transaction import Transaction
@@ -87,6 +88,11 @@ def run_utility(session: CommandSession, database: CommandDatabase, statement: C
             return _done("RELEASE")
         case SetModes(modes, for_session):
             return _set_modes(session, modes, for_session)
+        case SetSnapshot(identifier):
+            if block.autocommitting:
+                _warn_of_no_block(session, "SET TRANSACTION")
+            session.import_snapshot(identifier)
+            return _done("SET")
         case SetConstraints(names, deferred):
             return _set_constraints(session, names, deferred)
         case CreateTableAs():
@@ -150,9 +156,7 @@ def _change_access(session: CommandSession, database: CommandDatabase, statement
     session.block.check_writable(change.tag)
     action = change.action
     if isinstance(action, ConfigureRole) and action.setting is not None:
-        if action.setting == LOG_DURATION:
-            session.require_superuser(f"set {LOG_DURATION}")
-        Settings().set(action.setting, action.value)
+        check_stored_setting(session, database, action.setting, action.value)
     if has_effect(session, database, change):
         execute_ddl(session, database, DdlText(text, change))
     return _done(change.tag)
@@ -208,7 +212,7 @@ def _modes_to_chain(session: CommandSession, what: str) -> Modes:
             f"{what} AND CHAIN can only be used in transaction blocks", sqlstate=states.NO_ACTIVE_SQL_TRANSACTION
         )
     modes = session.block.modes
-    return Modes(modes.isolation_name, modes.read_only)
+    return Modes(modes.isolation_name, modes.read_only, modes.shown("transaction_deferrable") == "on")
 
 
 _DEFAULTS: Final = "default_transaction_"
@@ -256,11 +260,8 @@ def _set_constraints(session: CommandSession, names: tuple[str, ...] | None, def
 
 def _set(session: CommandSession, statement: SetVariable) -> Answer:
     name, in_transaction = statement.name, not session.block.autocommitting
-    if name in ("transaction_isolation", "transaction_read_only"):
-        default, check = f"default_{name}", SETTINGS[f"default_{name}"].check
-        assert check is not None
-        value = session.settings.get(default) if statement.value is None else check(name, statement.value)
-        _set_modes(session, Modes(value) if name == "transaction_isolation" else Modes(read_only=value == "on"), False)
+    if name in OF_TRANSACTION:
+        _set_modes(session, session.block.modes.of_setting(name, statement.value), False)
         return _done(statement.tag)
     if name == "all":
         session.settings.reset_all(in_transaction=in_transaction)

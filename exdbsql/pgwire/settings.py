@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 from exdbsql.commands.control import READ_COMMITTED
-from exdbsql.commands.setting_definitions import LOG_DURATION
+from exdbsql.commands.setting_definitions import SETTINGS
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.session.session import Session
@@ -15,6 +15,7 @@ EXTENSION_PREFIX: Final = "_pq_."
 
 CLIENT_DEFAULTS: Final = {"default_transaction_isolation": READ_COMMITTED, "row_locks": "wait"}
 _NOT_SETTINGS: Final = ("user", "database", "options", "replication")
+_PRIVILEGED: Final = tuple(name for name, setting in SETTINGS.items() if setting.is_privileged)
 _REPORTED: Final = (
     *("application_name", "client_encoding", "DateStyle", "default_transaction_read_only", "integer_datetimes"),
     *("IntervalStyle", "server_encoding", "session_authorization", "standard_conforming_strings", "TimeZone"),
@@ -32,7 +33,7 @@ def apply_startup(session: Session, parameters: Mapping[str, str]) -> None:
             given[name.lower()] = value
     settings = session.settings
     of_role = dict(session.dictionary.access.role(settings.session_user).settings)
-    for name in ("session_authorization", "role", LOG_DURATION):
+    for name in ("session_authorization", "role", *_PRIVILEGED):
         if name in given:
             settings.set(name, given.pop(name))  # unlike set_defaults, this checks the privileges
     settings.set_defaults({name: value for name, value in CLIENT_DEFAULTS.items() if name not in of_role} | given)

@@ -18,6 +18,7 @@ from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, Error, OperationalError
 from exdbsql.session.lock_status import blocking_pids, lock_type
 from exdbsql.session.segment_functions import SegmentFunctions
+from exdbsql.session.shared_snapshots import SessionSnapshots
 from exdbsql.session.statement_views import StatementViews
 from exdbsql.session.statistics_views import StatisticsViews
 
@@ -46,6 +47,7 @@ class Activity:
         self._database = session.coordination.database
         self.views = StatisticsViews(session, self._database)
         self.statement_views = StatementViews(session)
+        self.snapshots = SessionSnapshots(session, sessions)
         self.segments = SegmentFunctions(session, self._database)
         self._client: tuple[str | None, int | None] = None, None
         self._disconnect: Callable[[Error], None] | None = None

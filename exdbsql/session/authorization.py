@@ -5,7 +5,7 @@ the plan to a cache for its identity. GRANT and REVOKE replace the dictionary, w
 statement therefore needs no check. The built-in superuser uses the cache of all plans.
 """
 
-from exdbsql.commands.settings import Settings
+from exdbsql.commands.settings import Settings, usable_settings
 from exdbsql.commands.statement_cache import PlannedStatement
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.ddl_commits import definitions_conflict
@@ -70,7 +70,7 @@ class Authorization:
                 sqlstate=states.INSUFFICIENT_PRIVILEGE,
                 detail="The role does not have the CONNECT privilege.",
             )
-        defaults = {**dictionary.databases.get(database, {}), **role.settings}
+        defaults = usable_settings({**dictionary.databases.get(database, {}), **role.settings})
         if "role" in defaults and not (defaults["role"] in access.roles and access.is_member(name, defaults["role"])):
             del defaults["role"]
         self._login = role

@@ -4,8 +4,7 @@ from threading import Thread
 from time import monotonic, sleep
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.commands.setting_definitions import LOG_DURATION
-from exdbsql.commands.settings import Settings
+from exdbsql.commands.stored_settings import check_stored_setting
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import NotSupportedError, OperationalError
 from exdbsql.schema.model.ddl_statements import AlterDatabase, CreateDatabase, DropDatabase, command_tag
@@ -37,10 +36,8 @@ def check_database_statement(
     if isinstance(statement, AlterDatabase):
         if statement.setting in ("role", "session_authorization"):
             raise NotSupportedError(f"{statement.setting} as a setting of a database is not supported")
-        if statement.setting == LOG_DURATION:
-            session.require_superuser(f"set {LOG_DURATION}")
         if statement.setting is not None:
-            Settings().set(statement.setting, statement.value)
+            check_stored_setting(session, owner, statement.setting, statement.value)
         if statement.new_name is None:
             return
     elif not session.block.autocommitting:

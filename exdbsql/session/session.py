@@ -83,7 +83,7 @@ class Session:
         self.activity = Activity(self, database.sessions)
         self.notifications = locks.notifications
         self.notifications.pid, self.notifications.in_transaction = self.activity.pid, lambda: block.is_open
-        block.given_values.settings = SettingFunctions(self.settings, block.modes, self.activity)
+        block.given_values.settings = SettingFunctions(self.settings, block, self.activity)
         self.settings.changed, locks.on_wait = self._apply_settings, timer.note_wait
 
         # The methods that a part implements are bound here, which saves a call.
@@ -295,6 +295,10 @@ class Session:
     def check_database_statement(self, statement: CreateDatabase | AlterDatabase | DropDatabase) -> None:
         """Raise an error if this session cannot run the statement now."""
         check_database_statement(self._database, self, statement)
+
+    def import_snapshot(self, identifier: str) -> None:
+        """Execute SET TRANSACTION SNAPSHOT."""
+        self._guard.run_guarded(lambda name, _: self.activity.snapshots.adopt(name), identifier, None)
 
     def receive_notifications(self, timeout_s: float) -> list[Notification]:
         """Wait for the next batch of notifications. Return none after the timeout."""

@@ -175,7 +175,7 @@ class TransactionBlock:
         Raises:
             NotSupportedError: an isolation level that this version does not keep.
         """
-        if modes.isolation is not None or modes.read_only is not None:
+        if modes != UNSPECIFIED:
             self.modes.choose(modes)
         self.is_explicit = True
         self.autocommitting = False
@@ -304,7 +304,7 @@ class TransactionBlock:
                 hint="commit or roll back first",
             )
         read_only = self.modes.read_only if modes.read_only is None else modes.read_only
-        self.modes.choose(Modes(modes.isolation or self.modes.isolation_name))  # whatever the settings are now
+        self.modes.choose(Modes(modes.isolation or self.modes.isolation_name, deferrable=modes.deferrable))
         self._set_read_only(read_only)
 
     def _set_read_only(self, value: bool) -> None:

@@ -7,7 +7,7 @@ BEGIN and SET TRANSACTION override the session default. SET SESSION CHARACTERIST
 from typing import Final
 
 from exdbsql.commands.control import READ_COMMITTED, Modes
-from exdbsql.commands.setting_definitions import check_isolation
+from exdbsql.commands.setting_definitions import check_mode
 from exdbsql.commands.settings import Settings
 from exdbsql.engine.query.codegen.write_fast_path import LOCKS, LOGS
 
@@ -56,10 +56,11 @@ class TransactionModes:
             ProgrammingError: no isolation level (22023).
         """
         if modes.isolation is not None:
-            check_isolation("transaction_isolation", modes.isolation)
+            check_mode("transaction_isolation", modes.isolation)
         self.chosen = Modes(
             self.chosen.isolation if modes.isolation is None else modes.isolation,
             self.chosen.read_only if modes.read_only is None else modes.read_only,
+            self.chosen.deferrable if modes.deferrable is None else modes.deferrable,
         )
         self.refresh()
 
@@ -74,6 +75,23 @@ class TransactionModes:
         if modes.read_only is not None:
             value = "on" if modes.read_only else "off"
             self._settings.set("default_transaction_read_only", value, in_transaction=in_transaction)
+        if modes.deferrable is not None:
+            value = "on" if modes.deferrable else "off"
+            self._settings.set("default_transaction_deferrable", value, in_transaction=in_transaction)
+
+    def shown(self, name: str) -> str:
+        """The value of `transaction_isolation`, `transaction_read_only` or `transaction_deferrable`."""
+        if name == "transaction_isolation":
+            return self.isolation_name
+        is_on = self.read_only if name == "transaction_read_only" else self.chosen.deferrable
+        return self._settings.get(f"default_{name}") if is_on is None else "on" if is_on else "off"
+
+    def of_setting(self, name: str, value: str | None) -> Modes:
+        """The modes that a value of one of those settings selects. None selects the session's default."""
+        value = self._settings.get(f"default_{name}") if value is None else check_mode(name, value)
+        if name == "transaction_isolation":
+            return Modes(value)
+        return Modes(read_only=value == "on") if name == "transaction_read_only" else Modes(deferrable=value == "on")
 
     def forget(self) -> None:
         """Return to the session's defaults at the end of a transaction."""

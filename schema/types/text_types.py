@@ -19,6 +19,7 @@ from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.datetime_types import format_date, format_time, format_timestamp, format_timestamptz
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.array_text import format_array
+from exdbsql.schema.values.bytes_text import format_bytes
 from exdbsql.schema.values.conversion import Conversions, mismatch, shortened, unreadable
 from exdbsql.schema.values.enum_value import EnumValue
 from exdbsql.schema.values.inet import Inet
@@ -64,10 +65,10 @@ _TEXT_BY_CLASS: tuple[tuple[type | tuple[type, ...], Callable[[Any], str]], ...]
 
 
 def _element_to_text(value: Any) -> str:
-    """A stored element of an array as the array's text has it: booleans as ``t`` and ``f``, bytes in hex."""
+    """A stored element of an array as the array's text has it: booleans as ``t`` and ``f``."""
     if isinstance(value, bool):
         return "t" if value else "f"
-    return f"\\x{value.hex()}" if isinstance(value, bytes) else value_to_text(value)
+    return format_bytes(value) if isinstance(value, bytes) else value_to_text(value)
 
 
 def text_conversions() -> Conversions:
@@ -126,7 +127,7 @@ def _cut(text: str, length: int, name: str) -> str:
 
 
 def bytea_conversions() -> Conversions:
-    """Behaviour of bytea; text is read in PostgreSQL's hex and escape formats, and written in hex."""
+    """Behaviour of bytea; its text has PostgreSQL's hex or escape format."""
 
     def coerce(value: Any) -> bytes | None:
         if type(value) is bytes or value is None:
@@ -147,7 +148,7 @@ def bytea_conversions() -> Conversions:
             hint = "Write pairs of hexadecimal digits after \\x."
             raise DataError(message, sqlstate=sqlstate.INVALID_PARAMETER_VALUE, hint=hint) from None
 
-    return Conversions(bytes, "type({v}) is bytes", coerce, parse, lambda value: "\\x" + value.hex())
+    return Conversions(bytes, "type({v}) is bytes", coerce, parse, format_bytes)
 
 
 def utf8(text: str) -> bytes:

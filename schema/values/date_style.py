@@ -18,7 +18,7 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True)
 class DateStyle:
-    """The values of the settings DateStyle, IntervalStyle and TimeZone.
+    """The values of the settings DateStyle, IntervalStyle, TimeZone and bytea_output.
 
     Attributes:
         output: ``ISO``, ``SQL``, ``Postgres`` or ``German``.
@@ -27,6 +27,7 @@ class DateStyle:
         zone: the time zone; None for UTC.
         reads_infinity: whether ``infinity`` and ``-infinity`` are valid input.
         iso_intervals: whether intervals are written as ISO 8601 durations.
+        escapes_bytes: whether bytea values are written in the escape format.
     """
 
     output: str
@@ -35,6 +36,7 @@ class DateStyle:
     zone: tzinfo | None = None
     reads_infinity: bool = True
     iso_intervals: bool = False
+    escapes_bytes: bool = False
 
     def __str__(self) -> str:
         return f"{self.output}, {self.order}"

@@ -91,11 +91,11 @@ def with_zone(local: datetime) -> datetime:
 
 
 def in_utc(work: Callable[..., T], *arguments: Any) -> T:
-    """Call `work`, which binds or evaluates a stored definition, in UTC and with the default IntervalStyle.
+    """Call `work`, which binds or evaluates a stored definition, in UTC and with the default output formats.
 
     The trial that records the spellings of a new definition's literals keeps the author's zone.
     """
     style = current.get()
-    if (style.zone is None and not style.iso_intervals) or style.spellings is not None:
+    if (style.zone is None and not style.iso_intervals and not style.escapes_bytes) or style.spellings is not None:
         return work(*arguments)
-    return replace(style, zone=None, iso_intervals=False).run(work, *arguments)
+    return replace(style, zone=None, iso_intervals=False, escapes_bytes=False).run(work, *arguments)

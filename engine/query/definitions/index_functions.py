@@ -50,7 +50,7 @@ def index_function(table: Table, definition: IndexDef, dictionary: Dictionary) -
 
 
 def _depends_on_settings(table: Table, definition: IndexDef, dictionary: Dictionary) -> bool:
-    """Whether the index's expressions may read DateStyle or TimeZone. Its keys must not depend on them."""
+    """Whether the index's expressions may read DateStyle, TimeZone or bytea_output. Its keys must not."""
     for text in filter(None, [definition.where, *(column.expression for column in definition.columns)]):
         value = bound_expression(table, text, dictionary, 1)
         if depends_on_zone(value):
@@ -58,6 +58,8 @@ def _depends_on_settings(table: Table, definition: IndexDef, dictionary: Diction
         parts = walk(value)
         types = [part.type.element or part.type for part in parts if isinstance(part, Expr) and part.type is not None]
         if any(t.is_text for t in types) and any(t.name.startswith(("date", "time")) for t in types):
+            return True
+        if any(t.is_text or t.is_json for t in types) and any(t.name == "bytea" for t in types):
             return True
     return False
 

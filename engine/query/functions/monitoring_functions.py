@@ -105,6 +105,7 @@ FUNCTIONS: Final = [
     _function("pg_blocking_pids", (INTEGER,), array_of(INTEGER), "blocking_pids"),
     _function("pg_cancel_backend", (INTEGER,), BOOLEAN, "cancel"),
     _function("pg_cursor", (), _CURSORS, "statement_views.cursors"),
+    _function("pg_export_snapshot", (), TEXT, "snapshots.export"),
     _function("pg_isolation_test_session_is_blocked", (INTEGER, array_of(INTEGER)), BOOLEAN, "is_blocked_by"),
     _function("pg_postmaster_start_time", (), TIMESTAMPTZ, "views.start_time"),
     _function("pg_stat_clear_snapshot", (), TEXT, "views.clear_snapshot"),

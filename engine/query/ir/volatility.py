@@ -20,6 +20,7 @@ VOLATILE: Final = frozenset(
         "set_config",
         "pg_backend_pid",
         "pg_cancel_backend",
+        "pg_export_snapshot",
         "pg_stat_get_activity",
         "pg_sleep",
         "pg_sleep_for",

@@ -1,4 +1,4 @@
-"""Finds the calls whose result may depend on TimeZone or IntervalStyle, and evaluates them with the defaults."""
+"""Finds the calls whose result may depend on TimeZone or an output format, and evaluates them with the defaults."""
 
 from dataclasses import replace
 
@@ -18,6 +18,15 @@ def _reads_zone(call: Call) -> bool:
     return TIMESTAMPTZ.name in names or ("interval" in names and (types[0].is_text or types[0].is_json))
 
 
+def _prints_bytes(call: Call) -> bool:
+    """Whether the result may depend on `bytea_output`."""
+    if call.type is None or call.name in ("md5", "encode", "convert_from"):
+        return False
+    result = call.type.element or call.type
+    kinds = [arg.type.element or arg.type for arg in call.args if arg.type is not None]
+    return (result.is_text or result.is_json) and any(kind.name == "bytea" for kind in kinds)
+
+
 def depends_on_zone(value: Expr) -> bool:
     """Whether the expression may give another result in another time zone."""
     return any(isinstance(part, Call) and _reads_zone(part) for part in walk(value))
@@ -30,7 +39,7 @@ def evaluated_in_utc(value: Expr) -> Expr:
 
 
 def _call_in_utc(call: Expr) -> Expr | None:
-    if not isinstance(call, Call) or not _reads_zone(call):
+    if not isinstance(call, Call) or not (_reads_zone(call) or _prints_bytes(call)):
         return None
     variables = [f"operand{i}" for i in range(len(call.args))]
     body, slots = call.template, ""

@@ -16,6 +16,7 @@ from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.types.text_types import value_to_text
 from exdbsql.schema.types.value_size import checked_array, serialized_size
 from exdbsql.schema.values.array import Array
+from exdbsql.schema.values.bytes_text import format_bytes
 
 _DEFAULT_BOUNDS: Final = Array()
 
@@ -273,7 +274,7 @@ def array_to_string(array: Array | None, separator: str | None, null: str | None
 
 
 def _text(value: Any) -> str:
-    return "\\x" + value.hex() if isinstance(value, bytes) else value_to_text(value)
+    return format_bytes(value) if isinstance(value, bytes) else value_to_text(value)
 
 
 def string_to_array(text: str | None, separator: str | None, null: str | None = None) -> Array | None:

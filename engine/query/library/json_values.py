@@ -14,6 +14,7 @@ from exdbsql.schema.types.datetime_types import format_time
 from exdbsql.schema.types.text_types import value_to_text
 from exdbsql.schema.types.value_size import checked_document
 from exdbsql.schema.values.array import Array
+from exdbsql.schema.values.bytes_text import format_bytes
 from exdbsql.schema.values.infinity import Infinite
 from exdbsql.schema.values.json_text import ordered, write
 from exdbsql.schema.values.jsonb import Jsonb
@@ -80,7 +81,7 @@ def scalar_text(value: Any) -> str:
     if isinstance(value, date):
         return value.isoformat()
     if isinstance(value, bytes):
-        return "\\x" + value.hex()
+        return format_bytes(value)
     return value_to_text(value)
 
 

@@ -326,7 +326,7 @@ def test_settings(con: Connection, query: Query) -> None:
     assert query(con, "SHOW application_name") == [("demo",)]
     con.commit()
     assert failing(con, "SET aplication_name = 'x'", ProgrammingError).hint == 'did you mean "application_name"?'
-    assert failing(con, "SET server_version = '1'", ProgrammingError).sqlstate == "55000"
+    assert failing(con, "SET server_version = '1'", ProgrammingError).sqlstate == "55P02"
     con.execute("SET application_name TO DEFAULT")
     assert query(con, "SHOW application_name") == [("",)]
     assert ("timezone", "UTC") in query(con, "SHOW ALL")

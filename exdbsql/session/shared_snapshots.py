@@ -1,0 +1,89 @@
+"""Implements ``pg_export_snapshot()`` and SET TRANSACTION SNAPSHOT.
+
+Row versions belong to one node, so only that node can import a snapshot. An identifier has 64 random bits. Another node,
+or the same node after a restart, therefore cannot mistake it for one of its own.
+"""
+
+import secrets
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from exdbsql.commands.control import READ_COMMITTED, SERIALIZABLE
+from exdbsql.engine.txn.shared_snapshots import ExportedSnapshot, export_snapshot, import_snapshot
+from exdbsql.schema import sqlstate as states
+from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError
+
+if TYPE_CHECKING:
+    from exdbsql.session.session import Session
+
+
+class SessionSnapshots:
+    """The snapshots that one session has exported, and its access to those of the other sessions."""
+
+    def __init__(self, session: "Session", sessions: Callable[[], list["Session"]]) -> None:
+        self._session = session
+        self._sessions = sessions
+        self._exported: dict[str, ExportedSnapshot] = {}
+
+    def export(self) -> str:
+        """``pg_export_snapshot``. Outside a transaction block, the snapshot ends with the statement."""
+        block = self._session.block
+        if block.has_savepoints:
+            raise OperationalError(
+                "cannot export a snapshot from a subtransaction", sqlstate=states.ACTIVE_SQL_TRANSACTION
+            )
+        earlier = next(iter(self._exported.values()), None)
+        if earlier is not None and earlier.open_exporter() is None:
+            self._exported = {}
+        identifier = f"{secrets.randbits(32):08X}-{secrets.randbits(32):08X}-{len(self._exported) + 1}"
+        if block.transaction is not None:
+            self._exported[identifier] = export_snapshot(self._session.engine, block.transaction)
+        return identifier
+
+    def adopt(self, identifier: str) -> None:
+        """SET TRANSACTION SNAPSHOT.
+
+        Raises:
+            OperationalError: the transaction has run a statement or set a savepoint (25001).
+            NotSupportedError: the modes or databases of the two transactions do not fit.
+            DataError: no open transaction of this node has exported the snapshot (22023).
+        """
+        session, block = self._session, self._session.block
+        if block.transaction is not None or block.has_savepoints:
+            raise OperationalError(
+                "SET TRANSACTION SNAPSHOT must be called before any query", sqlstate=states.ACTIVE_SQL_TRANSACTION
+            )
+        if block.modes.isolation == READ_COMMITTED:
+            raise NotSupportedError(
+                "a snapshot-importing transaction must have isolation level SERIALIZABLE or REPEATABLE READ"
+            )
+        exported = self._find(identifier)
+        if not block.autocommitting and not import_snapshot(session.engine, block.enter(), exported):
+            raise _unknown(identifier)
+
+    def _find(self, identifier: str) -> ExportedSnapshot:
+        modes = self._session.block.modes
+        for other in self._sessions():
+            exported = other.activity.snapshots._exported.get(identifier)
+            if exported is None or (exporter := exported.open_exporter()) is None:
+                continue
+            if modes.isolation == SERIALIZABLE and exporter.isolation != SERIALIZABLE:
+                raise NotSupportedError(
+                    "a serializable transaction cannot import a snapshot from a non-serializable transaction"
+                )
+            if modes.isolation == SERIALIZABLE and exporter.is_read_only and not modes.read_only:
+                raise NotSupportedError(
+                    "a non-read-only serializable transaction cannot import a snapshot from a read-only transaction"
+                )
+            if other.path.database != self._session.path.database:
+                raise NotSupportedError("cannot import a snapshot from a different database")
+            return exported
+        raise _unknown(identifier)
+
+
+def _unknown(identifier: str) -> DataError:
+    return DataError(
+        f'invalid snapshot identifier: "{identifier}"',
+        sqlstate=states.INVALID_PARAMETER_VALUE,
+        hint="The exporting transaction must still be open, and on the same node.",
+    )

@@ -1,0 +1,122 @@
+"""The values of settings and their errors, on exdbsql and on PostgreSQL."""
+
+import os
+
+import psycopg
+import pytest
+
+from exdbsql.commands.settings import usable_settings
+from exdbsql.commands.stored_settings import _level_1_reads
+from exdbsql.commands.tuning_settings import TUNING
+
+SHOWN = {
+    "enable_memoize = of": "off",
+    "enable_tidscan = 'TR'": "on",
+    "enable_tidscan = o": "22023",
+    "enable_tidscan = ''": "22023",
+    "cpu_tuple_cost = 1e-3": "0.001",
+    "cpu_tuple_cost = +.50": "0.5",
+    "cpu_tuple_cost = -1": "22023",
+    "cpu_tuple_cost = 'nan'": "22023",
+    "cpu_tuple_cost = '1e999'": "22023",
+    "cpu_tuple_cost = '1ms'": "22023",
+    "jit_above_cost = -1": "-1",
+    "jit_above_cost = 12345678": "1.23457e+07",
+    "join_collapse_limit = 0": "22023",
+    "join_collapse_limit = 2.5": "2",
+    "join_collapse_limit = 010": "10",
+    "join_collapse_limit = '010'": "8",
+    "join_collapse_limit = '09'": "22023",
+    "join_collapse_limit = '0x1F'": "31",
+    "join_collapse_limit = 3000000000": "22023",
+    "join_collapse_limit = 1, 2": "22023",
+    "effective_cache_size = 128": "1MB",
+    "effective_cache_size = '20kB'": "16kB",
+    "maintenance_work_mem = ' 1.5 GB'": "1536MB",
+    "maintenance_work_mem = '1gb'": "22023",
+    "maintenance_work_mem = '1023kB'": "22023",
+    "work_mem = '131072B'": "128kB",
+    "vacuum_cost_delay = 0.5": "500us",
+    "vacuum_cost_delay = '1s'": "22023",
+    "lock_timeout = '1.5min'": "90s",
+    "lock_timeout = '2600us'": "3ms",
+    "temp_file_limit = -1": "-1",
+    "constraint_exclusion = true": "on",
+    "force_parallel_mode = $$REGRESS$$": "regress",
+    r"plan_cache_mode = E'aut\x6f'": "auto",
+    "plan_cache_mode = on": "22023",
+    "extra_float_digits = 4": "22023",
+    "intervalstyle = none": "22023",
+    "bytea_output = base64": "22023",
+    "block_size = 1": "55P02",
+}
+
+
+def outcome(pg, *statements):
+    try:
+        return [pg.execute(sql) for sql in statements][-1].fetchone()[0]
+    except psycopg.Error as error:
+        return error.sqlstate
+
+
+def test_values_are_checked_and_normalized(pg):
+    assert {change: outcome(pg, f"SET {change}", f"SHOW {change.split()[0]}") for change in SHOWN} == SHOWN
+
+
+def test_set_config_and_pg_settings(pg):
+    assert outcome(pg, "SELECT set_config('Min_Parallel_Table_Scan_Size', '16384kB', false)") == "16MB"
+    query = "SELECT setting, unit, source, reset_val FROM pg_settings WHERE name = 'min_parallel_table_scan_size'"
+    assert pg.execute(query).fetchone() == ("2048", "8kB", "session", "1024")
+    assert pg.execute("SHOW datestyle").description[0].name == "DateStyle"
+
+
+def test_transaction_modes_are_settings(pg):
+    assert outcome(pg, "BEGIN DEFERRABLE", "COMMIT AND CHAIN", "SHOW transaction_deferrable") == "on"
+    assert outcome(pg, "SELECT set_config('transaction_read_only', 'on', true)") == "on"
+    assert outcome(pg, "SELECT set_config('transaction_isolation', 'serializable', true)") == "25001"
+    assert outcome(pg, "ROLLBACK", "SELECT current_setting('transaction_deferrable')") == "off"
+
+
+def test_start_up_options(conninfo):
+    with psycopg.connect(conninfo, options="-c enable_memoize=off --bytea-output=escape") as connection:
+        assert (
+            outcome(connection, "RESET ALL", r"SELECT current_setting('enable_memoize') || '\x41'::bytea::text")
+            == "offA"
+        )
+    with pytest.raises(psycopg.OperationalError, match="outside the valid range"):
+        psycopg.connect(conninfo, options="-c geqo_effort=11")
+
+
+@pytest.mark.skipif("EXDBSQL_POSTGRESQL" not in os.environ, reason="EXDBSQL_POSTGRESQL is not set")
+def test_tuning_settings_have_postgresql_s_definitions(conninfo):
+    query = "SELECT name, vartype, unit, min_val, max_val, enumvals, category FROM pg_settings WHERE name = ANY(%s)"
+    with psycopg.connect(conninfo) as ours, psycopg.connect(os.environ["EXDBSQL_POSTGRESQL"]) as theirs:
+        assert sorted(ours.execute(query, [[*TUNING]])) == sorted(theirs.execute(query, [[*TUNING]]))
+
+
+def test_stored_settings_of_other_versions():
+    assert usable_settings({"join_collapse_limit": "0", "jit": "off", "a.b": "x"}) == {"jit": "off", "a.b": "x"}
+    known = [("work_mem", "64MB"), ("work_mem", "64kB"), ("jit", "OFF"), ("bytea_output", "hex"), ("a.b", "x")]
+    new = [("work_mem", "65536B"), ("jit", "of"), ("bytea_output", "escape"), ("enable_memoize", "on")]
+    assert [pair for pair in known + new if _level_1_reads(*pair)] == known
+
+
+def test_bytea_output(pg):
+    value, text = r"'\x615c22ff0a7f'::bytea", r'a\\"\377\012\177'
+    pg.execute("SET bytea_output = escape")
+    assert pg.execute(f"SELECT {value}").pgresult.get_value(0, 0) == text.encode()
+    printed = [f"{value}::text", f"concat({value})", f"format('%s', {value})", f"to_jsonb({value}) #>> '{{}}'"]
+    printed += [f"array_to_string(ARRAY[{value}], '')", f"(ARRAY[{value}]::text::text[])[1]"]
+    assert pg.execute(f"SELECT {', '.join(printed)}").fetchone() == (text,) * len(printed)
+    with pg.cursor().copy(f"COPY (SELECT {value}) TO STDOUT") as copy:
+        assert b"".join(copy).decode() == text.replace("\\", "\\\\") + "\n"
+    assert outcome(pg, "RESET bytea_output", f"SELECT {printed[0]}") == r"\x615c22ff0a7f"
+
+
+def test_stored_values_do_not_depend_on_bytea_output(conninfo):
+    with psycopg.connect(conninfo, autocommit=True, options="-c bytea_output=escape") as connection:
+        connection.execute("CREATE TABLE b (v bytea, g text GENERATED ALWAYS AS (v::text) STORED)")
+        connection.execute("CREATE UNIQUE INDEX ON b ((v::text)); INSERT INTO b VALUES ('A')")
+        assert outcome(connection, "SELECT g FROM b WHERE v::text = 'A'") == r"\x41"
+        assert outcome(connection, "SET bytea_output = hex", r"SELECT g FROM b WHERE v::text = '\x41'") == r"\x41"
+        assert outcome(connection, "INSERT INTO b VALUES ('A')") == "23505"
