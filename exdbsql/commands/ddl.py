@@ -1,8 +1,7 @@
 """Executes DDL: checks privileges, takes table locks, and runs the statement in or as a transaction."""
 
-import re
 from contextlib import suppress
-from typing import Final
+from itertools import pairwise
 
 from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.commands.statement_cache import DdlText
@@ -10,6 +9,7 @@ from exdbsql.engine.ddl.new_columns import needs_transaction
 from exdbsql.engine.ddl.table_locks import implied_locks, name_locks, named_locks
 from exdbsql.engine.ddl.temporary import for_temporary
 from exdbsql.engine.query.definitions.date_literals import converting_in_session
+from exdbsql.schema.base.tokens import TokenKind, scan
 from exdbsql.schema.changes.ownership import authorize_ddl
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import DataError, Error, NotSupportedError
@@ -22,8 +22,6 @@ from exdbsql.schema.model.ddl_statements import (
     NamespaceStatement,
     SetSchema,
 )
-
-_NAMES_PUBLIC: Final = re.compile(r"\bpublic\"?\s*\.", re.IGNORECASE)
 
 
 def execute_ddl(session: CommandSession, database: CommandDatabase, ddl: DdlText) -> None:
@@ -75,6 +73,16 @@ def _locks_of(session: CommandSession, statement: DdlStatement) -> tuple[dict[in
     return named, {}
 
 
+def _names_public(text: str) -> bool:
+    """Whether a name has the schema public, also in a string argument such as that of nextval."""
+    for token, following in pairwise(scan(text)):
+        if token.value == "public" and following.is_symbol("."):
+            return True
+        if token.is_symbol("(") and following.kind is TokenKind.STRING and _names_public(following.value):
+            return True
+    return False
+
+
 def _is_about_temporary(session: CommandSession, ddl: DdlText) -> bool:
     """Whether a statement is only about temporary tables, so that it needs no quorum and no log.
 
@@ -82,7 +90,7 @@ def _is_about_temporary(session: CommandSession, ddl: DdlText) -> bool:
         NotSupportedError: it names the schema public while a temporary table hides a permanent one.
     """
     found = for_temporary(ddl.statement, session.block.temporary_catalog, session.permanent_dictionary)
-    if found is not None and session.dictionary.hidden and _NAMES_PUBLIC.search(ddl.text):
+    if found is not None and session.dictionary.hidden and _names_public(ddl.text):
         raise NotSupportedError(
             "the schema public in a definition, while a temporary table hides a permanent one, is not supported"
         )

@@ -153,14 +153,13 @@ def _number(default: str, type_name: str, low: float, high: float, unit: str | N
         number = _read_number(name, value, unit, reads_octal=type_name == "integer")
         if type_name == "integer":
             number = round(number)
-            if abs(number) > MAX_INTEGER:
-                raise invalid_value(name, value, "Value exceeds integer range.")
         if not low <= number <= high:
             given, least, most = (number_text(one, type_name) for one in (number, low, high))
             raise ProgrammingError(
                 f'{given}{f" {unit}" if unit else ""} is outside the valid range for parameter "{name}"'
                 f" ({least} .. {most})",
                 sqlstate=states.INVALID_PARAMETER_VALUE,
+                hint=_unit_hint(unit),
             )
         return _in_largest_unit(number, type_name, unit) if unit and number > 0 else number_text(number, type_name)
 
@@ -172,10 +171,14 @@ def _units(unit: str) -> tuple[Mapping[str, int], int]:
     return (_TIMES, _TIMES[unit]) if unit in _TIMES else (_SIZES, _SIZES.get(unit, _PAGE_BYTES))
 
 
+def _unit_hint(unit: str | None) -> str | None:
+    return unit and f"Valid units are {', '.join(reversed(list(_units(unit)[0])))}."
+
+
 def _read_number(name: str, value: str, unit: str | None, *, reads_octal: bool) -> float:
     found = _NUMBER.fullmatch(value)
     if found is None:
-        raise invalid_value(name, value)
+        raise invalid_value(name, value, _unit_hint(unit))
     sign, digits, suffix = found.groups()
     base = 16 if digits[:2] in ("0x", "0X") else 8 if reads_octal and digits[0] == "0" and digits.isdigit() else 10
     try:
@@ -184,7 +187,7 @@ def _read_number(name: str, value: str, unit: str | None, *, reads_octal: bool) 
         raise invalid_value(name, value) from None
     sizes, own = ({}, 1) if unit is None else _units(unit)
     if suffix and suffix not in sizes:
-        raise invalid_value(name, value, f"Valid units are {', '.join(reversed(list(sizes)))}." if sizes else None)
+        raise invalid_value(name, value, _unit_hint(unit))
     if not isfinite(number * sizes.get(suffix, 1)):
         raise invalid_value(name, value)
     if not suffix:

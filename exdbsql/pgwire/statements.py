@@ -4,7 +4,6 @@ A parameter with a declared type gets a cast in the text, so that the session's 
 planner infers the other types. Values never become part of a planned statement's text.
 """
 
-import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -24,8 +23,8 @@ from exdbsql.engine.query.catalog.oids import TYPES, type_oid
 from exdbsql.pgwire.backend import ResultTypeChanged
 from exdbsql.pgwire.frontend import binary_flags
 from exdbsql.schema import sqlstate as states
-from exdbsql.schema.base.statements import first_keywords, split_statements
-from exdbsql.schema.base.tokens import Token, scan
+from exdbsql.schema.base.statements import first_keywords, first_word, split_statements
+from exdbsql.schema.base.tokens import Token, TokenKind, scan
 from exdbsql.schema.ddl.parser import is_ddl
 from exdbsql.schema.errors import Error, ProgrammingError, ProtocolError
 from exdbsql.schema.types.sql_types import REAL, TEXT, SqlType, array_of
@@ -34,16 +33,8 @@ from exdbsql.session.session import Session
 Decoder = Callable[[bytes], Any]
 
 _UNSPECIFIED: Final = (0, 705)
-_FIRST_WORD: Final = re.compile(r"\s*([A-Za-z]+)")
-_PLACEHOLDER: Final = re.compile(r"\$([0-9]{1,5})")
 _AFTER_SELECT_LIST: Final = ("from", "where", "group", "order", "limit", "union", "intersect", "except", "on")
 _NO_ROWS: Final = Shape("")
-
-
-def first_word(text: str) -> str:
-    """The first keyword of a statement, in upper case."""
-    match = _FIRST_WORD.match(text)
-    return match[1].upper() if match else ""
 
 
 class Statement:
@@ -89,8 +80,8 @@ class Statement:
 def statements_of(sql: str) -> Sequence[Statement]:
     """The statements of a Query message. An empty query has one empty statement."""
     text = sql.rstrip("; \t\r\n")
-    if ";" not in text and (match := _FIRST_WORD.match(text)):
-        return (Statement(text, 0, match[1].upper()),)
+    if ";" not in text and (word := first_word(text)):
+        return (Statement(text, 0, word),)
     return [Statement(*part) for part in split_statements(sql)] or [Statement("", 0)]
 
 
@@ -138,7 +129,7 @@ class ParsedStatement(Statement):
     def _plan(self, session: Session) -> list[SqlType]:
         """Plan the statement, and return the types of its placeholders."""
         control: Control | None = parse_control(self.text)
-        if isinstance(control, Declare | CreateTableAs) and "$" in control.query:
+        if isinstance(control, Declare | CreateTableAs) and any(map(_placeholder_number, scan(control.query))):
             plan, self.takes_literals = session.plan(control.query), True
         elif control is None and not is_ddl(first_keywords(self.text)):
             plan = self.plan = session.plan(self.text)
@@ -211,6 +202,12 @@ def from_sql(session: Session, prepared: Prepare) -> ParsedStatement:
     return ParsedStatement(session, _replace(prepared.text, casts)[0], ())
 
 
+def _placeholder_number(token: Token) -> int:
+    """The number of ``$1`` and so on, or 0 for another token. The protocol counts parameters in 16 bits."""
+    is_numbered = token.kind is TokenKind.PARAMETER and token.value[0] == "$" and len(token.value) <= len("$65535")
+    return int(token.value[1:]) if is_numbered else 0
+
+
 def _replace(text: str, replacements: Mapping[int, str]) -> tuple[str, list[tuple[int, int]]]:
     """Replace placeholders, numbered from 0. Also return where positions in the new text shift, and by how much."""
     parts, shifts = [], []
@@ -218,12 +215,11 @@ def _replace(text: str, replacements: Mapping[int, str]) -> tuple[str, list[tupl
     tokens = list(scan(text))
     unnamed = set(_single_token_columns(tokens))
     for token in tokens:
-        match = _PLACEHOLDER.fullmatch(text, token.start, token.end)
-        if match and (new := replacements.get(int(match[1]) - 1)):
+        if new := replacements.get(_placeholder_number(token) - 1):
             new += ' AS "?column?"' if token.start in unnamed else ""  # a cast would name the column
             parts += [text[done : token.start], new]
-            done, growth = token.end, growth + len(new) - len(match[0])
-            shifts.append((done + growth, len(match[0]) - len(new)))
+            done, growth = token.end, growth + len(new) - len(token.value)
+            shifts.append((done + growth, len(token.value) - len(new)))
     return "".join(parts) + text[done:], shifts
 
 

@@ -1,33 +1,41 @@
 """Classifies statements and encodes their parameters for the client protocol."""
 
-import re
 from collections.abc import Sequence
+from itertools import islice
 from typing import Any, Final
 
 from exdbsql.protocol.messages import COMMITTING, NAMED
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.statements import first_word
+from exdbsql.schema.base.tokens import scan
 from exdbsql.schema.errors import InternalError, ProgrammingError
 from exdbsql.schema.types import codec
 
-_SPACE: Final = r"(?:\s|--[^\r\n]*[\r\n]|/\*.*?\*/)"
-_COMMIT: Final = re.compile(rf"{_SPACE}*(?:commit|end)\b", re.IGNORECASE | re.DOTALL)
-_CHANGE: Final = re.compile(
-    rf"{_SPACE}*(?:(?:insert\s+into|update|delete\s+from|merge\s+into)\s+([^\s(]+)|(with\s+[^\s(]+))",
-    re.IGNORECASE | re.DOTALL,
-)
+_WORDS_BEFORE_TABLE: Final = {"INSERT": 2, "UPDATE": 1, "DELETE": 2, "MERGE": 2, "WITH": 1}
 
 
 def may_commit(operation: str, arguments: Sequence[Any], alone: bool) -> bool:
     """Whether a request may commit, so that a lost reply leaves its outcome unknown. `alone` means autocommit."""
     if operation == "execute":
-        return alone or (arguments[0][:1] not in "SUIDsuid" and _COMMIT.match(arguments[0]) is not None)
+        return alone or first_word(arguments[0]) in ("COMMIT", "END")
     return operation == "commit" or (alone and operation.removesuffix(NAMED) in COMMITTING)
 
 
 def changed_by(sql: str) -> str | None:
     """Return a cache key for the table that a statement changes, or None for other statements."""
-    found = _CHANGE.match(sql)
-    return None if found is None else found[found.lastindex or 0].lower()
+    word = first_word(sql)
+    if word not in _WORDS_BEFORE_TABLE:
+        return None
+    parts = [word] if word == "WITH" else []
+    is_name = True
+    for token in islice(scan(sql), _WORDS_BEFORE_TABLE[word], None):
+        if token.is_word("only"):
+            continue
+        if not (is_name or token.is_symbol(".")):
+            break
+        parts.append(token.value)
+        is_name = not is_name
+    return " ".join(parts)
 
 
 def packed(rows: Sequence[Any]) -> bytes:

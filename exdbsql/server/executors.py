@@ -10,12 +10,12 @@ An index read can be slow for other parameters. It then delays the loop by one p
 to the pool for up to `PROBATION_RUNS` runs.
 """
 
-import re
 from collections.abc import Callable
 from time import perf_counter, thread_time
 from typing import Final, Literal
 
 from exdbsql.common.result import Answer, Parameters
+from exdbsql.schema.base.statements import first_word
 from exdbsql.session.session import Session
 
 Executor = Literal["loop", "pool", "thread"]
@@ -25,7 +25,7 @@ QUICK_S: Final = 0.002
 PROBATION_RUNS: Final = 100
 KEPT_STATEMENTS: Final = 256
 
-_TRANSACTION_CONTROL: Final = re.compile(r"\s*(?:begin|start|savepoint|release|rollback|commit|end)\b", re.IGNORECASE)
+_TRANSACTION_CONTROL: Final = frozenset({"BEGIN", "START", "SAVEPOINT", "RELEASE", "ROLLBACK", "COMMIT", "END"})
 _MAX_CONTROL_LENGTH: Final = 200
 _KEPT_CONTROLS: Final = 16
 
@@ -55,7 +55,7 @@ class ExecutorPolicy:
             return self.for_commit()
         planned = session.known_plan(sql)
         if planned is None:
-            if len(sql) > _MAX_CONTROL_LENGTH or not _TRANSACTION_CONTROL.match(sql):
+            if len(sql) > _MAX_CONTROL_LENGTH or first_word(sql) not in _TRANSACTION_CONTROL:
                 return "pool"
             if len(self._controls) < _KEPT_CONTROLS:
                 self._controls.add(sql)

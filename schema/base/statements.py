@@ -3,10 +3,13 @@
 A statement ends at a semicolon outside strings, quoted names and comments. The statements are not parsed.
 """
 
+from functools import lru_cache
 from itertools import islice
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from exdbsql.schema.base.tokens import Token, TokenKind, scan, tokenize
+
+_PREFIX_LENGTH: Final = 16
 
 
 class StatementText(NamedTuple):
@@ -49,6 +52,21 @@ def is_complete(text: str) -> bool:
     for last in scan(text):  # noqa: B007  # the last one is what is wanted
         pass
     return last is None or last.is_symbol(";")
+
+
+def first_word(text: str) -> str:
+    """The first token in upper case if it is a word, otherwise "". It is quick enough to call for every statement."""
+    return _word_in_prefix(text[:_PREFIX_LENGTH]) or _word(next(scan(text), None))
+
+
+@lru_cache(maxsize=512)
+def _word_in_prefix(prefix: str) -> str:
+    token = next(scan(prefix), None)
+    return _word(token) if token is not None and token.end < _PREFIX_LENGTH else ""
+
+
+def _word(token: Token | None) -> str:
+    return token.value.upper() if token is not None and token.kind is TokenKind.WORD else ""
 
 
 def first_keywords(text: str, count: int = 2) -> tuple[str, ...]:

@@ -1,10 +1,11 @@
 """Cluster commands. Each runs a SQL statement, so it works on both local and remote databases."""
 
-import re
 from collections.abc import Callable
+from itertools import pairwise
 
 from exdbsql.shell.commands.general import connection_info
 from exdbsql.shell.commands.registry import Command
+from exdbsql.shell.connection.words import words
 from exdbsql.shell.execution import executor
 from exdbsql.shell.execution.context import CommandError, Context
 from exdbsql.shell.render.settings import HUMAN_FORMATS
@@ -80,13 +81,20 @@ def exchange_statement(verb: str, direction: str, argument: str) -> str:
     Raises:
         CommandError: the nodes are not numbers, or stand where tables do.
     """
-    argument, *settled = re.split(r"(?i)\s*\b(?=on\s+conflict\s)", argument, maxsplit=1)
-    end = "".join(f" {clause}" for clause in settled)
-    tables, _, nodes = re.sub(rf"(?i)(?:^|\s+){direction}\s+", "\n", argument, count=1).partition("\n")
-    table_part = ", ".join(re.findall(r'"(?:[^"]|"")*"|[^\s,]+', tables)) or "ALL"
-    node_names = nodes.replace(",", " ").split()
+    found, end = [word for word in words(argument) if word.text != ","], ""
+    for at, (word, following) in enumerate(pairwise(found)):
+        if (word.upper, following.upper) == ("ON", "CONFLICT"):
+            found, end = found[:at], f" {argument[word.start :]}"
+            break
+    split = next((at for at, word in enumerate(found) if word.upper == direction), len(found))
+    tables: list[str] = []
+    for at, word in enumerate(found[:split]):
+        is_qualified = at > 0 and "." in (word.text, found[at - 1].text)
+        tables.append(tables.pop() + word.text if is_qualified else word.text)
+    table_part = ", ".join(tables) or "ALL"
+    node_names = [word.text for word in found[split + 1 :]]
     to_all = not node_names or [name.lower() for name in node_names] == ["all"]
-    if not (to_all or all(map(str.isdecimal, node_names))) or any(map(str.isdecimal, tables.replace(",", " ").split())):
+    if not (to_all or all(map(str.isdecimal, node_names))) or any(map(str.isdecimal, tables)):
         raise CommandError(f"\\{verb.lower()} takes tables, then {direction.lower()} and node ids or all")
     node_part = "ALL" if to_all else f"NODE {', '.join(node_names)}"
     return f"{verb} {table_part} {direction} {node_part}{end}"

@@ -44,7 +44,7 @@ def inputs(lines: Iterable[str], unfinished: Callable[[], str] = str) -> Iterato
         line = read
         if not gathered:
             line = read.removeprefix(BYTE_ORDER_MARK)  # concatenated files have one each
-            if not line.strip() or line.lstrip().startswith("--") or line == _DOS_END_OF_FILE:
+            if next(scan(line), None) is None or line == _DOS_END_OF_FILE:
                 continue
             if line.lstrip().startswith("\\") or (line.startswith(".") and registry.parse(line) is not None):
                 yield ScriptInput(line, counted.number)

@@ -1,37 +1,28 @@
-"""A tolerant SQL tokenizer for completion, confirmation prompts and variables.
+"""The tokens of unfinished SQL as the shell needs them for completion, confirmation prompts and variables.
 
-Unlike the parser, it accepts unfinished text: an unterminated string or comment extends to the end. It follows section
-4.1 (Lexical Structure) of PostgreSQL's manual. :func:`exdbsql.schema.base.statements.is_complete` decides whether a
-statement is complete.
+:mod:`exdbsql.schema.base.tokens` finds them. An unterminated string, name or comment extends to the end of the text.
 """
 
-import re
+from collections import deque
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from typing import Final
 
 from exdbsql.schema.base.identifiers import quote_text
+from exdbsql.schema.base.tokens import Token, TokenKind, scan
 
-_WORD = re.compile(
-    r"""
-      (?P<space>\s+)
-    | (?P<comment>--[^\r\n]*|/\*.*?(?:\*/|\Z))
-    | (?P<string>[eE]'(?:[^'\\]|\\.|'')*(?:'|\Z)|'(?:[^']|'')*(?:'|\Z)|\$(?P<tag>[A-Za-z_]\w*)?\$.*?(?:\$(?P=tag)\$|\Z)|\$\$.*?(?:\$\$|\Z))
-    | (?P<quoted>"(?:[^"]|"")*(?:"|\Z))
-    | (?P<name>[^\W\d]\w*)
-    | (?P<number>\d+(?:\.\d*)?|\.\d+)
-    | (?P<variable>(?<![:\w]):[^\W\d]\w*)
-    | (?P<other>::|.)
-    """,
-    re.VERBOSE | re.DOTALL,
-)
-
-_COMMAND = re.compile(r"\\(?:[^\W\d_]|\?)")
-_WHOLE_STRING = re.compile(r"[eE]'(?:[^'\\]|\\.|'')*'|'(?:[^']|'')*'", re.DOTALL)
+_KINDS: Final = {
+    TokenKind.WORD: "name",
+    TokenKind.QUOTED_NAME: "quoted",
+    TokenKind.STRING: "string",
+    TokenKind.NUMBER: "number",
+}
+_UNFINISHED_KINDS: Final = {'"': "quoted", "/": "comment"}
 
 
 @dataclass(frozen=True, slots=True)
 class Word:
-    """One token: its `kind` (a group of the expression above), its text, and where it starts and ends."""
+    """A token with its text as typed. `kind` is name, quoted, string, number, variable or other."""
 
     kind: str
     text: str
@@ -46,42 +37,38 @@ class Word:
 
 def words(text: str) -> Iterator[Word]:
     """The words of `text` without white space and comments."""
-    for match in _WORD.finditer(text):
-        kind = match.lastgroup or "other"
-        if kind == "tag":
-            kind = "string"
-        if kind not in ("space", "comment"):
-            yield Word(kind, match.group(), match.start(), match.end())
+    for token in scan(text):
+        kind, start, end = kind_of(token, text), token.start, token.end
+        before = text[start - 1 : start]
+        if kind == "variable" and (before.isalnum() or before == "_"):  # a slice such as a[low:high]
+            yield Word("other", ":", start, start + 1)
+            kind, start = "name", start + 1
+        if kind != "comment":
+            yield Word(kind, text[start:end], start, end)
+
+
+def kind_of(token: Token, text: str) -> str:
+    """The `Word.kind` of a token, or "comment" for an unterminated comment."""
+    if token.kind is TokenKind.UNFINISHED:
+        return _UNFINISHED_KINDS.get(text[token.start], "string")
+    if token.kind is TokenKind.PARAMETER and token.value.startswith(":"):
+        return "variable"
+    return _KINDS.get(token.kind, "other")
 
 
 def command_place(text: str) -> int | None:
     """Where the first backslash command begins that stands in or behind SQL, outside strings, names and comments; or None."""
     if "\\" not in text:
         return None
-    backslashes = (word.start for word in words(text) if word.text == "\\")
-    return next((place for place in backslashes if _COMMAND.match(text, place)), None)
+    ends = (token.end for token in scan(text) if token.is_symbol("\\"))
+    return next((end - 1 for end in ends if text[end : end + 1].isalpha() or text.startswith("?", end)), None)
 
 
 def inside_literal(text: str) -> bool:
     """Whether the end of `text` lies inside an unfinished string or comment, where completion must keep quiet."""
-    last = None
-    for match in _WORD.finditer(text):
-        last = match
-    if last is None:
-        return False
-    piece = last.group()
-    if last.group("comment"):
-        return piece.startswith("--") or not piece.endswith("*/") or len(piece) < 4
-    if last.group("string"):
-        return not _closed(piece)
-    return False
-
-
-def _closed(piece: str) -> bool:
-    if piece.startswith("$"):
-        tag = piece[: piece.index("$", 1) + 1]
-        return len(piece) >= 2 * len(tag) and piece.endswith(tag)
-    return _WHOLE_STRING.fullmatch(piece) is not None
+    probe = text + " x"  # a string or a comment swallows the added word
+    last = deque(scan(probe), maxlen=1)
+    return not last or last[0].end < len(probe) or kind_of(last[0], probe) in ("string", "comment")
 
 
 def unquoted(word: Word) -> str:

@@ -22,12 +22,12 @@ from exdbsql.shell.commands.dispatch import Dispatcher
 from exdbsql.shell.connection.words import command_place
 from exdbsql.shell.editor.completion import ShellCompleter
 from exdbsql.shell.editor.history import ShellHistory
-from exdbsql.shell.editor.lexer import ShellLexer
+from exdbsql.shell.editor.lexer import COLOURS, ShellLexer
 from exdbsql.shell.editor.prompt import continuation_text, prompt_text
 from exdbsql.shell.execution.context import Context, QuitRequest
 from exdbsql.shell.execution.executor import is_blank
 
-_STYLE = Style.from_dict({"prompt": "bold", "prompt.continuation": "ansibrightblack", "command": "ansicyan"})
+_STYLE = Style.from_dict({"prompt": "bold", "prompt.continuation": "ansibrightblack", **COLOURS})
 
 
 def is_finished(text: str) -> bool:

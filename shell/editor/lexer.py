@@ -1,35 +1,50 @@
-"""Syntax highlighting for shell commands and SQL, based on the PostgreSQL lexer of Pygments."""
+"""Syntax highlighting for shell commands and SQL. It colours the tokens that the server will see."""
 
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Final
 
 from prompt_toolkit.document import Document
 from prompt_toolkit.formatted_text import StyleAndTextTuples
-from prompt_toolkit.lexers import Lexer, PygmentsLexer
-from pygments.lexers.sql import PostgresLexer
-from pygments.token import Keyword, Name, _TokenType
+from prompt_toolkit.formatted_text.utils import split_lines
+from prompt_toolkit.lexers import Lexer
 
+from exdbsql.schema.base.tokens import scan
 from exdbsql.shell.commands import registry
-from exdbsql.shell.editor.vocabulary import OWN_KEYWORDS
+from exdbsql.shell.connection.words import kind_of
+from exdbsql.shell.editor.vocabulary import KEYWORDS
 
-
-class ExdbLexer(PostgresLexer):
-    """The PostgreSQL lexer, extended with exdbsql's keywords."""
-
-    def get_tokens_unprocessed(self, text: str, *args: Any) -> Iterator[tuple[int, _TokenType, str]]:
-        """Tokens of `text`, our keywords among them."""
-        for index, token, value in super().get_tokens_unprocessed(text, *args):  # type: ignore[no-untyped-call]
-            yield index, Keyword if token in Name and value.upper() in OWN_KEYWORDS else token, value
+COLOURS: Final = {
+    "command": "ansicyan",
+    "sql.keyword": "bold ansigreen",
+    "sql.string": "ansired",
+    "sql.number": "ansimagenta",
+    "sql.variable": "ansiblue",
+    "sql.comment": "italic ansibrightblack",
+}
+_KEYWORDS: Final = frozenset(KEYWORDS)
 
 
 class ShellLexer(Lexer):
-    """Chooses by what the input is: a command is one colour, SQL is lexed."""
-
-    def __init__(self) -> None:
-        self._sql = PygmentsLexer(ExdbLexer)
+    """Gives a shell command one colour, and SQL a colour for each kind of token."""
 
     def lex_document(self, document: Document) -> Callable[[int], StyleAndTextTuples]:
         """A function from line number to styled pieces."""
-        if registry.parse(document.text) is None:
-            return self._sql.lex_document(document)
-        return lambda line: [("class:command", document.lines[line])]
+        text = document.text
+        pieces: StyleAndTextTuples = [("class:command", text)] if registry.parse(text) else [*_pieces(text)]
+        lines = list(split_lines(pieces))
+        return lambda number: lines[number] if number < len(lines) else []
+
+
+def _pieces(text: str) -> Iterator[tuple[str, str]]:
+    """The whole text as pairs of style and text. Only white space and comments lie between tokens."""
+    done = 0
+    for token in scan(text):
+        yield _gap(text[done : token.start])
+        kind, typed = kind_of(token, text), text[token.start : token.end]
+        yield f"class:sql.{'keyword' if kind == 'name' and typed.upper() in _KEYWORDS else kind}", typed
+        done = token.end
+    yield _gap(text[done:])
+
+
+def _gap(text: str) -> tuple[str, str]:
+    return "class:sql.comment" if text.strip() else "", text

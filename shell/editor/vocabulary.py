@@ -22,9 +22,6 @@ _FUNCTIONS = """
     current_timestamp
 """
 
-OWN_KEYWORDS = frozenset(_OWN_KEYWORDS.split())
-"""Keywords that PostgreSQL does not have, or does not colour."""
-
 _OF_THE_HELP = (word for _, syntax in STATEMENTS.values() for word in re.findall(r"\b[A-Z]{2,}\b", syntax))
 
 KEYWORDS = tuple(dict.fromkeys((*_KEYWORDS.split(), *_OWN_KEYWORDS.split(), *_OF_THE_HELP)))

@@ -1,14 +1,16 @@
 """Keeps the plans of bulk inserts few and small."""
 
-import re
 from collections.abc import Sequence
+from itertools import takewhile
 from typing import Any, Final
 
 from sqlalchemy import types
 from sqlalchemy.dialects.postgresql.base import PGCompiler
 
+from exdbsql.schema.base.statements import first_word
+from exdbsql.schema.base.tokens import TokenKind, scan
+
 _CONVERTED_BY_ASSIGNMENT: Final = (types.Integer, types.Date, types.Time, types.DateTime)
-_FIRST_ROW: Final = re.compile(r"(INSERT INTO .+?\) VALUES )(\(\$1(?:, \$\d+)*\)), ")
 
 
 class StatementCompiler(PGCompiler):
@@ -26,12 +28,16 @@ class StatementCompiler(PGCompiler):
 
 def as_executemany(sql: str, parameters: Sequence[Any]) -> tuple[str, list[Sequence[Any]]] | None:
     """The equivalent arguments of `executemany` for an INSERT that ends with rows of bare placeholders."""
-    found = _FIRST_ROW.match(sql)
-    if found is None:
+    if first_word(sql) != "INSERT" or not sql.endswith(f"${len(parameters)})"):
         return None
-    width = found[2].count("$")
-    starts = range(0, len(parameters), width)
-    rows = (", ".join([f"${start + column + 1}" for column in range(width)]) for start in starts)
-    if sql != f"{found[1]}({'), ('.join(rows)})":
+    tokens = scan(sql)
+    values = next((token for token in tokens if token.is_word("values")), None)
+    first_row = takewhile(lambda token: not token.is_symbol(")"), tokens)
+    width = sum(token.kind is TokenKind.PARAMETER for token in first_row)
+    if values is None or not 0 < width < len(parameters):
         return None
-    return found[1] + found[2], [parameters[start : start + width] for start in starts]
+    head, starts = sql[: values.end], range(0, len(parameters), width)
+    rows = [", ".join([f"${start + column + 1}" for column in range(width)]) for start in starts]
+    if sql != f"{head} ({'), ('.join(rows)})":
+        return None
+    return f"{head} ({rows[0]})", [parameters[start : start + width] for start in starts]

@@ -162,7 +162,7 @@ def test_sizes(con: Connection, query: Query) -> None:
     assert query(con, "SHOW work_mem") == [("64MB",)]
 
 
-@pytest.mark.parametrize("value", ["soon", "'5 parsecs'", "-1", "'1e3'", "99999999999", "''"])
+@pytest.mark.parametrize("value", ["soon", "'5 parsecs'", "-1", "'1e30'", "99999999999", "''"])
 def test_what_is_no_time_is_refused(con: Connection, value: str) -> None:
     with pytest.raises(ProgrammingError) as caught:
         con.execute(f"SET statement_timeout = {value}")

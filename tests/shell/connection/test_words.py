@@ -44,6 +44,10 @@ def test_dollar_quotes_and_comments_hide_what_is_in_them():
         ("$a$ x $a$", False),
         ("", False),
         ("/*/", True),
+        ("/* a /* b */ c", True),
+        ("select 1 -- x", True),
+        ("select E'a\\'", True),
+        ('select "a', False),
     ],
 )
 def test_inside_literal(text, inside):
@@ -51,7 +55,7 @@ def test_inside_literal(text, inside):
 
 
 def test_variables():
-    assert variables_of("SELECT :a, ':b', x::int, :c -- :d\n WHERE y = :a") == ["a", "c"]
+    assert variables_of("SELECT :a, ':b', x::int, a[b:e], /* /* */ :f */ a$b$, :c -- :d\n WHERE y = :a") == ["a", "c"]
 
 
 @given(st.text(alphabet="ab '\"$;-/*\n:e\\0.", max_size=40))
