@@ -79,6 +79,7 @@ class _Block:
 
     values: Iterator[int] = field(default_factory=lambda: iter(()))
     size: int = BLOCK
+    stop: int | None = None
 
 
 @dataclass(slots=True, eq=False)
@@ -120,6 +121,18 @@ class SequenceValues:
             self._take_back(*self._ready_for)
             return dict(self._upcoming)
 
+    def first_unused(self, sequence: Sequence) -> int:
+        """The value after the last one that any node can have given.
+
+        It is exact unless another node holds the latest block, all of which then counts as used.
+        """
+        with self._lock:
+            self._take_back(sequence.id)
+            upcoming, block = self._upcoming.get(sequence.id, sequence.start), self._blocks.get(sequence.id)
+            if block is None or block.stop != upcoming or sequence.cycle:
+                return upcoming
+            return upcoming - length_hint(block.values) * sequence.increment
+
     def _take_back(self, *sequence_ids: int) -> None:
         """Return the unused values in `ready`. One atomic call empties an iterator that other threads may hold."""
         for one in sequence_ids:
@@ -157,7 +170,7 @@ class SequenceValues:
                     taken = log.take(sequence.id, size)
                     with self._lock:
                         if self._blocks.get(sequence.id) is used_up:  # else it was set meanwhile: others may get these
-                            self._blocks[sequence.id] = _Block(iter(taken), min(size * 2, LARGEST_BLOCK))
+                            self._blocks[sequence.id] = _Block(iter(taken), min(size * 2, LARGEST_BLOCK), taken.stop)
                             value = self._from_block(sequence)
         return value
 

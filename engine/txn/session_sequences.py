@@ -227,8 +227,8 @@ class Sequences:
         return value
 
     def position(self, sequence: Sequence) -> tuple[int, bool]:
-        """The arguments of a setval that continues the sequence. In a cluster, allocated blocks count as used."""
-        upcoming = (self._own(sequence) or self._database.sequences).upcoming.get(sequence.id, sequence.start)
+        """The arguments of a setval that continues the sequence."""
+        upcoming = (self._own(sequence) or self._database.sequences).first_unused(sequence)
         last = upcoming - sequence.increment
         is_called = upcoming != sequence.start and sequence.minimum <= last <= sequence.maximum
         return last if is_called else upcoming, is_called

@@ -303,7 +303,7 @@ def _column_info(column: Any) -> ColumnInfo:
     kind = column.type
     if kind is None:
         return ColumnInfo(column.name, "text")
-    name = kind.name if kind.fields is None else f"{kind.name} {kind.fields}"
+    name = kind.represented_as.name if kind.fields is None else f"{kind.name} {kind.fields}"
     return ColumnInfo(column.name, name, kind.length, kind.precision, kind.scale, sql_type=kind)
 
 

@@ -10,13 +10,13 @@ from struct import Struct
 from typing import Any, Final, NamedTuple
 from uuid import UUID
 
-from exdbsql.engine.query.catalog.catalog_types import OID
 from exdbsql.engine.query.catalog.oids import type_oid
+from exdbsql.engine.query.functions.identifier_casts import routine_name, routine_oid
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import DataError, ProgrammingError
-from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.registry import TYPES
+from exdbsql.schema.types.sql_types import OID, REGPROC, SqlType
 from exdbsql.schema.values.array import MAX_DIMENSIONS, Array
-from exdbsql.schema.values.inet import Inet
 from exdbsql.schema.values.infinity import Infinite
 from exdbsql.schema.values.interval import MICROSECONDS_PER_DAY, Interval
 
@@ -85,10 +85,13 @@ def _codec(kind: SqlType, encoding: str) -> Codec:
     if kind.element is not None:
         element, oid = binary_codec(kind.element, encoding), type_oid(kind.element)
         return Codec(partial(_encode_array, element, oid), partial(_decode_array, element, oid))
-    if kind is OID:
-        return Codec(lambda value: struct.pack("!I", value % 2**32), lambda data: struct.unpack("!I", data)[0])
     if kind.is_text or kind.is_enum or kind.name == "json":
         return Codec(lambda value: str(value).encode(encoding), partial(decode_text, encoding=encoding))
+    if kind == REGPROC:
+        number = _codec(OID, encoding)
+        return Codec(lambda name: number.encode(routine_oid(name)), lambda data: routine_name(number.decode(data)))
+    if (definition := TYPES.by_name.get(kind.name)) is not None and definition.binary is not None:
+        return Codec(*definition.binary)
     if (layout := _FIXED_WIDTH.get(kind.name)) is not None:
         return Codec(layout.pack, lambda data: layout.unpack(data)[0])
     match kind.name:
@@ -96,8 +99,6 @@ def _codec(kind: SqlType, encoding: str) -> Codec:
             return Codec(bytes, bytes)
         case "uuid":
             return Codec(lambda value: value.bytes, lambda data: UUID(bytes=data))
-        case "inet" | "cidr":
-            return Codec(Inet.to_bytes, Inet.from_bytes)
         case "numeric":
             return Codec(_encode_numeric, _decode_numeric)
         case "jsonb":

@@ -11,6 +11,7 @@ from exdbsql.engine.query.catalog.oids import type_modifier, type_oid
 from exdbsql.pgwire import backend
 from exdbsql.pgwire.frontend import binary_flags
 from exdbsql.pgwire.row_batches import batch_encoder
+from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.value_size import rows_fit
 
@@ -22,15 +23,7 @@ _BATCH_ROWS: Final = 1000
 _BATCH_BYTES: Final = 4 * CHUNK_BYTES
 _FIELD: Final = Struct("!IhIhih")
 _ROW_HEADER: Final = Struct("!cih")
-_WIDTHS: Final = {
-    16: 1,
-    18: 1,
-    19: 64,
-    21: 2,
-    **dict.fromkeys((23, 26, 700, 1082), 4),
-    **dict.fromkeys((20, 701, 1083, 1114, 1184), 8),
-    **dict.fromkeys((1186, 2950), 16),
-}
+_WIDTHS: Final = {one.oid: one.length for one in TYPES}
 """``pg_type.typlen`` by OID."""
 
 

@@ -5,7 +5,6 @@ planner infers the other types. Values never become part of a planned statement'
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache
 from typing import Any, Final
@@ -18,8 +17,7 @@ from exdbsql.commands.show import exchange_answer
 from exdbsql.commands.statement_cache import PlannedStatement
 from exdbsql.common.binary_values import binary_codec, decode_text
 from exdbsql.common.result import Shape
-from exdbsql.engine.query.catalog.catalog_types import OID
-from exdbsql.engine.query.catalog.oids import TYPES, type_oid
+from exdbsql.engine.query.catalog.oids import type_oid
 from exdbsql.pgwire.backend import ResultTypeChanged
 from exdbsql.pgwire.frontend import binary_flags
 from exdbsql.schema import sqlstate as states
@@ -27,6 +25,7 @@ from exdbsql.schema.base.statements import first_keywords, first_word, split_sta
 from exdbsql.schema.base.tokens import Token, TokenKind, scan
 from exdbsql.schema.ddl.parser import is_ddl
 from exdbsql.schema.errors import Error, ProgrammingError, ProtocolError
+from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import REAL, TEXT, SqlType, array_of
 from exdbsql.session.session import Session
 
@@ -243,10 +242,10 @@ def _single_token_columns(tokens: Sequence[Token]) -> Iterator[int]:
 @cache
 def _built_in_types() -> dict[int, SqlType]:
     """By OID. Catalog types that columns cannot have map to their nearest equivalents."""
-    types = {18: TEXT, 19: TEXT, 26: OID, 1003: array_of(TEXT), 1028: array_of(OID)}
-    for name, (oid, _, array_oid) in TYPES.items():
-        with suppress(Error):
-            types |= {oid: SqlType(name), array_oid: array_of(SqlType(name))}
+    types = {18: TEXT}
+    for one in TYPES:
+        if one.conversions is not None:
+            types |= {one.oid: SqlType(one.name), one.array_oid: array_of(SqlType(one.name))}
     return types
 
 

@@ -1,4 +1,4 @@
-"""Conversions for inet and cidr."""
+"""The types inet and cidr."""
 
 import re
 from dataclasses import replace
@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.types.registry import BinaryForm, Modifiers, TypeDefinition
 from exdbsql.schema.values.conversion import Conversions, mismatch, unreadable
 from exdbsql.schema.values.inet import ADDRESS_CLASSES, Inet
 
@@ -38,8 +39,8 @@ def _classful_prefix(octets: bytes) -> int:
     return max(of_class, 8 * len(octets))
 
 
-def network_conversions(name: str) -> Conversions:
-    """Behaviour of inet or cidr."""
+def _conversions(t: Modifiers) -> Conversions:
+    name = t.name
     is_cidr = name == "cidr"
 
     def parse(text: str) -> Inet:
@@ -67,3 +68,12 @@ def network_conversions(name: str) -> Conversions:
         return replace(value, address=value.network if is_cidr else value.address, is_cidr=is_cidr)
 
     return Conversions(None, None, coerce, parse, str)
+
+
+TYPES: Final = tuple(
+    TypeDefinition(
+        name, name, oid, array_oid, -1, "Iim", _conversions, (name,), level=1, io_prefix=f"{name}_",
+        binary=BinaryForm(Inet.to_bytes, Inet.from_bytes), is_preferred=name == "inet",
+    )
+    for name, oid, array_oid in (("inet", 869, 1041), ("cidr", 650, 651))
+)  # fmt: skip

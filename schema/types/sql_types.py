@@ -13,6 +13,8 @@ real                  float                          rounded to 4 bytes
 double precision      float
 text, varchar[(n)]    str                            n counts characters; else DataError 22001
 char(n)               str                            padded with blanks
+name                  str                            cut to 63 bytes
+oid                   int                            32 bits, unsigned
 bytea                 bytes
 date, time[(p)]       datetime.date, datetime.time   p counts digits of a second
 timestamp[(p)]        datetime.datetime, naive
@@ -39,16 +41,8 @@ from typing import Any, Final
 
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.errors import InternalError
-from exdbsql.schema.types import (
-    array_types,
-    datetime_types,
-    enum_types,
-    interval_types,
-    json_types,
-    network_types,
-    number_types,
-    text_types,
-)
+from exdbsql.schema.types import array_types, enum_types, identifier_types, network_types, number_types, standard_types
+from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.values.adaptation import NATIVE_CLASSES, adapt
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.conversion import Conversions
@@ -56,6 +50,9 @@ from exdbsql.schema.values.enum_value import EnumValue
 from exdbsql.schema.values.inet import ADDRESS_CLASSES, Inet
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.jsonb import Jsonb
+
+for _module in (standard_types, identifier_types, network_types):
+    TYPES.register(_module.TYPES)
 
 GUARD_NAMES: Final[dict[str, object]] = {
     "Decimal": Decimal,
@@ -127,8 +124,8 @@ class SqlType:
 
     @property
     def is_integer(self) -> bool:
-        """Whether this is smallint, integer or bigint."""
-        return self.name in number_types.INTEGER_BITS
+        """Whether this is smallint, integer, bigint or oid."""
+        return self.name in ("integer", "bigint", "smallint", "oid")
 
     @property
     def is_float(self) -> bool:
@@ -142,8 +139,8 @@ class SqlType:
 
     @property
     def is_text(self) -> bool:
-        """Whether this is text, character varying or character."""
-        return self.name in ("text", "character varying", "character")
+        """Whether this is text, character varying, character or name."""
+        return self.name in ("text", "character varying", "character", "name")
 
     @property
     def is_temporal(self) -> bool:
@@ -173,7 +170,18 @@ class SqlType:
     @property
     def integer_range(self) -> tuple[int, int] | None:
         """Lowest and highest value of an integer type; None for the others."""
+        if self.name == "oid":
+            return identifier_types.OID_RANGE
         return number_types.integer_range(self.name) if self.is_integer else None
+
+    @property
+    def represented_as(self) -> "SqlType":
+        """The more general type with the same values, such as text for name. Most types are their own."""
+        if self.element is not None:
+            element = self.element.represented_as
+            return self if element is self.element else array_of(element)
+        definition = None if self.is_enum else TYPES.by_name.get(self.name)
+        return self if definition is None or definition.base is None else SqlType(definition.base)
 
     @property
     def unconstrained(self) -> "SqlType":
@@ -207,43 +215,10 @@ def _conversions(t: SqlType) -> Conversions:
         return array_types.array_conversions(t.name, element, lists_are_elements=t.element.is_json)
     if t.labels is not None:
         return enum_types.enum_conversions(t.name, t.labels)
-    match t.name:
-        case "boolean":
-            return text_types.boolean_conversions()
-        case "smallint" | "integer" | "bigint":
-            return number_types.integer_conversions(t.name)
-        case "numeric":
-            return number_types.numeric_conversions(t.precision, t.scale)
-        case "real" | "double precision":
-            return number_types.float_conversions(t.name)
-        case "text":
-            return text_types.text_conversions()
-        case "character varying":
-            return text_types.text_conversions() if t.length is None else text_types.varchar_conversions(t.length)
-        case "character" if t.trimmed:
-            return text_types.trimmed_conversions()
-        case "character":
-            return text_types.text_conversions() if t.length is None else text_types.char_conversions(t.length)
-        case "bytea":
-            return text_types.bytea_conversions()
-        case "date":
-            return datetime_types.date_conversions()
-        case "time without time zone":
-            return datetime_types.time_conversions(t.name, t.precision)
-        case "timestamp without time zone" | "timestamp with time zone":
-            zoned = t.name == "timestamp with time zone"
-            return datetime_types.timestamp_conversions(t.name, t.precision, zoned=zoned)
-        case "interval":
-            return interval_types.interval_conversions(t.precision, t.fields)
-        case "json":
-            return json_types.json_conversions()
-        case "jsonb":
-            return json_types.jsonb_conversions()
-        case "inet" | "cidr":
-            return network_types.network_conversions(t.name)
-        case "uuid":
-            return text_types.uuid_conversions()
-    raise InternalError(f"there is no SQL type called {t.name!r}")
+    definition = TYPES.by_name.get(t.name)
+    if definition is None or definition.conversions is None:
+        raise InternalError(f"there is no SQL type called {t.name!r}")
+    return definition.conversions(t)
 
 
 BOOLEAN: Final = SqlType("boolean")
@@ -267,6 +242,9 @@ INET: Final = SqlType("inet")
 CIDR: Final = SqlType("cidr")
 JSON: Final = SqlType("json")
 JSONB: Final = SqlType("jsonb")
+NAME: Final = SqlType("name")
+OID: Final = SqlType("oid")
+REGPROC: Final = SqlType("regproc")
 
 
 def varchar(length: int) -> SqlType:

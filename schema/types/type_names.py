@@ -1,53 +1,33 @@
 """Parses PostgreSQL's type names and gives hints for unsupported types.
 
-`_SIMPLE` and `_MISSING` list the names. The parser handles names that have several words or parameters.
+The registry and `_MISSING` list the names. The parser handles names that have several words or parameters.
 """
 
 from collections.abc import Mapping
+from functools import cache
 from types import MappingProxyType
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import uses_old_rules
+from exdbsql.schema.base.coercion_rules import needs_level_2, uses_old_rules
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.types import sql_types as t
 from exdbsql.schema.types.domain_types import Domain, base_and_domain
 from exdbsql.schema.types.number_types import NUMERIC_MAX_PRECISION, NUMERIC_MAX_SCALE
+from exdbsql.schema.types.registry import TYPES, TypeDefinition
 from exdbsql.schema.types.sql_types import SqlType, array_of
 from exdbsql.schema.types.text_types import MAX_LENGTH
 from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.values.interval_fields import FIELDS
 
-_SIMPLE: Final[dict[str, SqlType]] = {
-    "bool": t.BOOLEAN,
-    "boolean": t.BOOLEAN,
-    "int2": t.SMALLINT,
-    "smallint": t.SMALLINT,
-    "int": t.INTEGER,
-    "int4": t.INTEGER,
-    "integer": t.INTEGER,
-    "int8": t.BIGINT,
-    "bigint": t.BIGINT,
-    "float4": t.REAL,
-    "real": t.REAL,
-    "float8": t.DOUBLE,
-    "text": t.TEXT,
-    "bytea": t.BYTEA,
-    "date": t.DATE,
-    "uuid": t.UUID,
-    "inet": t.INET,
-    "cidr": t.CIDR,
-    "json": t.JSON,
-    "jsonb": t.JSONB,
-}
 _NUMERIC: Final = ("numeric", "decimal", "dec")
 _TEXT_WITH_LENGTH: Final = ("varchar", "character", "char", "bpchar")
 _TEMPORAL: Final = ("time", "timestamp", "timestamptz")
 _INTERVAL_UNITS: Final = ("year", "month", "day", "hour", "minute", "second")
 _NO_TYPES: Final[Mapping[str, SqlType]] = MappingProxyType({})
-_KNOWN: Final = (*_SIMPLE, *_NUMERIC, *_TEXT_WITH_LENGTH, *_TEMPORAL, "interval", "double precision", "float")
+_WITH_PARAMETERS: Final = (*_NUMERIC, *_TEXT_WITH_LENGTH, *_TEMPORAL, "interval", "double precision", "float")
 
 # Types of PostgreSQL, and habits from other databases, with what to use instead.
 _MISSING: Final[dict[str, str | None]] = {
@@ -62,8 +42,6 @@ _MISSING: Final[dict[str, str | None]] = {
     "macaddr": "Use text.",
     "point": None,
     **dict.fromkeys(("tsvector", "tsquery"), "Full-text search is not supported."),
-    "oid": "Use bigint.",
-    "name": "Use text.",
 }
 _ELSEWHERE: Final[dict[str, str]] = {
     "string": "text",
@@ -88,7 +66,7 @@ _ELSEWHERE: Final[dict[str, str]] = {
 
 def is_built_in(name: str) -> bool:
     """Whether a folded name means a type that every database has, or one of PostgreSQL's that we lack."""
-    return name in _KNOWN or name in _MISSING
+    return name in TYPES.by_spelling or name in _WITH_PARAMETERS or name in _MISSING
 
 
 def parse_type(text: str, types: Mapping[str, SqlType] = _NO_TYPES) -> SqlType:
@@ -153,14 +131,29 @@ def _read_array_suffix(reader: TokenReader) -> bool:
     return found
 
 
+@cache
+def _plain(name: str) -> SqlType:
+    return SqlType(name)
+
+
+def _registered(reader: TokenReader, token: Token, definition: TypeDefinition) -> SqlType:
+    if definition.level == 2:
+        needs_level_2(f"the type {definition.name}")
+    elif definition.level == 1:
+        if uses_old_rules():
+            raise reader.not_supported(f"the type {definition.name}", at=token)
+        reader.uses(f"the type {definition.name}")
+    return _plain(definition.name)
+
+
 def _read_plain_type(reader: TokenReader, token: Token) -> SqlType:
     name = token.value
-    if name in ("inet", "cidr"):
-        if uses_old_rules():
-            raise reader.not_supported(f"the type {name}", at=token)
-        reader.uses(f"the type {name}")
-    if name in _SIMPLE:
-        return _SIMPLE[name]
+    if name in TYPES.by_spelling:
+        return _registered(reader, token, TYPES.by_spelling[name])
+    if name.startswith("_") and name[1:] in TYPES.by_short_name and is_built_in(name[1:]):
+        needs_level_2(f"the type name {name}")
+        element = _read_plain_type(reader, token._replace(value=name[1:]))
+        return array_of(element)
     if name in _NUMERIC:
         return _numeric(reader)
     if name in _TEXT_WITH_LENGTH:
@@ -278,6 +271,6 @@ def _unknown(reader: TokenReader, token: Token) -> Exception:
     hint = (
         f'did you mean "{_ELSEWHERE[name]}"?'
         if name in _ELSEWHERE
-        else did_you_mean(name, (*_KNOWN, *filter(str.isprintable, reader.types)))
+        else did_you_mean(name, (*TYPES.by_spelling, *_WITH_PARAMETERS, *filter(str.isprintable, reader.types)))
     )
     return ProgrammingError(f'type "{name}" does not exist', sqlstate=sqlstate.UNDEFINED_OBJECT, hint=hint)

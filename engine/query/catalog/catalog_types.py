@@ -2,7 +2,8 @@
 
 from typing import Final
 
-from exdbsql.schema.types.sql_types import BIGINT, INTEGER, SMALLINT, TEXT, SqlType, array_of
+from exdbsql.schema.types import sql_types
+from exdbsql.schema.types.sql_types import INTEGER, OID, SMALLINT, TEXT, SqlType, array_of
 
 
 class CatalogType(SqlType):
@@ -31,8 +32,7 @@ def is_vector(t: SqlType | None) -> bool:
 
 
 CHAR: Final = CatalogType('"char"', 18, TEXT)
-NAME: Final = CatalogType("name", 19, TEXT)
-OID: Final = CatalogType("oid", 26, BIGINT)
+NAME: Final = sql_types.NAME
 INT2VECTOR: Final = CatalogType("int2vector", 22, array_of(SMALLINT))
 OIDVECTOR: Final = CatalogType("oidvector", 30, array_of(OID))
 INT2_FROM_ZERO: Final = CatalogType("smallint[]", 1005, array_of(SMALLINT))

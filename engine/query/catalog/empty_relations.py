@@ -1,40 +1,23 @@
-"""The columns of the catalogs for objects that users cannot create. Tools join these catalogs, which have no rows."""
+"""The columns of the catalogs whose kind of object does not exist in exdbsql.
+
+A catalog belongs here only while "no rows" is the true answer. One that cannot be filled truthfully must not exist.
+"""
 
 from typing import Final
 
 LAYOUTS: Final = {
-    "pg_aggregate": (
-        "aggfnoid:o aggkind:c aggnumdirectargs:s aggtransfn:o aggfinalfn:o aggcombinefn:o aggserialfn:o "
-        "aggdeserialfn:o aggmtransfn:o aggminvtransfn:o aggmfinalfn:o aggfinalextra:b aggmfinalextra:b "
-        "aggfinalmodify:c aggmfinalmodify:c aggsortop:o aggtranstype:o aggtransspace:i aggmtranstype:o "
-        "aggmtransspace:i agginitval aggminitval"
-    ),
-    "pg_amop": (
-        "oid:o amopfamily:o amoplefttype:o amoprighttype:o amopstrategy:s amoppurpose:c amopopr:o amopmethod:o "
-        "amopsortfamily:o"
-    ),
     "pg_amproc": "oid:o amprocfamily:o amproclefttype:o amprocrighttype:o amprocnum:s amproc:o",
-    "pg_available_extensions": "name:n default_version installed_version comment",
-    "pg_cast": "oid:o castsource:o casttarget:o castfunc:o castcontext:c castmethod:c",
     "pg_conversion": (
         "oid:o conname:n connamespace:o conowner:o conforencoding:i contoencoding:i conproc:o condefault:b"
     ),
     "pg_event_trigger": "oid:o evtname:n evtevent:n evtowner:o evtfoid:o evtenabled:c evttags:T",
-    "pg_extension": "oid:o extname:n extowner:o extnamespace:o extrelocatable:b extversion extconfig:O extcondition:T",
     "pg_foreign_data_wrapper": "oid:o fdwname:n fdwowner:o fdwhandler:o fdwvalidator:o fdwacl:T fdwoptions:T",
     "pg_foreign_server": "oid:o srvname:n srvowner:o srvfdw:o srvtype srvversion srvacl:T srvoptions:T",
     "pg_foreign_table": "ftrelid:o ftserver:o ftoptions:T",
     "pg_inherits": "inhrelid:o inhparent:o inhseqno:i inhdetachpending:b",
     "pg_init_privs": "objoid:o classoid:o objsubid:i privtype:c initprivs:T",
-    "pg_language": (
-        "oid:o lanname:n lanowner:o lanispl:b lanpltrusted:b lanplcallfoid:o laninline:o lanvalidator:o lanacl:T"
-    ),
+    "pg_largeobject": "loid:o pageno:i data",
     "pg_largeobject_metadata": "oid:o lomowner:o lomacl:T",
-    "pg_operator": (
-        "oid:o oprname:n oprnamespace:o oprowner:o oprkind:c oprcanmerge:b oprcanhash:b oprleft:o oprright:o "
-        "oprresult:o oprcom:o oprnegate:o oprcode:o oprrest:o oprjoin:o"
-    ),
-    "pg_opfamily": "oid:o opfmethod:o opfname:n opfnamespace:o opfowner:o",
     "pg_parameter_acl": "oid:o parname paracl:T",
     "pg_partitioned_table": (
         "partrelid:o partstrat:c partnatts:s partdefid:o partattrs:v partclass:V partcollation:V partexprs"
@@ -42,22 +25,23 @@ LAYOUTS: Final = {
     "pg_policies": "schemaname:n tablename:n policyname:n permissive roles:T cmd qual with_check",
     "pg_policy": "oid:o polname:n polrelid:o polcmd:c polpermissive:b polroles:O polqual polwithcheck",
     "pg_prepared_xacts": "transaction:o gid prepared:t owner:n database:n",
-    "pg_proc": (
-        "oid:o proname:n pronamespace:o proowner:o prolang:o procost:f prorows:f provariadic:o prosupport:o prokind:c "
-        "prosecdef:b proleakproof:b proisstrict:b proretset:b provolatile:c proparallel:c pronargs:s "
-        "pronargdefaults:s prorettype:o proargtypes:V proallargtypes:O proargmodes:T proargnames:T proargdefaults "
-        "protrftypes:O prosrc probin prosqlbody proconfig:T proacl:T"
-    ),
     "pg_publication": (
         "oid:o pubname:n pubowner:o puballtables:b pubinsert:b pubupdate:b pubdelete:b pubtruncate:b pubviaroot:b"
     ),
     "pg_publication_namespace": "oid:o pnpubid:o pnnspid:o",
     "pg_publication_rel": "oid:o prpubid:o prrelid:o prqual prattrs:v",
+    "pg_publication_tables": "pubname:n schemaname:n tablename:n attnames:N rowfilter",
     "pg_range": "rngtypid:o rngsubtype:o rngmultitypid:o rngcollation:o rngsubopc:o rngcanonical:o rngsubdiff:o",
     "pg_rules": "schemaname:n tablename:n rulename:n definition",
     "pg_seclabel": "objoid:o classoid:o objsubid:i provider label",
     "pg_seclabels": "objoid:o classoid:o objsubid:i objtype objnamespace:o objname provider label",
     "pg_shseclabel": "objoid:o classoid:o provider label",
+    "pg_stat_user_functions": "funcid:o schemaname:n funcname:n calls:l total_time:f self_time:f",
+    "pg_stats": (
+        "schemaname:n tablename:n attname:n inherited:b null_frac:f avg_width:i n_distinct:f most_common_vals:T "
+        "most_common_freqs:F histogram_bounds:T correlation:f most_common_elems:T most_common_elem_freqs:F "
+        "elem_count_histogram:F"
+    ),
     "pg_statistic_ext": (
         "oid:o stxrelid:o stxname:n stxnamespace:o stxowner:o stxstattarget:i stxkeys:v stxkind:T stxexprs"
     ),
@@ -65,6 +49,7 @@ LAYOUTS: Final = {
         "oid:o subdbid:o subskiplsn subname:n subowner:o subenabled:b subbinary:b substream:b subtwophasestate:c "
         "subdisableonerr:b subconninfo subslotname:n subsynccommit subpublications:T"
     ),
+    "pg_subscription_rel": "srsubid:o srrelid:o srsubstate:c srsublsn",
     "pg_transform": "oid:o trftype:o trflang:o trffromsql:o trftosql:o",
     "pg_trigger": (
         "oid:o tgrelid:o tgparentid:o tgname:n tgfoid:o tgtype:s tgenabled:c tgisinternal:b tgconstrrelid:o "
@@ -75,5 +60,6 @@ LAYOUTS: Final = {
     "pg_ts_dict": "oid:o dictname:n dictnamespace:o dictowner:o dicttemplate:o dictinitoption",
     "pg_ts_parser": "oid:o prsname:n prsnamespace:o prsstart:o prstoken:o prsend:o prsheadline:o prslextype:o",
     "pg_ts_template": "oid:o tmplname:n tmplnamespace:o tmplinit:o tmpllexize:o",
+    "pg_user_mapping": "oid:o umuser:o umserver:o umoptions:T",
     "pg_user_mappings": "umid:o srvid:o srvname:n umuser:o usename:n umoptions:T",
 }

@@ -2,14 +2,15 @@
 
 from typing import Any, Final
 
-from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.definitions import column_expression, constraints
 from exdbsql.engine.query.catalog.relations import is_required
+from exdbsql.engine.query.catalog.routines import STANDARD_ROUTINES
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView
 from exdbsql.schema.model.access import PUBLIC, ObjectKey
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import Check, ForeignKey, UniqueKey
-from exdbsql.schema.types.sql_types import SqlType
+from exdbsql.schema.types.registry import TYPES
+from exdbsql.schema.types.sql_types import NAME, OID, SqlType
 
 _BITS: Final = {"smallint": 16, "integer": 32, "bigint": 64, "real": 24, "double precision": 53}
 
@@ -33,16 +34,21 @@ def _tables(source: CatalogSource) -> Rows:
 
 def _data_type(t: SqlType) -> tuple[Any, ...]:
     name = "ARRAY" if t.is_array else "USER-DEFINED" if t.is_enum else t.name
-    return name, t.length, t.precision if name == "numeric" else _BITS.get(name), 0 if t.is_integer else t.scale
+    return (
+        name,
+        t.length,
+        t.precision if name == "numeric" else _BITS.get(name),
+        0 if t.is_integer and t != OID else t.scale,
+    )
 
 
 def _type_details(source: CatalogSource, t: SqlType, collation: str | None) -> tuple[Any, ...]:
     base = t.element or t
     database, schema, name = source.full_name(base.name)
     if not base.is_enum:
-        schema, name = "pg_catalog", oids.TYPES[base.name][1]
-    octets = (4 * t.length if t.length else 2**30) if t.is_text else None
-    radix = 10 if t.name == "numeric" else 2 if t.is_numeric else None
+        schema, name = "pg_catalog", TYPES.by_name[base.name].short_name
+    octets = (4 * t.length if t.length else 2**30) if t.is_text and t != NAME else None
+    radix = 10 if t.name == "numeric" else 2 if t.name in _BITS else None
     digits = None
     if not (t.is_array or t.is_enum) and (t.is_temporal or t.name == "interval"):
         digits = 0 if t.name == "date" else 6 if t.precision is None else t.precision
@@ -206,7 +212,5 @@ RELATIONS: Final = {
         "action_reference_old_table action_reference_new_table action_reference_old_row action_reference_new_row "
         "created"
     ),
-    "routines": SystemView(
-        "specific_schema specific_name routine_catalog routine_schema routine_name routine_type data_type"
-    ),
+    "routines": STANDARD_ROUTINES,
 }

@@ -1,19 +1,22 @@
 """Implements the system information functions that look up objects by name or OID."""
 
+import re
+from collections import Counter
 from collections.abc import Callable, Mapping
 from functools import cached_property
+from itertools import chain
 from typing import Any
 
-from exdbsql.engine.mvcc.memory import row_size_function
-from exdbsql.engine.query.catalog import definitions, oids, roles, types
+from exdbsql.engine.query.catalog import definitions, index_properties, oids, roles, routines, sizes, types
 from exdbsql.engine.query.catalog.relations import descriptions
 from exdbsql.engine.query.catalog.source import CatalogSource, array
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import split_name
-from exdbsql.schema.errors import DatabaseError, ProgrammingError
+from exdbsql.schema.errors import DatabaseError, DataError, ProgrammingError
 from exdbsql.schema.model.search_path import missing_schema, split_identifiers
 from exdbsql.schema.model.table import Table
+from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.type_names import parse_declared_type
 from exdbsql.schema.values.array import Array
 
@@ -32,10 +35,9 @@ class Lookups:
             return int(text.replace("-", "0"))
         parts = split_identifiers(text)
         if kind == "regtype":
-            name = text.strip().removeprefix("pg_catalog.")
-            if (known := oids.ALL_TYPES.get(name.removesuffix("[]"))) is not None:
-                return known[2] if name.endswith("[]") else known[0]
-            return oids.type_oid(parse_declared_type(name, self._names.types))
+            return self._type_oid(text)
+        if kind in ("regproc", "regprocedure"):
+            return self._routine_oid(text, kind == "regprocedure")
         if kind == "regrole":
             return self._source.access.role(parts[-1]).id
         if kind == "regnamespace":
@@ -47,6 +49,49 @@ class Lookups:
         if (oid := oids.class_oid(self._names.relation(parts))) not in self._source.relations:
             raise ProgrammingError(f'relation "{".".join(parts)}" does not exist', sqlstate=sqlstate.UNDEFINED_TABLE)
         return oid
+
+    def _type_oid(self, text: str) -> int:
+        element = re.sub(r"(\s*\[\d*\])+\s*$", "", text)
+        found = self._named_type(element)
+        if found is not None and found[element != text]:
+            return found[element != text]
+        return oids.type_oid(parse_declared_type(text, self._names.types))
+
+    def _named_type(self, text: str) -> tuple[int, int] | None:
+        """The OIDs of the type with a ``pg_type.typname``, and of its array type."""
+        *schema, name = split_identifiers(text)
+        if text.strip().lower() == "char":  # Without quotes, this keyword means character(1).
+            return None
+        for own, is_array in ((name, False), (name[1:], True))[: 1 + name.startswith("_")]:
+            pair = None
+            if schema in ([], ["pg_catalog"]) and (built_in := TYPES.by_short_name.get(own)) is not None:
+                pair = built_in.oid, built_in.array_oid
+            elif schema != ["pg_catalog"] and "(" not in text.rpartition('"')[2]:
+                if (stored := self._names.type((*schema, own))) in self._source.types:
+                    pair = oids.user_type_oids(stored)
+                elif (stored := self._names.relation((*schema, own))) in {**self._source.tables, **self._source.views}:
+                    pair = oids.row_type_oids(stored)
+            if pair is not None:
+                return (pair[1], 0) if is_array else pair
+        return None
+
+    def _routine_oid(self, text: str, has_arguments: bool) -> int:
+        written, opening, arguments = text.strip().partition("(")
+        if has_arguments and not (opening and arguments.endswith(")")):
+            message = f'expected an argument list in "{text}"'
+            raise DataError(message, sqlstate=sqlstate.INVALID_TEXT_REPRESENTATION)
+        *schema, name = split_identifiers(written if has_arguments else text)
+        wanted = [self._type_oid(one) for one in re.findall(r"(?:[^,(]|\([^)]*\))+", arguments[:-1].strip())]
+        found = [
+            oid
+            for oid, one in routines.routines()
+            if one.name == name and (not has_arguments or wanted == list(map(oids.built_in_type_oid, one.args)))
+        ]
+        if not found or schema not in ([], ["pg_catalog"]):
+            raise ProgrammingError(f'function "{text}" does not exist', sqlstate=sqlstate.UNDEFINED_FUNCTION)
+        if len(found) > 1:
+            raise ProgrammingError(f'more than one function named "{text}"', sqlstate="42725")
+        return found[0]
 
     def optional_oid(self, kind: str, text: str) -> int | None:
         """Like `oid`, but None for an unknown name."""
@@ -64,6 +109,11 @@ class Lookups:
     def _all_names(self, kind: str) -> Mapping[int, str]:
         if kind == "regtype":
             return self._type_names
+        if kind == "regprocedure":
+            return {oid: f"{quote_name(one.name)}({','.join(one.args)})" for oid, one in routines.routines()}
+        if kind == "regproc":
+            counts = Counter(one.name for _, one in routines.routines())
+            return {oid: "pg_catalog." * (counts[f.name] > 1) + quote_name(f.name) for oid, f in routines.routines()}
         if kind == "regrole":
             return {role.id: quote_name(name) for name, role in self._source.access.roles.items()}
         if kind == "regnamespace":
@@ -90,6 +140,10 @@ class Lookups:
     def format_type(self, oid: int | None, modifier: int | None) -> str | None:
         """A type as DDL writes it."""
         return types.format_type(self._type_names, oid, modifier)
+
+    def oidvectortypes(self, type_oids: Array) -> str:
+        """The names of types, separated by commas."""
+        return ", ".join(self.format_type(oid, None) or "-" for oid in type_oids.flat())
 
     def pg_get_expr(self, text: str, relation: int, pretty: bool = False) -> str:
         """An expression from a catalog column."""
@@ -143,33 +197,62 @@ class Lookups:
     def pg_type_is_visible(self, oid: int) -> bool | None:
         """Whether the search path finds a type."""
         own = (self._names.is_visible(name) for name in self._source.types if oid in oids.user_type_oids(name))
-        return next(own, oid in self._type_names or None)
+        relations = (*self._source.tables, *self._source.views)
+        of_rows = (self._names.is_visible(name) for name in relations if oid in oids.row_type_oids(name))
+        return next(chain(own, of_rows), oid in self._type_names or None)
 
     def pg_my_temp_schema(self) -> int:
         """The OID of the temporary schema, or 0."""
         return self._source.namespaces.get("pg_temp", 0)
 
-    def pg_table_size(self, transaction: Any, relation: int | str) -> int | None:
-        """The estimated memory of a relation's rows on this node, in bytes."""
-        name = self._relation(relation)
-        return self._size(transaction, name) if name in self._source.tables else 0 if name else None
+    def pg_index_column_has_property(self, index: int | str, number: int, name: str) -> bool | None:
+        """A property of an index column, such as ``desc``."""
+        found = self._source.indexes.get(self._relation(index))
+        return None if found is None else index_properties.of_column(found, number, name.lower())
 
-    pg_relation_size = pg_total_relation_size = pg_table_size
+    def pg_index_has_property(self, index: int | str, name: str) -> bool | None:
+        """A property of an index, such as ``backward_scan``."""
+        return index_properties.OF_INDEX.get(name.lower()) if self._relation(index) in self._source.indexes else None
+
+    def pg_indexam_has_property(self, method: int, name: str) -> bool | None:
+        """A property of an index method, such as ``can_order``."""
+        return index_properties.OF_METHOD.get(name.lower()) if method == oids.BTREE else None
+
+    def pg_table_size(self, transaction: Any, relation: int | str) -> int | None:
+        """The estimated memory of a table's rows or of an index on this node, in bytes."""
+        name = self._relation(relation)
+        if name in self._source.indexes:
+            return sizes.index_bytes(transaction, self._source.indexes[name].table, name)
+        return sizes.table_bytes(transaction, name) if name in self._source.tables else 0 if name else None
+
+    def pg_relation_size(self, transaction: Any, relation: int | str, fork: str = "main") -> int | None:
+        """Like `pg_table_size`. A relation has only its main fork."""
+        if fork not in ("main", "fsm", "vm", "init"):
+            raise DataError(f'invalid fork name "{fork}"', sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+        size = self.pg_table_size(transaction, relation)
+        return size if size is None or fork == "main" else 0
+
+    def pg_indexes_size(self, transaction: Any, relation: int | str) -> int | None:
+        """The estimated memory of a table's indexes."""
+        name = self._relation(relation)
+        return sizes.index_bytes(transaction, name) if name in self._source.tables else 0 if name else None
+
+    def pg_total_relation_size(self, transaction: Any, relation: int | str) -> int | None:
+        """The estimated memory of a table with its indexes."""
+        size = self.pg_table_size(transaction, relation)
+        return None if size is None else size + (self.pg_indexes_size(transaction, relation) or 0)
 
     def pg_database_size(self, transaction: Any, database: int | str) -> int:
-        """The sum of `pg_table_size` over a database."""
+        """The sum of `pg_total_relation_size` over a database."""
         known = self._source.dictionary
         for name in {"", *known.databases}:
             if database in (
                 oids.database_oid(name),
                 name or self._names.path.default_database or transaction.database_name,
             ):
-                return sum(self._size(transaction, table) for table in known.tables if split_name(table)[0] == name)
+                tables = [table for table in known.tables if split_name(table)[0] == name]
+                return sum(sizes.table_bytes(transaction, t) + sizes.index_bytes(transaction, t) for t in tables)
         raise ProgrammingError(f'database "{database}" does not exist', sqlstate="3D000")
-
-    def _size(self, transaction: Any, name: str) -> int:
-        store = transaction.table(name)
-        return sum(map(row_size_function(store.definition), transaction.rows(store)))
 
     def acldefault(self, kind: str, owner: int) -> Array:
         """The built-in privileges on a kind of object."""

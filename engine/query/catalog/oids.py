@@ -9,48 +9,12 @@ from __future__ import annotations
 from typing import Final
 from zlib import crc32
 
-from exdbsql.engine.query.catalog.catalog_types import OID
 from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.values.interval_fields import FIELDS
 
 FIRST_USER_OID: Final = 16384
-TYPES: Final = {
-    "boolean": (16, "bool", 1000),
-    "bytea": (17, "bytea", 1001),
-    "bigint": (20, "int8", 1016),
-    "smallint": (21, "int2", 1005),
-    "integer": (23, "int4", 1007),
-    "text": (25, "text", 1009),
-    "json": (114, "json", 199),
-    "real": (700, "float4", 1021),
-    "double precision": (701, "float8", 1022),
-    "character": (1042, "bpchar", 1014),
-    "character varying": (1043, "varchar", 1015),
-    "date": (1082, "date", 1182),
-    "time without time zone": (1083, "time", 1183),
-    "timestamp without time zone": (1114, "timestamp", 1115),
-    "timestamp with time zone": (1184, "timestamptz", 1185),
-    "interval": (1186, "interval", 1187),
-    "numeric": (1700, "numeric", 1231),
-    "inet": (869, "inet", 1041),
-    "cidr": (650, "cidr", 651),
-    "uuid": (2950, "uuid", 2951),
-    "jsonb": (3802, "jsonb", 3807),
-}
-"""By the type's name: its number, its short name, the number of its array type."""
-ALL_TYPES: Final = TYPES | {
-    '"char"': (18, "char", 1002),
-    "name": (19, "name", 1003),
-    "int2vector": (22, "int2vector", 1006),
-    "regproc": (24, "regproc", 1008),
-    "oid": (26, "oid", 1028),
-    "oidvector": (30, "oidvector", 1013),
-    "regclass": (2205, "regclass", 2210),
-    "regtype": (2206, "regtype", 2211),
-}
-"""Includes the types that a table's column cannot have."""
-
 NAMESPACES: Final = {"pg_catalog": 11, "public": 2200, "information_schema": 13000, "pg_temp": 13001}
 CATALOGS: Final = {
     "pg_aggregate": 2600, "pg_am": 2601, "pg_amop": 2602, "pg_amproc": 2603, "pg_attrdef": 2604, "pg_attribute": 1249,
@@ -68,6 +32,17 @@ CATALOGS: Final = {
     "pg_statistic_ext": 3381, "pg_subscription": 6100, "pg_tables": 12033, "pg_tablespace": 1213, "pg_transform": 3576,
     "pg_trigger": 2620, "pg_ts_config": 3602, "pg_ts_dict": 3600, "pg_ts_parser": 3601, "pg_ts_template": 3764,
     "pg_type": 1247, "pg_user": 12014, "pg_user_mappings": 12327, "pg_views": 12028,
+    "pg_authid": 1260, "pg_shadow": 12005, "pg_group": 12010, "pg_available_extension_versions": 12085,
+    "pg_stat_all_tables": 12142, "pg_stat_sys_tables": 12152, "pg_stat_user_tables": 12161,
+    "pg_statio_all_tables": 12170, "pg_statio_sys_tables": 12175, "pg_statio_user_tables": 12179,
+    "pg_stat_all_indexes": 12183, "pg_stat_sys_indexes": 12188, "pg_stat_user_indexes": 12192,
+    "pg_statio_all_indexes": 12196, "pg_statio_sys_indexes": 12201, "pg_statio_user_indexes": 12205,
+    "pg_statio_all_sequences": 12209, "pg_statio_sys_sequences": 12214, "pg_statio_user_sequences": 12218,
+    "pg_stat_xact_all_tables": 12147, "pg_stat_xact_sys_tables": 12157, "pg_stat_xact_user_tables": 12166,
+    "pg_stat_user_functions": 12275, "pg_stats": 12053, "pg_user_mapping": 1418, "pg_largeobject": 2613,
+    "pg_publication_tables": 12068, "pg_subscription_rel": 6102,
+    "pg_locks": 12073, "pg_stat_activity": 12222,
+    "pg_stat_database": 12266, "pg_timezone_names": 12126,
 }  # fmt: skip
 OWNER: Final = 10
 _BITS: Final = {"year": 2, "month": 1, "day": 3, "hour": 10, "minute": 11, "second": 12}
@@ -115,12 +90,21 @@ def user_type_oids(name: str) -> tuple[int, int]:
 
 def type_oid(t: SqlType) -> int:
     """The number of a type."""
-    element = t.element
-    if (element or t) is OID:
-        return OID.oid if element is None else ALL_TYPES["oid"][2]
-    if element is not None:
-        return TYPES[element.name][2] if element.name in TYPES else oid_of("type", f"_{element.name}")
-    return TYPES[t.name][0] if t.name in TYPES else oid_of("type", t.name)
+    element = t.element or t
+    if element.is_enum or element.name not in TYPES.by_name:
+        return user_type_oids(element.name)[t.is_array]
+    return built_in_type_oid(t.name)
+
+
+def built_in_type_oid(name: str) -> int:
+    """The OID of a registered type or of its array type, given the canonical name."""
+    definition = TYPES.by_name[name.removesuffix("[]")]
+    return definition.array_oid if name.endswith("[]") else definition.oid
+
+
+def row_type_oids(relation: str) -> tuple[int, int]:
+    """The OIDs of the row type of a table or view, and of its array type."""
+    return oid_of("row type", relation), oid_of("row array type", relation)
 
 
 def type_modifier(t: SqlType) -> int:

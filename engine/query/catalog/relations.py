@@ -12,6 +12,7 @@ from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.expressions import called_function, referenced_columns
 from exdbsql.schema.model.table import Check, Column, Identity, IndexDef, Table, UniqueKey
+from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN
 from exdbsql.schema.values.array import Array
 
@@ -28,6 +29,7 @@ def _class_row(source: CatalogSource, key: ObjectKey, name: str, kind: str, colu
     is_temporary = source.schema(name) == TEMPORARY_SCHEMA
     return row(
         oid=class_oid(name), relname=bare_name(name), relnamespace=source.namespace(name),
+        reltype=oids.row_type_oids(name)[0] if kind in "rmv" else 0,
         relowner=roles.owner_id(source.access, key), relam={"r": 2, "m": 2, "i": oids.BTREE}.get(kind, 0),
         relfilenode=class_oid(name), reltuples=-1.0, relpersistence="t" if is_temporary else "p", relkind=kind,
         relnatts=columns, relhasrules=kind in "vm", relispopulated=True, relreplident="d" if kind in "rm" else "n",
@@ -113,12 +115,18 @@ def _indexes(source: CatalogSource) -> Rows:
             indisprimary=key is not None and key == table.declared_primary_key,
             indimmediate=key is None or not key.deferrable, indisvalid=True, indisready=True, indislive=True,
             indkey=_numbers(table, index.column_names + index.include),
-            indcollation=array(100 * (t.element or t).is_text for t in types),
+            indcollation=array(map(_collation, _index_columns(source, index)[: len(types)])),
             indclass=array(map(operator_class, types, [part.operator_class for part in index.columns])),
             indoption=array(part.descending + 2 * (part.descending != part.nulls_swapped) for part in index.columns),
             indexprs=", ".join(part.expression for part in index.columns if part.expression) or None,
             indpred=index.where,
         )  # fmt: skip
+
+
+def _collation(column: Column) -> int:
+    t = column.type.element or column.type
+    default = TYPES.by_name[t.name].collation_oid if t.is_text else 0
+    return oids.collation_oid(column.collation) if column.collation else default
 
 
 def _numbers(table: Table, names: Iterable[str]) -> Array | None:
@@ -245,7 +253,7 @@ RELATIONS: Final = {
         _classes,
     ),
     "pg_attribute": SystemView(
-        "attrelid:o attname:n atttypid:d attstattarget:i attlen:s attnum:s attndims:i attcacheoff:i atttypmod:i "
+        "attrelid:o attname:n atttypid:o attstattarget:i attlen:s attnum:s attndims:i attcacheoff:i atttypmod:i "
         "attbyval:b attalign:c attstorage:c attcompression:c attnotnull:b atthasdef:b atthasmissing:b attidentity:c "
         "attgenerated:c attisdropped:b attislocal:b attinhcount:i attcollation:o attacl:T attoptions:T "
         "attfdwoptions:T attmissingval:T",
@@ -267,7 +275,7 @@ RELATIONS: Final = {
     "pg_description": SystemView("objoid:o classoid:o objsubid:i description", _descriptions),
     "pg_shdescription": SystemView("objoid:o classoid:o description", _shared_descriptions),
     "pg_sequence": SystemView(
-        "seqrelid:o seqtypid:o seqstart:o seqincrement:o seqmax:o seqmin:o seqcache:o seqcycle:b", _sequences
+        "seqrelid:o seqtypid:o seqstart:l seqincrement:l seqmax:l seqmin:l seqcache:l seqcycle:b", _sequences
     ),
     "pg_namespace": SystemView("oid:o nspname:n nspowner:o nspacl:T", _namespaces),
     "pg_database": SystemView(
@@ -279,7 +287,7 @@ RELATIONS: Final = {
         "oid:o rulename:n ev_class:o ev_type:c ev_enabled:c is_instead:b ev_qual ev_action", _rules
     ),
     "pg_am": SystemView(
-        "oid:o amname:n amhandler amtype:c", lambda _: [(2, "heap", "-", "t"), (oids.BTREE, "btree", "-", "i")]
+        "oid:o amname:n amhandler:p amtype:c", lambda _: [(2, "heap", "-", "t"), (oids.BTREE, "btree", "-", "i")]
     ),
     "pg_tablespace": SystemView(
         "oid:o spcname:n spcowner:o spcacl:T spcoptions:T",

@@ -2,13 +2,14 @@
 
 import re
 from collections.abc import Iterable
-from typing import Final
+from functools import partial
+from typing import Any, Final
 
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView, array
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.stored_names import bare_name
-from exdbsql.schema.errors import DataError
+from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.model.access import ATTRIBUTES, PUBLIC, Access, Grant, ObjectKey, Role, initial_acl
 from exdbsql.schema.values.array import Array
 
@@ -77,6 +78,31 @@ def _users(source: CatalogSource) -> Rows:
             yield name, role.id, *flags, _HIDDEN, role.valid_until, _config(role)
 
 
+def _for_superusers(source: CatalogSource, relation: str, value: object, transaction: Any) -> object:
+    if not source.access.is_superuser(transaction.given_values.current_user):
+        raise ProgrammingError(f"permission denied for {relation}", sqlstate=sqlstate.INSUFFICIENT_PRIVILEGE)
+    return value
+
+
+def _identities(source: CatalogSource) -> Rows:
+    """The password is NULL and not a placeholder, which pg_dumpall would restore as the password."""
+    for name, role in sorted(source.access.roles.items()):
+        oid = partial(_for_superusers, source, "table pg_authid", role.id)
+        yield oid, name, *(attribute in role.attributes for attribute in ATTRIBUTES), -1, None, role.valid_until
+
+
+def _shadow(source: CatalogSource) -> Rows:
+    for name, *values, _, valid_until, config in _users(source):
+        yield partial(_for_superusers, source, "view pg_shadow", name), *values, None, valid_until, config
+
+
+def _groups(source: CatalogSource) -> Rows:
+    roles = source.access.roles
+    for name, role in sorted(roles.items()):
+        if not role.login:
+            yield name, role.id, array(member.id for member in roles.values() if name in member.member_of)
+
+
 def _members(source: CatalogSource) -> Rows:
     roles = source.access.roles
     for _, role in sorted(roles.items()):
@@ -97,13 +123,20 @@ def _settings(source: CatalogSource) -> Rows:
 
 
 _ROLES: Final = (
-    "oid:o rolname rolsuper:b rolinherit:b rolcreaterole:b rolcreatedb:b rolcanlogin:b rolreplication:b rolconnlimit:i "
+    "oid:o rolname:n rolsuper:b rolinherit:b rolcreaterole:b rolcreatedb:b rolcanlogin:b rolreplication:b rolconnlimit:i "
     "rolvaliduntil:t rolbypassrls:b rolpassword rolconfig:T"
 )
-_USERS: Final = "usename usesysid:o usecreatedb:b usesuper:b userepl:b usebypassrls:b passwd valuntil:t useconfig:T"
+_USERS: Final = "usename:n usesysid:o usecreatedb:b usesuper:b userepl:b usebypassrls:b passwd valuntil:t useconfig:T"
 RELATIONS: Final = {
     "pg_roles": SystemView(_ROLES, _roles),
     "pg_user": SystemView(_USERS, _users),
+    "pg_authid": SystemView(
+        "oid:o rolname:n rolsuper:b rolinherit:b rolcreaterole:b rolcreatedb:b rolcanlogin:b rolreplication:b "
+        "rolbypassrls:b rolconnlimit:i rolpassword rolvaliduntil:t",
+        _identities,
+    ),
+    "pg_shadow": SystemView(_USERS, _shadow),
+    "pg_group": SystemView("groname:n grosysid:o grolist:O", _groups),
     "pg_auth_members": SystemView("roleid:o member:o grantor:o admin_option:b", _members),
     "pg_default_acl": SystemView("oid:o defaclrole:o defaclnamespace:o defaclobjtype:c defaclacl:T", _defaults),
     "pg_db_role_setting": SystemView("setdatabase:o setrole:o setconfig:T", _settings),

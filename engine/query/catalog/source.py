@@ -6,7 +6,7 @@ from functools import cache, cached_property
 from typing import Any, Final, NamedTuple, TypeVar
 
 from exdbsql.engine.query.catalog import oids
-from exdbsql.engine.query.catalog.catalog_types import CHAR, INT2VECTOR, NAME, OID, OIDVECTOR
+from exdbsql.engine.query.catalog.catalog_types import CHAR, INT2VECTOR, OIDVECTOR
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name, split_name
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import Column, ForeignKey, IndexColumn, IndexDef, Table
@@ -15,7 +15,10 @@ from exdbsql.schema.types.sql_types import (
     BIGINT,
     BOOLEAN,
     INTEGER,
+    NAME,
+    OID,
     REAL,
+    REGPROC,
     SMALLINT,
     TEXT,
     TIMESTAMPTZ,
@@ -29,9 +32,11 @@ Row = tuple[Any, ...] | dict[str, Any]
 """All values in order, or some by name. A callable value is applied to the transaction at run time."""
 Rows = Iterable[Row]
 _KINDS: Final = {
-    "": TEXT, "n": NAME, "c": CHAR, "o": BIGINT, "i": INTEGER, "s": SMALLINT, "b": BOOLEAN, "f": REAL, "t": TIMESTAMPTZ,
-    "S": array_of(SMALLINT), "O": array_of(BIGINT), "T": array_of(TEXT), "v": INT2VECTOR, "V": OIDVECTOR, "d": OID,
+    "": TEXT, "n": NAME, "c": CHAR, "o": OID, "p": REGPROC, "l": BIGINT, "i": INTEGER, "s": SMALLINT, "b": BOOLEAN,
+    "f": REAL, "t": TIMESTAMPTZ, "S": array_of(SMALLINT), "O": array_of(OID), "T": array_of(TEXT), "N": array_of(NAME),
+    "v": INT2VECTOR, "V": OIDVECTOR, "F": array_of(REAL),
 }  # fmt: skip
+_OMITTED: Final = {BOOLEAN: False, REGPROC: "-"}
 
 
 class CatalogSource(ABC):
@@ -152,8 +157,8 @@ class SystemView(NamedTuple):
         return _columns(self.layout)
 
     def rows(self, source: CatalogSource) -> list[tuple[Any, ...]]:
-        """The rows. An omitted integer is 0, an omitted boolean is false and any other omitted value is NULL."""
-        defaults = {name: 0 if t.is_integer else False if t == BOOLEAN else None for name, t in self.columns}
+        """The rows. An omitted value is 0, false, no function or NULL, by its type."""
+        defaults = {name: 0 if t.is_integer else _OMITTED.get(t) for name, t in self.columns}
         return [tuple((defaults | row).values()) if isinstance(row, dict) else row for row in self.make(source)]
 
 

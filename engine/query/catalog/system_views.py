@@ -3,7 +3,7 @@
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.engine.query.catalog import dependencies, information_schema, relations, roles, types
+from exdbsql.engine.query.catalog import dependencies, information_schema, relations, roles, routines, statistics, types
 from exdbsql.engine.query.catalog.definitions import index_sql
 from exdbsql.engine.query.catalog.empty_relations import LAYOUTS
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView
@@ -65,6 +65,8 @@ PG_CATALOG: Final = {
     **relations.RELATIONS,
     **types.RELATIONS,
     **roles.RELATIONS,
+    **routines.RELATIONS,
+    **statistics.RELATIONS,
     **dependencies.RELATIONS,
     "pg_tables": SystemView(
         "schemaname:n tablename:n tableowner:n tablespace:n hasindexes:b hasrules:b hastriggers:b rowsecurity:b",
@@ -77,8 +79,8 @@ PG_CATALOG: Final = {
     "pg_views": SystemView("schemaname:n viewname:n viewowner:n definition", _views),
     "pg_indexes": SystemView("schemaname:n tablename:n indexname:n tablespace:n indexdef", _indexes),
     "pg_sequences": SystemView(
-        "schemaname:n sequencename:n sequenceowner:n data_type start_value:o min_value:o max_value:o increment_by:o "
-        "cycle:b cache_size:o last_value:o",
+        "schemaname:n sequencename:n sequenceowner:n data_type start_value:l min_value:l max_value:l increment_by:l "
+        "cycle:b cache_size:l last_value:l",
         _sequences,
     ),
 }

@@ -1,5 +1,6 @@
 """Builds the catalog relations that describe types, and names types by OID."""
 
+from collections.abc import Iterator
 from typing import Any, Final
 
 from exdbsql.engine.query.catalog import oids, roles
@@ -8,64 +9,67 @@ from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView,
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.model.access import ObjectKey
 from exdbsql.schema.model.table import PATTERN_CLASSES, Column
+from exdbsql.schema.types.registry import TYPES, TypeDefinition
 from exdbsql.schema.types.sql_types import SqlType
 
-_PROPERTIES: Final = {
-    "bool": (1, "Bcp"), "char": (1, "Zcp"), "name": (64, "Scp"), "int2": (2, "Nsp"), "numeric": (-1, "Nim"),
-    "date": (4, "Dip"), "interval": (16, "Tdp"), "uuid": (16, "Ucp"),
-    **dict.fromkeys(("int4", "float4", "oid", "regclass", "regtype", "regproc"), (4, "Nip")),
-    **dict.fromkeys(("int8", "float8"), (8, "Ndp")),
-    **dict.fromkeys(("text", "bpchar", "varchar"), (-1, "Six")),
-    **dict.fromkeys(("time", "timestamp", "timestamptz"), (8, "Ddp")),
-    **dict.fromkeys(("inet", "cidr"), (-1, "Iim")),
-    **dict.fromkeys(("int2vector", "oidvector"), (-1, "Aip")),
-}  # fmt: skip
-"""The length, then the letters for category, alignment and storage."""
-_VECTOR_ELEMENTS: Final = {"int2vector": 21, "oidvector": 26}
-_OPERATOR_CLASSES: Final = {
-    name: 10000 + oid
-    for oid, name, _ in (*oids.TYPES.values(), (2277, "array", 0), (3500, "enum", 0))
-    if name not in ("json", "varchar")
-}
+ORDERED_TYPES: Final = [
+    t
+    for t in TYPES
+    if t.name in ("anyarray", "anyenum")
+    or (t.conversions is not None and t.short_name not in ("varchar", "regproc") and SqlType(t.name).has_order)
+]
+"""The types that have an operator class."""
+_IO_COLUMNS: Final = {"typinput": "in", "typoutput": "out", "typreceive": "recv", "typsend": "send"}
+_TYPE_KINDS: Final = {"P": "p", "X": "p", "E": "e", "C": "c"}
 
 
-def _with_array(oid: int, name: str, array: int, properties: tuple[int, str], **more: Any) -> list[dict[str, Any]]:
-    length, letters = properties
-    category, align, storage = tuple(letters)
+def _with_array(t: TypeDefinition, **more: Any) -> list[dict[str, Any]]:
+    category, align, storage = tuple(t.layout)
     base = row(
-        oid=oid, typname=name, typnamespace=11, typowner=oids.OWNER, typlen=length, typbyval=0 < length <= 8,
-        typtype="b", typcategory=category, typisdefined=True, typdelim=",", typarray=array, typinput=f"{name}in",
-        typalign=align, typstorage=storage, typtypmod=-1, typcollation=100 * (category == "S"),
+        oid=t.oid, typname=t.short_name, typnamespace=11, typowner=oids.OWNER, typlen=t.length,
+        typbyval=t.length in (1, 2, 4, 8), typtype=_TYPE_KINDS.get(category, "b"), typcategory=category,
+        typispreferred=t.is_preferred, typisdefined=True, typdelim=",", typelem=t.element_oid, typarray=t.array_oid,
+        typalign=align, typstorage=storage, typtypmod=-1, typcollation=t.collation_oid,
+        **{column: t.io_function(suffix) for column, suffix in _IO_COLUMNS.items()},
     ) | more  # fmt: skip
     differences = row(
-        oid=array, typname=f"_{name}", typlen=-1, typbyval=False, typtype="b", typcategory="A", typelem=oid, typarray=0,
-        typinput="array_in", typalign="d" if align == "d" else "i", typstorage="x", typacl=None,
+        oid=t.array_oid, typname=f"_{t.short_name}", typlen=-1, typbyval=False, typtype="b", typcategory="A",
+        typispreferred=False, typrelid=0, typsubscript="array_subscript_handler", typelem=t.oid, typarray=0,
+        typalign="d" if align == "d" else "i", typstorage="x", typacl=None,
+        **{column: f"array_{suffix}" for column, suffix in _IO_COLUMNS.items()},
     )  # fmt: skip
-    return [base, base | differences]
+    return [base, base | differences] if t.array_oid else [base]
+
+
+def _row_types(source: CatalogSource) -> Iterator[dict[str, Any]]:
+    for name in (*source.tables, *source.views):
+        t = TypeDefinition(name, bare_name(name), *oids.row_type_oids(name), -1, "Cdx", io_prefix="record_")
+        owner = roles.owner_id(source.access, ObjectKey("view" if name in source.views else "table", name))
+        yield from _with_array(t, typnamespace=source.namespace(name), typowner=owner, typrelid=oids.class_oid(name))
+
+
+def _all_type_rows(source: CatalogSource) -> Rows:
+    return [*type_rows(source), *_row_types(source)]
 
 
 def type_rows(source: CatalogSource) -> list[dict[str, Any]]:
-    """The rows of pg_type."""
-    found = []
-    for oid, name, array in oids.ALL_TYPES.values():
-        found += _with_array(
-            oid, name, array, _PROPERTIES.get(name, (-1, "Uix")), typelem=_VECTOR_ELEMENTS.get(name, 0)
-        )
+    """The rows of pg_type, without the row types of relations."""
+    found = [one for t in TYPES for one in _with_array(t)]
     for name in source.types:
         key = ObjectKey("type", name)
-        oid, array = oids.user_type_oids(name)
-        owned = row(
-            typnamespace=source.namespace(name), typowner=roles.owner_id(source.access, key),
+        t = TypeDefinition(name, bare_name(name), *oids.user_type_oids(name), 4, "Eip", io_prefix="enum_")
+        found += _with_array(
+            t, typnamespace=source.namespace(name), typowner=roles.owner_id(source.access, key),
             typacl=roles.acl_items(source.access, key),
         )  # fmt: skip
-        found += _with_array(oid, bare_name(name), array, (4, "Eip"), typtype="e", typinput="enum_in", **owned)
     by_oid = {one["oid"]: one for one in found}
     for domain in source.domains.values():
         base = by_oid[oids.type_oid(domain.base)]
         default = column_expression(Column("value", domain.base, default=domain.default))
         by_oid[oids.type_oid(domain)].update(
             {key: base[key] for key in ("typlen", "typbyval", "typcategory", "typalign", "typstorage", "typcollation")},
-            typtype="d", typinput="domain_in", typbasetype=base["oid"], typtypmod=oids.type_modifier(domain.base),
+            typtype="d", typinput="domain_in", typreceive="domain_recv", typoutput=base["typoutput"],
+            typsend=base["typsend"], typbasetype=base["oid"], typtypmod=oids.type_modifier(domain.base),
             typnotnull=domain.not_null, typdefaultbin=default,
             typdefault=default and source.expression_sql(default, None),
         )  # fmt: skip
@@ -74,9 +78,10 @@ def type_rows(source: CatalogSource) -> list[dict[str, Any]]:
 
 def type_names(source: CatalogSource) -> dict[int, str]:
     """The SQL names of all types, by OID."""
-    named = [(name, oid, array) for name, (oid, _, array) in oids.ALL_TYPES.items()]
+    named = [(t.name, t.oid, t.array_oid) for t in TYPES]
     named += [(source.names.shown(name), *oids.user_type_oids(name)) for name in source.types]
-    return {oid: name for name, oid, _ in named} | {array: f"{name}[]" for name, _, array in named}
+    named += [(source.names.shown(name), *oids.row_type_oids(name)) for name in (*source.tables, *source.views)]
+    return {oid: name for name, oid, _ in named} | {array: f"{name}[]" for name, _, array in named if array}
 
 
 def format_type(names: dict[int, str], oid: int | None, modifier: int | None) -> str | None:
@@ -85,7 +90,7 @@ def format_type(names: dict[int, str], oid: int | None, modifier: int | None) ->
         return None
     name = names.get(oid, "???" if oid else "-")
     shown = base = name.removesuffix("[]")
-    if modifier is None or base not in oids.TYPES:
+    if modifier is None or base not in TYPES.by_name:
         return name
     if modifier < 0:
         shown = "bpchar" if base == "character" else base
@@ -100,20 +105,30 @@ def format_type(names: dict[int, str], oid: int | None, modifier: int | None) ->
     return shown + name[len(base) :]
 
 
+def operator_class_oid(t: TypeDefinition) -> int:
+    """The OID of a type's default operator class, and of its family."""
+    return 10000 + t.oid
+
+
 def operator_class(t: SqlType, declared: str | None = None) -> int:
     """The OID of the declared operator class, or of the type's default."""
     if declared is not None and t.is_text:
         return oids.oid_of("opclass", declared)
-    name = "array" if t.is_array else "enum" if t.is_enum else oids.TYPES[t.name][1]
-    return _OPERATOR_CLASSES.get(name, _OPERATOR_CLASSES["text"])
+    definition = TYPES.by_name["anyarray" if t.is_array else "anyenum" if t.is_enum else t.name]
+    return operator_class_oid(definition if definition in ORDERED_TYPES else TYPES.by_name["text"])
 
 
-def _operator_classes(source: CatalogSource) -> Rows:
-    for name, oid in _OPERATOR_CLASSES.items():
-        yield oid, oids.BTREE, f"{name}_ops", 11, oids.OWNER, 0, oid - 10000, True, 0
+def _operator_classes(source: CatalogSource) -> Iterator[tuple[Any, ...]]:
+    for t in ORDERED_TYPES:
+        oid = operator_class_oid(t)
+        yield oid, oids.BTREE, f"{t.short_name.removeprefix('any')}_ops", 11, oids.OWNER, oid, t.oid, True, 0
     for name in PATTERN_CLASSES:
-        input_type = _OPERATOR_CLASSES.get(name.partition("_")[0], _OPERATOR_CLASSES["text"]) - 10000
-        yield oids.oid_of("opclass", name), oids.BTREE, name, 11, oids.OWNER, 0, input_type, False, 0
+        t = TYPES.by_short_name["bpchar" if name.startswith("bpchar") else "text"]
+        yield oids.oid_of("opclass", name), oids.BTREE, name, 11, oids.OWNER, operator_class_oid(t), t.oid, False, 0
+
+
+def _operator_families(source: CatalogSource) -> Rows:
+    return [one[:5] for one in _operator_classes(source) if one[0] == one[5]]
 
 
 def _labels(source: CatalogSource) -> Rows:
@@ -134,16 +149,17 @@ def _collations(source: CatalogSource) -> Rows:
 RELATIONS: Final = {
     "pg_type": SystemView(
         "oid:o typname:n typnamespace:o typowner:o typlen:s typbyval:b typtype:c typcategory:c typispreferred:b "
-        "typisdefined:b typdelim:c typrelid:o typsubscript typelem:o typarray:o typinput typoutput typreceive typsend "
-        "typmodin typmodout typanalyze typalign:c typstorage:c typnotnull:b typbasetype:o typtypmod:i typndims:i "
-        "typcollation:o typdefaultbin typdefault typacl:T",
-        type_rows,
+        "typisdefined:b typdelim:c typrelid:o typsubscript:p typelem:o typarray:o typinput:p typoutput:p typreceive:p "
+        "typsend:p typmodin:p typmodout:p typanalyze:p typalign:c typstorage:c typnotnull:b typbasetype:o typtypmod:i "
+        "typndims:i typcollation:o typdefaultbin typdefault typacl:T",
+        _all_type_rows,
     ),
     "pg_enum": SystemView("oid:o enumtypid:o enumsortorder:f enumlabel:n", _labels),
     "pg_opclass": SystemView(
         "oid:o opcmethod:o opcname:n opcnamespace:o opcowner:o opcfamily:o opcintype:o opcdefault:b opckeytype:o",
         _operator_classes,
     ),
+    "pg_opfamily": SystemView("oid:o opfmethod:o opfname:n opfnamespace:o opfowner:o", _operator_families),
     "pg_collation": SystemView(
         "oid:o collname:n collnamespace:o collowner:o collprovider:c collisdeterministic:b collencoding:i collcollate "
         "collctype colliculocale collversion",

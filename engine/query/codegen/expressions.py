@@ -46,7 +46,6 @@ from exdbsql.engine.query.ir.expressions import (
 )
 from exdbsql.engine.query.ir.plan import used_rels
 from exdbsql.engine.query.ir.volatility import gives_the_same
-from exdbsql.engine.query.runtime.arithmetic import INT_LIMITS
 from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.types.sql_types import BOOLEAN, NUMERIC
@@ -282,10 +281,9 @@ class ExpressionCompiler:
             return code
         name = self.module.temporary()
         type_name = expr.known_type.name
-        if expr.known_type.is_integer:
-            limit = INT_LIMITS[type_name]
+        if (limits := expr.known_type.integer_range) is not None:
             error = f"out_of_range({self.module.constant(type_name)})"
-            return f"({name} if {-limit - 1} <= ({name} := {code}) <= {limit} else {error})"
+            return f"({name} if {limits[0]} <= ({name} := {code}) <= {limits[1]} else {error})"
         return f"({name} if -1e308 < ({name} := {code}) < 1e308 else check_float({', '.join([name, *operands])}))"
 
     def _case(self, expr: Case) -> str:

@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from decimal import Decimal
 from typing import Any, Final
 
-from exdbsql.engine.query.catalog.catalog_types import CHAR, INT2VECTOR, NAME, NUMBERED_ELEMENT, OID, OIDVECTOR
+from exdbsql.engine.query.catalog.catalog_types import CHAR, INT2VECTOR, NUMBERED_ELEMENT, OIDVECTOR
 from exdbsql.engine.query.catalog.relations import SETTINGS
+from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind, Signature
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.ir.plan import rewrite
 from exdbsql.engine.txn.session_sequences import SessionSettings
-from exdbsql.schema.base.identifiers import NOT_A_NAME
+from exdbsql.schema.base.identifiers import NOT_A_NAME, quote_name
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
-from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, NUMERIC, TEXT, SqlType, array_of
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, NAME, NUMERIC, OID, TEXT, SqlType, array_of
 from exdbsql.schema.values.array import Array
 
 
@@ -89,6 +91,40 @@ def _pretty_size(size: Decimal) -> str:
     return f"{-count if size < 0 else count} {unit}B"
 
 
+def _arguments(routine: Signature) -> str:
+    return ", ".join([*routine.args[:-1], *("VARIADIC " * routine.variadic + last for last in routine.args[-1:])])
+
+
+def _result(routine: Signature) -> str:
+    return "SETOF " * routine.returns_set + routine.result
+
+
+def _definition(routine: Signature) -> str:
+    if routine.kind is RoutineKind.AGGREGATE:
+        raise ProgrammingError(f'"{routine.name}" is an aggregate function', sqlstate="42809")
+    options = {"i": " IMMUTABLE", "s": " STABLE", "v": " VOLATILE"}[routine.volatility] + " STRICT" * routine.strict
+    head = f"CREATE OR REPLACE FUNCTION pg_catalog.{quote_name(routine.name)}({_arguments(routine)})"
+    return (
+        f"{head}\n RETURNS {_result(routine)}\n LANGUAGE internal\n{options}\nAS $function${routine.name}$function$\n"
+    )
+
+
+def _of_routine(describe: Callable[[Signature], str]) -> Callable[[int], str | None]:
+    def call(oid: int) -> str | None:
+        routine = REGISTRY.signatures.get(oid)
+        return None if routine is None or routine.kind is RoutineKind.OPERATOR else describe(routine)
+
+    return call
+
+
+_DESCRIPTIONS: Final = {
+    "pg_get_functiondef": _definition,
+    "pg_get_function_result": _result,
+    "pg_get_function_arguments": _arguments,
+    "pg_get_function_identity_arguments": _arguments,
+}
+
+
 def _functions() -> list[Function]:
     made = [
         _function(name, (BIGINT,), BOOLEAN, "({0} is not None)")
@@ -118,15 +154,11 @@ def _functions() -> list[Function]:
             )
         )
         made.append(_function("pg_get_triggerdef", (BIGINT, *more), TEXT, "None", nullable=True))
-    for name in (
-        "pg_get_partkeydef",
-        "pg_get_functiondef",
-        "pg_get_function_sqlbody",
-        "pg_get_function_result",
-        "pg_get_function_arguments",
-        "pg_get_function_identity_arguments",
-    ):
+    for name in ("pg_get_partkeydef", "pg_get_function_sqlbody"):
         made.append(_function(name, (BIGINT,), TEXT, "None", nullable=True))
+    for name, describe in _DESCRIPTIONS.items():
+        names = ((name, _of_routine(describe)),)
+        made.append(_function(name, (BIGINT,), TEXT, f"{name}({{0}})", nullable=True, names=names))
     made += [
         _function(
             "set_config",
@@ -162,10 +194,10 @@ def _functions() -> list[Function]:
 
 FUNCTIONS: Final = _functions()
 TYPE_ALIASES: Final = {
-    "OID": BIGINT,
+    "OID": OID,
     "OID[]": array_of(OID),
     "NAME": NAME,
-    "NAME[]": array_of(TEXT),
+    "NAME[]": array_of(NAME),
     '"CHAR"': CHAR,
     '"CHAR"[]': array_of(TEXT),
     "REGPROC": TEXT,

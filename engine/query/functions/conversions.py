@@ -1,48 +1,35 @@
 """Resolves common types and converts values between types.
 
 Numbers are promoted in the order smallint, integer, bigint, numeric, real, double precision. Character types become
-text, and dates become timestamps. Other conversions need a cast. As in PostgreSQL, explicit casts round numerics half
+text, and dates become timestamps. The registry says which other conversions need a cast.
+ As in PostgreSQL, explicit casts round numerics half
 away from zero, round floats half to even, and truncate text to the length of a varchar(n).
 """
 
 from collections.abc import Iterable
 from typing import Any, Final
 
+from exdbsql.engine.query.functions.registry import REGISTRY, Cast, CastContext
 from exdbsql.engine.query.functions.relative_dates import relative_date
+from exdbsql.engine.query.functions.standard_casts import NUMBER_LADDER
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr
 from exdbsql.engine.query.library.array_values import map_array
-from exdbsql.engine.query.library.jsonb_reading import jsonb_to_scalar
-from exdbsql.engine.query.runtime.arithmetic import float_to_real, numeric_to_int
 from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.types.sql_types import (
     BIGINT,
-    BOOLEAN,
     BPCHAR,
-    CIDR,
-    DATE,
     DOUBLE,
-    INET,
-    INTEGER,
-    INTERVAL,
-    JSON,
-    JSONB,
+    NAME,
     NUMERIC,
-    REAL,
-    SMALLINT,
+    OID,
     TEXT,
-    TIME,
-    TIMESTAMP,
-    TIMESTAMPTZ,
-    VARCHAR,
     SqlType,
     array_of,
 )
 from exdbsql.schema.values.array import Array
-from exdbsql.schema.values.interval_arithmetic import interval_to_time, time_to_interval
 
-NUMBER_LADDER: Final = (SMALLINT, INTEGER, BIGINT, NUMERIC, REAL, DOUBLE)
-_RANK: Final = {t.name: rank for rank, t in enumerate(NUMBER_LADDER)}
-_TIME_LADDER: Final = (DATE, TIMESTAMP, TIMESTAMPTZ)
+_RANK: Final = {t.name: float(rank) for rank, t in enumerate(NUMBER_LADDER)}
+_RANK[OID.name] = _RANK[BIGINT.name] + 0.5
 
 
 def promoted(left: SqlType, right: SqlType) -> SqlType:
@@ -51,7 +38,7 @@ def promoted(left: SqlType, right: SqlType) -> SqlType:
     # real meets an exact type as double precision, like in PostgreSQL
     if wider.name == "real" and left.name != right.name:
         return DOUBLE
-    return wider.unconstrained
+    return BIGINT if wider == OID else wider.unconstrained
 
 
 def common_type(types: Iterable[SqlType | None]) -> SqlType | None:
@@ -69,14 +56,12 @@ def common_type(types: Iterable[SqlType | None]) -> SqlType | None:
             result = TEXT if t.name != result.name or t.name == BPCHAR.name else result.unconstrained
         elif t.name == result.name:
             result = t.unconstrained
-        elif t.unconstrained in _TIME_LADDER and result.unconstrained in _TIME_LADDER:
-            result = max(t.unconstrained, result.unconstrained, key=_TIME_LADDER.index)
         elif t.element is not None and result.element is not None:
             result = array_of(common_type((result.element, t.element)) or TEXT)
-        elif {t, result} == {INET, CIDR}:
-            result = INET
-        elif {t.name, result.name} == {TIME.name, INTERVAL.name}:
-            result = INTERVAL
+        elif can_convert_implicitly(t, result):
+            result = result.unconstrained
+        elif can_convert_implicitly(result, t):
+            result = t.unconstrained
         else:
             raise TypeError(f"{result} and {t}")
     return result
@@ -120,28 +105,28 @@ def can_convert_implicitly(source: SqlType, target: SqlType) -> bool:
     """Whether a value converts without being told to."""
     if source.name == target.name or (source.is_text and target.is_text):
         return True
-    if source.is_numeric and target.is_numeric:
-        return _RANK[source.name] <= _RANK[target.name]
     if source.element is not None and target.element is not None:
         return can_convert_implicitly(source.element, target.element)
-    return (source.name, target.name) in {
-        ("date", TIMESTAMP.name),
-        ("date", TIMESTAMPTZ.name),
-        (TIMESTAMP.name, TIMESTAMPTZ.name),
-        (TIME.name, INTERVAL.name),
-        (CIDR.name, INET.name),
-    }
+    cast = REGISTRY.casts.get((source.name, target.name))
+    if cast is not None and cast.context is CastContext.IMPLICIT:
+        return True
+    base = source.represented_as
+    return base is not source and can_convert_implicitly(base, target)
 
 
 def can_assign(source: SqlType, target: SqlType) -> bool:
     """Whether INSERT and UPDATE may put a value of `source` into a column of `target` without a cast."""
-    if can_convert_implicitly(source, target) or (source.is_numeric and target.is_numeric) or target.is_text:
+    if target.is_text or can_convert_implicitly(source, target):
         return True
     if source.element is not None and target.element is not None:
         return can_assign(source.element, target.element)
-    if (source.name, target.name) in (("interval", TIME.name), ("json", "jsonb"), ("jsonb", "json"), ("inet", "cidr")):
-        return True
-    return source.unconstrained in _TIME_LADDER and target.unconstrained in (*_TIME_LADDER, TIME)
+    cast = _find_cast(source, target)
+    return cast is not None and cast.context is not CastContext.EXPLICIT
+
+
+def _find_cast(source: SqlType, target: SqlType) -> Cast | None:
+    casts = REGISTRY.casts
+    return casts.get((source.name, target.name)) or casts.get((source.represented_as.name, target.name))
 
 
 def convert(expr: Expr, target: SqlType) -> Expr:
@@ -150,7 +135,9 @@ def convert(expr: Expr, target: SqlType) -> Expr:
     if is_padded(source) and not is_padded(target) and (target.is_array or not source.is_array):
         expr = without_padding(expr)
         source = expr.known_type
-    if source.name == target.name or (source.is_text and target.is_text):
+    if target == NAME and not source.is_text:
+        expr, source = convert(expr, TEXT), TEXT
+    if source.name == target.name or (source.is_text and target.is_text and target != NAME):
         return expr
     if relative := relative_date(expr, target):
         return relative
@@ -163,12 +150,8 @@ def convert(expr: Expr, target: SqlType) -> Expr:
 
 def _conversion(source: SqlType, target: SqlType) -> tuple[str, bool, tuple[tuple[str, Any], ...]]:
     """Template, whether the result must be checked for its range, and names."""
-    template, checked = _TEMPLATES.get((source.name, target.name), (None, False))
-    if template is not None:
-        return template, checked, ()
-    special = CONVERTERS.get((source.name, target.name))
-    if special is not None:
-        return f"{special[0]}({{0}})", checked or target.is_integer, (special,)
+    if (cast := _find_cast(source, target)) is not None:
+        return cast.template, cast.checked, cast.names
     if target.is_text:
         template, names = _to_text(source)
         return template, False, names
@@ -187,36 +170,6 @@ def _array_conversion(source: SqlType, target: SqlType) -> tuple[str, bool, tupl
         name = f"coerce_{_identifier(target.unconstrained)}"
         code, names = f"{name}({code})", (*names, (name, target.unconstrained.coerce))
     return f"map_array({{0}}, lambda e: {code})", False, (*names, ("map_array", map_array))
-
-
-_FROM_JSON_NUMBER: Final[tuple[tuple[SqlType, Any], ...]] = (
-    (SMALLINT, numeric_to_int),
-    (INTEGER, numeric_to_int),
-    (BIGINT, numeric_to_int),
-    (NUMERIC, lambda v: v),
-    (DOUBLE, float),
-    (REAL, float_to_real),
-)
-CONVERTERS: Final[dict[tuple[str, str], tuple[str, Any]]] = {
-    (CIDR.name, INET.name): ("as_inet", INET.coerce),
-    (INET.name, CIDR.name): ("as_cidr", CIDR.coerce),
-    **dict.fromkeys(
-        ((INET.name, text.name) for text in (TEXT, VARCHAR, BPCHAR)), ("inet_to_text", lambda v: f"{v.host}/{v.prefix}")
-    ),
-    (JSONB.name, JSON.name): ("str", str),
-    (JSON.name, JSONB.name): ("parse_jsonb", JSONB.parse),
-    (TIME.name, INTERVAL.name): ("time_to_interval", time_to_interval),
-    (INTERVAL.name, TIME.name): ("interval_to_time", interval_to_time),
-    (JSONB.name, BOOLEAN.name): ("jsonb_to_boolean", lambda v: jsonb_to_scalar(v, "boolean")),
-    **{
-        (JSONB.name, t.name): (
-            f"jsonb_to_{t.name.split()[0]}",
-            lambda v, convert=convert, name=t.name: convert(jsonb_to_scalar(v, name)),
-        )
-        for t, convert in _FROM_JSON_NUMBER
-    },
-}
-"""Conversions by one function."""
 
 
 def is_padded(t: SqlType) -> bool:
@@ -273,40 +226,3 @@ def _identifier(t: SqlType) -> str:
 def _to_text(source: SqlType) -> tuple[str, tuple[tuple[str, Any], ...]]:
     name = f"format_{_identifier(source.unconstrained)}"
     return f"{name}({{0}})", ((name, source.unconstrained.format),)
-
-
-def _templates() -> dict[tuple[str, str], tuple[str, bool]]:
-    out: dict[tuple[str, str], tuple[str, bool]] = {}
-    integers = (SMALLINT, INTEGER, BIGINT)
-    for i in integers:
-        for j in integers:
-            out[i.name, j.name] = ("{0}", _RANK[i.name] > _RANK[j.name])
-        out[i.name, NUMERIC.name] = ("Decimal({0})", False)
-        out[NUMERIC.name, i.name] = ("numeric_to_int({0})", True)
-        for f in (REAL, DOUBLE):
-            out[i.name, f.name] = ("float({0})", False)
-            out[f.name, i.name] = ("float_to_int({0})", True)
-    for f in (REAL, DOUBLE):
-        out[NUMERIC.name, f.name] = ("numeric_to_float({0})", False)
-        out[f.name, NUMERIC.name] = (f"{'real' if f is REAL else 'float'}_to_numeric({{0}})", False)
-    out[REAL.name, DOUBLE.name] = ("{0}", False)
-    out[DOUBLE.name, REAL.name] = ("float_to_real({0})", False)
-    out[NUMERIC.name, REAL.name] = ("float_to_real({0})", False)
-    for i in integers:
-        out[i.name, REAL.name] = ("float_to_real({0})", False)
-    out[INTEGER.name, BOOLEAN.name] = ("({0} != 0)", False)
-    out[BOOLEAN.name, INTEGER.name] = ("int({0})", False)
-    for text in (TEXT.name, "character varying", "character"):
-        out[BOOLEAN.name, text] = ("('true' if {0} else 'false')", False)
-    out[DATE.name, TIMESTAMP.name] = ("date_to_timestamp({0})", False)
-    out[DATE.name, TIMESTAMPTZ.name] = ("date_to_timestamptz({0})", False)
-    out[TIMESTAMP.name, DATE.name] = ("{0}.date()", False)
-    out[TIMESTAMPTZ.name, DATE.name] = ("without_zone({0}).date()", False)
-    out[TIMESTAMP.name, TIME.name] = ("time_part({0})", False)
-    out[TIMESTAMPTZ.name, TIME.name] = ("time_part({0})", False)
-    out[TIMESTAMP.name, TIMESTAMPTZ.name] = ("with_zone({0})", False)
-    out[TIMESTAMPTZ.name, TIMESTAMP.name] = ("without_zone({0})", False)
-    return out
-
-
-_TEMPLATES: Final = _templates()

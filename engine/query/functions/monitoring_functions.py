@@ -16,6 +16,8 @@ from exdbsql.schema.types.sql_types import (
     INET,
     INTEGER,
     JSON,
+    NAME,
+    OID,
     TEXT,
     TIMESTAMPTZ,
     SqlType,
@@ -54,9 +56,17 @@ _DATABASES: Final = _columns(
     *(("xact_commit xact_rollback blks_read blks_hit conflicts temp_files temp_bytes deadlocks", BIGINT),),
     ("stats_reset", TIMESTAMPTZ),
 )
-_TABLES: Final = _columns(("relid", BIGINT), ("schemaname relname", TEXT), ("n_live_tup n_dead_tup conflicts", BIGINT))
 _CURSORS: Final = _columns(
     ("name statement", TEXT), ("is_holdable is_binary is_scrollable", BOOLEAN), ("creation_time", TIMESTAMPTZ)
+)
+_TABLES: Final = _columns(
+    *(("relid", OID), ("schemaname relname", NAME), ("seq_scan seq_tup_read idx_scan idx_tup_fetch", BIGINT)),
+    (
+        "n_tup_ins n_tup_upd n_tup_del n_tup_hot_upd n_live_tup n_dead_tup n_mod_since_analyze n_ins_since_vacuum",
+        BIGINT,
+    ),
+    ("last_vacuum last_autovacuum last_analyze last_autoanalyze", TIMESTAMPTZ),
+    ("vacuum_count autovacuum_count analyze_count autoanalyze_count conflicts", BIGINT),
 )
 _MEMBERS: Final = _columns(("node", INTEGER), ("address problem", TEXT))
 _SEGMENT_ROWS: Final = _columns(("count", INTEGER), ("keys dots data", BYTEA))
@@ -69,6 +79,7 @@ _ZEROS: Final = dict.fromkeys(
 VIEWS: Final = {
     "pg_cursors": "pg_cursor",
     "pg_stat_activity": "pg_stat_get_activity",
+    "pg_stat_all_tables": "pg_stat_get_tables",
     "pg_stat_database": "pg_stat_get_databases",
     "pg_stat_statements": "pg_stat_statements",
     "pg_stat_statements_info": "pg_stat_statements_info",

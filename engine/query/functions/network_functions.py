@@ -1,10 +1,12 @@
-"""Functions and operators of inet and cidr (PostgreSQL's manual, section 9.12)."""
+"""Casts, functions and operators of inet and cidr (PostgreSQL's manual, section 9.12)."""
 
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, Final
 
+from exdbsql.engine.query.functions.registry import Cast, CastContext
 from exdbsql.engine.query.functions.signatures import Function
+from exdbsql.engine.query.functions.standard_casts import STRINGS
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, CIDR, INET, INTEGER, TEXT, SqlType
@@ -50,6 +52,11 @@ def _call(name: str, args: tuple[SqlType, ...], result: SqlType, function: Calla
     return Function(name, args, result, f"of_inet({slots})", names=(("of_inet", function),))
 
 
+CASTS: Final = [
+    Cast.by(CIDR, INET, CastContext.IMPLICIT, "as_inet", INET.coerce),
+    Cast.by(INET, CIDR, CastContext.ASSIGNMENT, "as_cidr", CIDR.coerce),
+    *(Cast.by(INET, t, CastContext.ASSIGNMENT, "inet_to_text", lambda v: f"{v.host}/{v.prefix}") for t in STRINGS),
+]
 FUNCTIONS: Final = [
     _call("host", (INET,), TEXT, lambda v: v.host),
     _call("masklen", (INET,), INTEGER, lambda v: v.prefix),

@@ -1,0 +1,59 @@
+"""The signatures of the system information functions that need the dictionary.
+
+The binder calls the method of the same name in :class:`~exdbsql.engine.query.catalog.lookups.Lookups`.
+"""
+
+from collections.abc import Iterator
+from itertools import product
+from typing import Final
+
+from exdbsql.engine.query.functions.registry import Module, Signature
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, NAME, OID, TEXT, SqlType, array_of
+
+Overloads = tuple[tuple[SqlType, ...], ...]
+_RELATION: Final = ((TEXT,), (OID,))
+"""A relation is given by name or by OID. An untyped string is a name."""
+_PRIVILEGE: Final[Overloads] = tuple(product((TEXT, OID), (TEXT, OID), (TEXT,)))
+"""The role, the object and the privileges. The role may be omitted."""
+IDENTIFIER_TYPES: Final = ("regclass", "regtype", "regnamespace", "regrole", "regproc", "regprocedure")
+LEVEL_2: Final[dict[str, tuple[Overloads, SqlType]]] = {
+    "pg_indexes_size": (_RELATION, BIGINT),
+    "pg_index_column_has_property": (tuple((*index, INTEGER, TEXT) for index in _RELATION), BOOLEAN),
+    "pg_index_has_property": (tuple((*index, TEXT) for index in _RELATION), BOOLEAN),
+    "pg_indexam_has_property": (((OID, TEXT),), BOOLEAN),
+    "oidvectortypes": (((array_of(OID),),), TEXT),
+}
+"""The functions that a stored definition may use only from feature level 2."""
+SIGNATURES: Final[dict[str, tuple[Overloads, SqlType]]] = {
+    "format_type": (((OID, INTEGER),), TEXT),
+    "pg_get_expr": (((TEXT, OID), (TEXT, OID, BOOLEAN)), TEXT),
+    "pg_get_indexdef": (((OID,), (OID, INTEGER, BOOLEAN)), TEXT),
+    "pg_get_constraintdef": (((OID,), (OID, BOOLEAN)), TEXT),
+    "pg_get_viewdef": ((*_RELATION, (TEXT, BOOLEAN), (OID, BOOLEAN), (OID, INTEGER)), TEXT),
+    "obj_description": (((OID,), (OID, TEXT)), TEXT),
+    "shobj_description": (((OID, TEXT),), TEXT),
+    "col_description": (((OID, INTEGER),), TEXT),
+    "pg_get_serial_sequence": (((TEXT, TEXT),), TEXT),
+    "pg_get_userbyid": (((OID,),), NAME),
+    "pg_table_is_visible": (((OID,),), BOOLEAN),
+    "pg_type_is_visible": (((OID,),), BOOLEAN),
+    "pg_my_temp_schema": (((),), OID),
+    "acldefault": (((TEXT, OID),), array_of(TEXT)),
+    "pg_relation_size": ((*_RELATION, (TEXT, TEXT), (OID, TEXT)), BIGINT),
+    **{f"pg_{of}_size": (_RELATION, BIGINT) for of in ("table", "total_relation", "database")},
+    **{f"has_{of}_privilege": (_PRIVILEGE, BOOLEAN) for of in ("table", "sequence", "schema", "database")},
+    "pg_has_role": (_PRIVILEGE, BOOLEAN),
+    "has_any_column_privilege": (_PRIVILEGE, BOOLEAN),
+    "has_column_privilege": (tuple((*a[:2], column, TEXT) for a in _PRIVILEGE for column in (TEXT, INTEGER)), BOOLEAN),
+    **LEVEL_2,
+}
+
+
+def _declared() -> Iterator[Signature]:
+    for name, (overloads, result) in SIGNATURES.items():
+        for args in overloads:
+            yield Signature(name, tuple(t.name for t in args), result.name, volatility="s")
+    yield from (Signature(f"to_{kind}", (TEXT.name,), kind, volatility="s") for kind in IDENTIFIER_TYPES)
+
+
+MODULE: Final = Module(declared=_declared)
