@@ -18,6 +18,10 @@ _LETTERS: Final = {
     "USAGE": "U", "CREATE": "C", "TEMPORARY": "T", "CONNECT": "c",
 }  # fmt: skip
 _KINDS: Final = {"r": "table", "s": "sequence", "T": "type", "n": "schema", "d": "database"}
+_WITHOUT_GRANTS: Final = {
+    "f": ("X", "X"), "l": ("U", "U"), "F": ("", "U"), "S": ("", "U"), "t": ("", "C"), "L": ("", "rw"), "p": ("", "sA"),
+}  # fmt: skip
+"""For the kinds of object that GRANT does not know: the letters of PUBLIC and of the owner."""
 _HIDDEN: Final = "********"
 
 
@@ -40,9 +44,12 @@ def default_acl(access: Access, letter: str, owner: int) -> Array:
     """``acldefault``: the list that a NULL in the catalog stands for."""
     if letter == "c":
         return array(())
+    name = next((role.name for role in access.roles.values() if role.id == owner), str(owner))
+    if letter in _WITHOUT_GRANTS:
+        pairs = zip(("", _quoted(name)), _WITHOUT_GRANTS[letter], strict=True)
+        return array(f"{grantee}={letters}/{_quoted(name)}" for grantee, letters in pairs if letters)
     if letter not in _KINDS:
         raise DataError(f"unrecognized object type abbreviation: {letter}", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
-    name = next((role.name for role in access.roles.values() if role.id == owner), str(owner))
     return _items(_built_in_grants(_KINDS[letter], name))
 
 

@@ -61,10 +61,8 @@ _CURSORS: Final = _columns(
 )
 _TABLES: Final = _columns(
     *(("relid", OID), ("schemaname relname", NAME), ("seq_scan seq_tup_read idx_scan idx_tup_fetch", BIGINT)),
-    (
-        "n_tup_ins n_tup_upd n_tup_del n_tup_hot_upd n_live_tup n_dead_tup n_mod_since_analyze n_ins_since_vacuum",
-        BIGINT,
-    ),
+    ("n_tup_ins n_tup_upd n_tup_del n_tup_hot_upd n_live_tup n_dead_tup", BIGINT),
+    ("n_mod_since_analyze n_ins_since_vacuum", BIGINT),
     ("last_vacuum last_autovacuum last_analyze last_autoanalyze", TIMESTAMPTZ),
     ("vacuum_count autovacuum_count analyze_count autoanalyze_count conflicts", BIGINT),
 )
