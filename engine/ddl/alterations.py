@@ -20,6 +20,8 @@ from exdbsql.engine.mvcc.expression_errors import with_known_errors
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn.rebuilds import RowChange, has_labels_of
+from exdbsql.schema.base.coercion_rules import prefer_level_2
+from exdbsql.schema.changes.foreign_key_rules import referencing
 from exdbsql.schema.model.ddl_actions import SetType
 from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement, RenameLabel
 from exdbsql.schema.model.dictionary import Dictionary
@@ -200,6 +202,8 @@ def check_using(step: DdlStatement, before: Dictionary, made: Dictionary) -> Non
     """Bind the conversion of a single step that changes the type of a column."""
     if isinstance(step, AlterTable) and isinstance(step.actions[0], SetType):
         row_change(step, before, before.tables[step.name], made, made.tables[step.name])
+        if step.actions[0].using and referencing(step.name, made.tables.values()):
+            prefer_level_2()  # level 1 does not check the references to the new values
 
 
 def check_expressions(before: Dictionary, made: Dictionary) -> None:

@@ -67,7 +67,7 @@ def commit_with_ddl(database: "EngineState", transaction: Transaction, catalog: 
         schema_change = _checked(database, transaction, catalog, changes, transaction)
         placed = _placed(changes, schema_change)
         dots = new_dots(database.origin, placed)
-        schema_change.restarted.update(catalog.moved_sequences)
+        schema_change.moved_sequences = catalog.moved_sequences
         texts = [step.text for step in catalog.steps]
         redo, version = database.redo, -1
         is_written = redo is None
@@ -204,7 +204,7 @@ def _checked(
 
 
 def _install(database: "EngineState", schema_change: SchemaChange, sequences: Mapping[int, int]) -> None:
-    schema_change.restarted.update(sequences)
+    schema_change.moved_sequences = sequences
     install_schema_change(database, schema_change)
 
 
@@ -228,6 +228,16 @@ def _placed(changes: Changes, schema_change: SchemaChange) -> Changes:
         for store, writes in changes
         if store.definition.is_temporary or store.definition.id in schema_change.stores
     ]
+
+
+def keeps_references_to_writes(transaction: Transaction, catalog: PrivateCatalog) -> bool:
+    """Whether an altered table references a written one. Feature level 1 validates it without the written rows."""
+    written = {store for store, _ in commits.changes_of(transaction)}
+    return any(
+        child in catalog.copied and reference.parent in written
+        for child, references in catalog.links.outgoing.items()
+        for reference in references
+    )
 
 
 def definitions_conflict() -> ConflictError:

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from exdbsql.schema.errors import DdlNotSupportedError
-from exdbsql.schema.model.ddl_actions import RenameColumn, RenameConstraint, RenameTable, ValidateConstraint
+from exdbsql.schema.model.ddl_actions import RenameColumn, RenameConstraint, RenameTable, SetType, ValidateConstraint
 from exdbsql.schema.model.ddl_statements import AlterDatabase, AlterSchema, AlterTable, DdlStatement, SetSchema
 from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.table import Column, IndexDef, Table
@@ -80,6 +80,13 @@ def is_same_table(before: Table, after: Table) -> bool:
 def only_validates(step: DdlStatement) -> bool:
     """Whether an action is VALIDATE CONSTRAINT."""
     return isinstance(step, AlterTable) and all(isinstance(action, ValidateConstraint) for action in step.actions)
+
+
+def recomputed_table(step: DdlStatement) -> str | None:
+    """The table in which an action gives a column new values with USING, or None."""
+    if isinstance(step, AlterTable) and isinstance(action := step.actions[0], SetType) and action.using:
+        return step.name
+    return None
 
 
 def refuse_by_rows(

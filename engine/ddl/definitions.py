@@ -18,6 +18,7 @@ from exdbsql.engine.ddl.definition_changes import (
     needs_rebuild,
     only_renames,
     only_validates,
+    recomputed_table,
     refuse_by_rows,
 )
 from exdbsql.engine.ddl.new_columns import computes_values, refuse_at_commit, volatile_column
@@ -26,19 +27,20 @@ from exdbsql.engine.mvcc.catalog import Definitions
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore, shape_of
 from exdbsql.engine.mvcc.versions import Key, Row
-from exdbsql.engine.txn.foreign_key_checks import validate_rows
+from exdbsql.engine.txn.foreign_key_checks import Written, validate_rows
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, foreign_key_graph
 from exdbsql.engine.txn.rebuilds import RowChange, build_index, rebuilt, same_key, unique_definitions
-from exdbsql.engine.txn.sequences import SequenceValues, restarted_by
+from exdbsql.engine.txn.sequences import UNUSED, SequenceValues, restarted_by
 from exdbsql.engine.txn.table_code import SchemaCode
+from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.decimal_context import in_own_context
 from exdbsql.schema.base.recursion import too_complex
 from exdbsql.schema.errors import DdlNotSupportedError, Error
-from exdbsql.schema.model.ddl_statements import AlterType, DdlStatement, NamespaceStatement
+from exdbsql.schema.model.ddl_statements import AlterType, DdlStatement, NamespaceStatement, TruncateRewritten
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import IndexDef, Table, TableKind
 
-NOTHING_WRITTEN: Final[Mapping[int, Collection[Key]]] = {}
+NOTHING_WRITTEN: Final[Written] = {}
 
 
 class ReservationHolder(Protocol):
@@ -75,6 +77,7 @@ class SchemaOwner(Protocol):
     sequences: SequenceValues
     rebuilt_at: int
     origin: int
+    in_cluster: bool
     on_database_removed: Callable[[str], None]
 
 
@@ -89,6 +92,8 @@ class SchemaChange:
         restarted: the next values of restarted sequences, by id.
         rebuilt_tables: the replaced tables, with their replacements and row conversions (None for unchanged rows).
         validated: the retained tables whose rows must satisfy all valid foreign keys.
+        recomputed: the ids of the tables whose referenced values may have changed.
+        moved_sequences: the next values of the transaction's private sequences, by id.
     """
 
     made: Dictionary
@@ -97,6 +102,8 @@ class SchemaChange:
     restarted: dict[int, int] = field(default_factory=dict)
     rebuilt_tables: dict[TableStore, tuple[TableStore, RowChange | None]] = field(default_factory=dict)
     validated: set[TableStore] = field(default_factory=set)
+    recomputed: set[int] = field(default_factory=set)
+    moved_sequences: Mapping[int, int] = field(default_factory=dict)
 
     @property
     def tables(self) -> dict[str, TableStore]:
@@ -167,7 +174,7 @@ def prepare_schema_change(
     database: SchemaOwner,
     statements: Iterable[DdlStatement],
     *,
-    written: Mapping[int, Collection[Key]] = NOTHING_WRITTEN,
+    written: Written = NOTHING_WRITTEN,
     in_log: bool = False,
 ) -> SchemaChange:
     """Prepare DDL statements against the current definitions, atomically.
@@ -175,7 +182,7 @@ def prepare_schema_change(
     Args:
         database: nothing of it is changed.
         statements: in order.
-        written: by the id of a table the keys of the rows that the same commit changes: if the table changes at all it
+        written: by the id of a table the rows that the same commit changes: if the table changes at all it
             is made anew, so that these rows can be checked against what it will be.
         in_log: refuse what could end differently on different nodes (R2).
 
@@ -192,7 +199,7 @@ def prepare_schema_change(
             _step(database, schema_change, statement, written, in_log)
     except RecursionError:
         raise too_complex() from None
-    _check_new_references(database, schema_change)
+    _check_new_references(database, schema_change, written)
     return schema_change
 
 
@@ -222,13 +229,14 @@ def _distributed(dictionary: Dictionary) -> list[tuple[Table, object]]:
     return [(table, dictionary.indexes_of(table.name)) for table in tables if table.kind is TableKind.DISTRIBUTED]
 
 
-def _check_new_references(database: SchemaOwner, schema_change: SchemaChange) -> None:
-    """Rows that are there must fulfil the foreign keys of tables that were rebuilt."""
+def _check_new_references(database: SchemaOwner, schema_change: SchemaChange, written: Written) -> None:
+    """Rows that are there must fulfil the foreign keys of tables that were rebuilt, and those to recomputed tables."""
     there = set(database.tables.values())
     for child, references in schema_change.links.outgoing.items():
-        if child not in there or child in schema_change.validated:
-            for reference in references:
-                violation = validate_rows(reference) if reference.key.is_valid else None
+        is_new = child not in there or child in schema_change.validated
+        for reference in references:
+            if is_new or (reference.parent.definition.id in schema_change.recomputed and follows_level_2()):
+                violation = validate_rows(reference, written) if reference.key.is_valid else None
                 if violation is not None:
                     raise violation
 
@@ -237,12 +245,24 @@ def _step(
     database: SchemaOwner,
     schema_change: SchemaChange,
     statement: DdlStatement,
-    written: Mapping[int, Collection[Key]],
+    written: Written,
     in_log: bool,
 ) -> None:
+    if isinstance(statement, TruncateRewritten):
+        _truncate(database, schema_change, schema_change.made.table(statement.name), in_log)
     for step, made in single_steps(schema_change.made, statement):
         _single_step(database, schema_change, step, made, written, in_log)
+        if (recomputed := recomputed_table(step)) is not None:
+            schema_change.recomputed.add(made.tables[recomputed].id)
         schema_change.restarted.update(restarted_by(step, made))
+
+
+def _truncate(database: SchemaOwner, schema_change: SchemaChange, table: Table, in_log: bool) -> None:
+    if in_log and table.kind is not TableKind.REPLICATED:
+        refuse_at_commit(table, rows_differ=True, has_rows=True)
+    empty = rebuilt(_new_store(database, table), table, schema_change.made, {}, database.head[0] + 1)
+    schema_change.stores[table.id] = empty
+    schema_change.recomputed.add(table.id)
 
 
 def _single_step(
@@ -250,7 +270,7 @@ def _single_step(
     schema_change: SchemaChange,
     statement: DdlStatement,
     made: Dictionary,
-    written: Mapping[int, Collection[Key]],
+    written: Written,
     in_log: bool,
 ) -> None:
     before = schema_change.made
@@ -378,9 +398,10 @@ def _replace(database: SchemaOwner, schema_change: SchemaChange, *, advances: bo
     database.code = SchemaCode(tables, links)
     if advances:
         database.head = (version, database.head[1])
-    database.sequences.follow(database.dictionary, made)
-    for sequence_id, upcoming in schema_change.restarted.items():
-        database.sequences.set(sequence_id, upcoming)
+    database.sequences.follow(database.dictionary, made, in_cluster=database.in_cluster)
+    for sequence_id, upcoming in {**schema_change.restarted, **schema_change.moved_sequences}.items():
+        is_unused = schema_change.restarted.get(sequence_id) == upcoming
+        database.sequences.set(sequence_id, upcoming, UNUSED if is_unused else None)
     for name in database.dictionary.databases:
         if name not in made.databases:
             database.on_database_removed(name)

@@ -17,7 +17,7 @@ from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_key_actions import check_parents
 from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.engine.txn.rebuilds import RowChange
-from exdbsql.schema.errors import ConflictError, DdlNotSupportedError, NotSupportedError
+from exdbsql.schema.errors import ConflictError, DdlNotSupportedError
 from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, AlterAction, SetType, ValidateConstraint
 from exdbsql.schema.model.ddl_statements import AlterDomain, AlterTable, DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
@@ -118,25 +118,21 @@ def without_value(old: Table, new: Table, position: int) -> RowChange:
     return lambda row: (*row, None)
 
 
-def refuse_computed_key(statement: DdlStatement, old: Table) -> None:
-    """Raise NotSupportedError if USING recomputes a primary key column."""
-    assert isinstance(statement, AlterTable)
-    action = statement.actions[0]
-    assert isinstance(action, SetType)
-    if old.primary_key is not None and action.name in old.primary_key.columns:
-        raise NotSupportedError(
-            f"USING that computes new values for column {action.name} in the primary key of table {old.name} is not supported",
-            hint="UPDATE the column.",
-        )
-
-
-def refuse_other_key(table: Table) -> None:
-    """Reject a new volatile column as the primary key, because its values are written by key."""
-    raise NotSupportedError(
-        f"adding a column with a volatile default as the primary key of table {table.name}, which has rows, "
-        "is not supported",
-        hint="Add the column first, then the primary key, each in a transaction of its own.",
-    )
+def with_key_last(statement: DdlStatement, before: Dictionary) -> DdlStatement:
+    """The statement with separate actions for the constraints of a new key column, which needs its values first."""
+    if not isinstance(statement, AlterTable) or statement.name not in before.tables:
+        return statement
+    actions: list[AlterAction] = []
+    for action in statement.actions:
+        if (
+            isinstance(action, AddColumn)
+            and any(added.primary for added in action.constraints)
+            and not (action.if_not_exists and before.tables[statement.name].has_column(action.column.name))
+        ):
+            actions += [replace(action, constraints=()), *action.constraints]
+        else:
+            actions.append(action)
+    return replace(statement, actions=tuple(actions))
 
 
 def fill(transaction: "Transaction", catalog: "PrivateCatalog", store: TableStore, position: int) -> None:

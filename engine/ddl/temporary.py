@@ -9,7 +9,7 @@ A temporary table hides a permanent one of the same name (:class:`~exdbsql.engin
 Temporary ids are negative, so they cannot collide with permanent ones.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import replace
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Final
@@ -26,12 +26,15 @@ from exdbsql.engine.txn.catalogs import (
     visible_indexes,
 )
 from exdbsql.schema.changes.object_changes import create_view
+from exdbsql.schema.changes.type_rules import dependents_of
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.ddl_statements import (
+    AlterDomain,
     AlterIndex,
     AlterSequence,
     AlterTable,
+    AlterType,
     AlterView,
     CommentOn,
     CreateIndex,
@@ -39,9 +42,11 @@ from exdbsql.schema.model.ddl_statements import (
     CreateTable,
     CreateView,
     DdlStatement,
+    Drop,
     DropIndex,
     DropSequence,
     DropTable,
+    DropType,
     DropView,
 )
 from exdbsql.schema.model.dictionary import Dictionary
@@ -63,38 +68,28 @@ def for_temporary(statement: DdlStatement, temporary: PrivateCatalog | None, bel
 
     Raises:
         ProgrammingError: 42P01, there is no such temporary table; 42P16, a foreign key between the two sorts.
-        NotSupportedError: a statement about both.
     """
     known = NO_DEFINITIONS if temporary is None else temporary.dictionary
     match statement:
         case CreateTable():
             return _created(statement, known, below)
-        case DropTable(names):
-            return _dropped(statement, names, known.tables)
-        case DropIndex(names):
-            return _dropped(statement, names, known.indexes)
+        case DropTable() | DropIndex() | DropSequence() | DropView():
+            return _dropped(statement, known.relation_names())
         case CreateSequence(name):
             is_ours = statement.is_temporary or name.startswith(_PREFIX)
             return replace(statement, name=_plain(name), is_temporary=True) if is_ours else None
-        case DropSequence(names):
-            return _dropped(statement, names, known.sequences)
-        case DropView(names):
-            return _dropped(statement, names, known.views)
         case AlterView(name):
             return replace(statement, name=_plain(name)) if _is_known(name, known.views) else None
-        case AlterTable(name):
-            return replace(statement, name=_plain(name)) if _is_known(name, known.tables) else None
+        case AlterTable(name) | AlterIndex(name):
+            return replace(statement, name=_plain(name)) if _is_known(name, known.relation_names()) else None
         case AlterSequence(name):
             return replace(statement, name=_plain(name)) if _is_known(name, known.sequences) else None
-        case AlterIndex(name):
-            return replace(statement, name=_plain(name)) if _is_known(name, known.indexes) else None
         case CreateIndex(index):
             if not _is_known(index.table, known.tables):
                 return None
             return replace(statement, index=replace(index, name=_plain(index.name), table=_plain(index.table)))
         case CommentOn(key):
-            kinds = {"INDEX": known.indexes, "SEQUENCE": known.sequences, "VIEW": known.views, "TYPE": {}}
-            if not _is_known(key.name, kinds.get(key.kind, known.tables)):
+            if key.kind in ("TYPE", "SCHEMA", "DATABASE") or not _is_known(key.name, known.relation_names()):
                 return None
             return replace(statement, key=replace(key, name=_plain(key.name)))
         case CreateView(view):
@@ -103,6 +98,31 @@ def for_temporary(statement: DdlStatement, temporary: PrivateCatalog | None, bel
                 return None
             return replace(statement, view=replace(view, name=_plain(view.name), is_temporary=True))
     return None
+
+
+def split_drop(statement: DdlStatement, temporary: PrivateCatalog | None) -> list[Drop]:
+    """A DROP of temporary and of other relations as two statements, temporary ones first. Empty for other DDL."""
+    if temporary is None or not isinstance(statement, Drop):
+        return []
+    known = temporary.dictionary.relation_names()
+    own = tuple(name for name in statement.names if _plain(name) in known)
+    others = tuple(name for name in statement.names if name not in own)
+    return [replace(statement, names=own), replace(statement, names=others)] if own and others else []
+
+
+def changes_used_type(statement: DdlStatement, temporary: PrivateCatalog | None) -> bool:
+    """Whether a statement drops or alters a type that a temporary object uses. It then applies to both catalogs."""
+    names: tuple[str, ...]
+    match statement:
+        case DropType():
+            names = statement.names
+        case AlterType():
+            names = (statement.name,)
+        case AlterDomain():
+            names = (statement.old.name,)
+        case _:
+            return False
+    return temporary is not None and any(dependents_of(name, temporary.dictionary) for name in names)
 
 
 def _plain(name: str) -> str:
@@ -117,16 +137,12 @@ def _is_known(name: str, known: Iterable[str]) -> bool:
     return False
 
 
-def _dropped(
-    statement: DropTable | DropIndex | DropSequence | DropView, names: tuple[str, ...], known: Mapping[str, object]
-) -> DdlStatement | None:
+def _dropped(statement: Drop, known: set[str]) -> DdlStatement | None:
+    names = statement.names
     found = [name for name in names if (_plain(name) in known if statement.if_exists else _is_known(name, known))]
     if not found:
         return None
-    if len(found) < len(names):
-        raise NotSupportedError(
-            "temporary and permanent relations in one DROP are not supported", hint="Drop them apart."
-        )
+    assert len(found) == len(names), "`split_drop` separates the two sorts"
     return replace(statement, names=tuple(map(_plain, names)))
 
 

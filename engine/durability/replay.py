@@ -92,12 +92,12 @@ class Replay:
         dots: Sequence[Any],
     ) -> None:
         database = self._database
-        written = {table_id: dict.fromkeys(map(key_from_wire, keys)) for table_id, keys, _ in changes}
+        written = {table_id: rows_by_key(keys, rows) for table_id, keys, rows in changes}
         with database.commit_lock:
             statements = under_rules_of(texts, parse_ddl, "\n;\n".join(texts), database.dictionary.types)
             schema_change = under_rules_of(texts, prepare_schema_change, database, statements, written=written)
-            schema_change.restarted.update(sequences)
-            install_schema_change(database, schema_change)
+            schema_change.moved_sequences = dict(sequences)
+            under_rules_of(texts, install_schema_change, database, schema_change)
         self._publish(self._changes(changes), self._dots(dots))
 
     def _sequence(self, sequence_id: int, upcoming: int) -> None:

@@ -12,6 +12,7 @@ Both steps use the transaction's view. Concurrent changes and deferred constrain
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
+from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference, Value
 from exdbsql.engine.txn.overlay import ABSENT, Overlay
@@ -22,6 +23,9 @@ if TYPE_CHECKING:
 
 UndoEntry = tuple[Overlay, Any, Any]
 """(buffer, keys, what it held before)."""
+
+Move = tuple[TableStore, Key, Key, Row]
+"""(table, old key, new key, new row)."""
 
 Gone = dict[Value, Row | None]
 """A referenced value that was taken away -> the row that it became, or None."""
@@ -40,15 +44,18 @@ def settle_statement(transaction: "Transaction", links: ForeignKeyGraph, undo: S
         IntegrityError: 23503, a foreign key would be broken; 23502 or 23514, an action breaks another constraint.
     """
     left: dict[Reference, Gone] = {}
-    done = start
+    done, placed = start, 0
     while done < len(undo):
-        upto = len(undo)
-        for overlay, before in changed_rows(transaction, links.incoming, undo[done:upto]).items():
-            for reference in links.incoming[overlay.store]:
-                gone = _gone_values(transaction, reference, overlay, before)
-                if gone:
-                    _act(transaction, links, reference, gone, left.setdefault(reference, {}))
-        done = upto
+        moves = transaction.placed_moves[placed:]
+        removed = [
+            (reference, _gone_values(reference, overlay, before, _new_keys(overlay.store, moves)))
+            for overlay, before in changed_rows(transaction, links.incoming, undo[done:]).items()
+            for reference in links.incoming[overlay.store]
+        ]
+        done, placed = len(undo), placed + len(moves)
+        for reference, gone in removed:
+            if gone:
+                _act(transaction, links, reference, gone, left.setdefault(reference, {}))
     for reference, gone in left.items():
         if gone and not transaction.deferral.is_deferred(reference.key):
             check_children(transaction, reference, gone)
@@ -80,10 +87,10 @@ def rows_to_check(transaction: "Transaction", reference: Reference, overlay: Ove
     store, read = overlay.store, reference.child_value
     written = [(key, overlay.writes.get(key)) for key in keys]
     kept: set[Key] = set()
+    new_keys = _new_keys(store, transaction.placed_moves)
     for key, _ in written:
         old = store.row_at(key, store.rows.get(key), transaction.snapshot)
-        moved = transaction.moved_to(store, key)
-        new_key = key if moved is None else moved
+        new_key = new_keys.get(key, key)
         new = overlay.writes.get(new_key)
         if old is not None and new is not None and read(old) == read(new):
             kept.add(new_key)
@@ -119,17 +126,26 @@ def changed_rows(
     return found
 
 
-def _gone_values(transaction: "Transaction", reference: Reference, overlay: Overlay, before: Mapping[Key, Row]) -> Gone:
-    read = reference.parent_value
+def _new_keys(store: TableStore, placed: Iterable[list[Move]]) -> dict[Key, Key]:
+    """For each moved row of a table, the key before the first move and the key after the last one."""
+    first_keys: dict[Key, Key] = {}
+    for moves in placed:
+        first_keys |= {new: first_keys.pop(old, old) for table, old, new, _ in moves if table is store}
+    return {first: last for last, first in first_keys.items()}
+
+
+def _gone_values(reference: Reference, overlay: Overlay, before: Mapping[Key, Row], new_keys: dict[Key, Key]) -> Gone:
+    """The values that rows have lost. Another row may have taken over such a value, and the key too."""
+    read, taken_over = reference.parent_value, set(new_keys.values())
     gone: Gone = {}
     for key, old in before.items():
         value = read(old)
         if reference.is_null(value):
             continue
-        new = overlay.writes.get(key)
-        if new is None:
-            moved = transaction.moved_to(overlay.store, key)
-            new = None if moved is None else overlay.writes.get(moved)
+        if key in new_keys:
+            new = overlay.writes.get(new_keys[key])
+        else:
+            new = None if key in taken_over else overlay.writes.get(key)
         if new is None or read(new) != value:
             gone[value] = new
     return gone
@@ -154,6 +170,8 @@ def _act(transaction: "Transaction", links: ForeignKeyGraph, reference: Referenc
         if action is ReferentialAction.RESTRICT:
             raise reference.remaining_child(children[0][0])
         _change_children(transaction, reference, action, values, columns, children)
+        if action is ReferentialAction.SET_DEFAULT:  # the default may be the removed value
+            check_children(transaction, reference, values)
 
 
 def _change_children(
@@ -177,7 +195,10 @@ def _change_children(
         for at in positions:
             if action is ReferentialAction.CASCADE:
                 assert parent_row is not None
-                new[at] = parent_row[reference.parent_positions[reference.child_positions.index(at)]]
+                source = reference.parent_positions[reference.child_positions.index(at)]
+                new[at], own_type = parent_row[source], store.definition.columns[at].type
+                if new[at] is not None and own_type != reference.parent.definition.columns[source].type:
+                    new[at] = own_type.coerce(new[at])
             else:
                 new[at] = None if defaults is None else defaults[at]
         transaction.update(store, child_key, rules.accepted(tuple(new), transaction))

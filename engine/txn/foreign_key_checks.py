@@ -19,10 +19,13 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph, Reference, Value
+from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.errors import ConflictError, IntegrityError
 from exdbsql.schema.model.table import ReferentialAction
 
 Changes = Sequence[tuple[TableStore, Mapping[Key, Row | None]]]
+Written = Mapping[int, Mapping[Key, Row | None]]
+"""The writes of a commit by table id."""
 
 
 def reference_violation(
@@ -157,14 +160,17 @@ def relied_on(
     return found
 
 
-def validate_rows(reference: Reference) -> IntegrityError | None:
-    """Return the first violation of a new foreign key by existing rows, or None."""
-    for value in dict.fromkeys(map(reference.child_value, list(reference.child.rows.values()))):
+def validate_rows(reference: Reference, written: Written) -> IntegrityError | None:
+    """Return the first violation of a foreign key by the rows that a commit with DDL leaves alone, or None."""
+    children, parents = written.get(reference.child.definition.id, {}), written.get(reference.parent.definition.id, {})
+    added = {reference.parent_value(row) for row in parents.values() if row is not None}
+    kept = [row for key, row in list(reference.child.rows.items()) if key not in children]
+    for value in dict.fromkeys(map(reference.child_value, kept)):
         if reference.is_null(value):
             try:
                 reference.check_match(value)
             except IntegrityError as error:
                 return error
-        elif not reference.parent_keys(value):
+        elif not (reference.parent_keys(value) or (value in added and follows_level_2())):
             return reference.missing_parent(value)
     return None

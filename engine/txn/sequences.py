@@ -17,6 +17,7 @@ from dataclasses import dataclass, field
 from operator import length_hint
 from typing import Final, Protocol
 
+from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.locks import new_lock
 from exdbsql.schema.changes.alter_identity import identity_sequence
 from exdbsql.schema.errors import DataError, OperationalError
@@ -34,6 +35,9 @@ BLOCK: Final = 32
 LARGEST_BLOCK: Final = 1024
 AHEAD: Final = 32
 """So many values are given before the log of a durable database hears of it again; a crash skips the rest, as in PostgreSQL."""
+
+UNUSED: Final = 0
+"""In the place of an increment: no value precedes the next one, as after RESTART."""
 
 _READY: Final = 128
 NONE_READY: Final[Iterator[int]] = iter(())
@@ -92,6 +96,7 @@ class _Kept:
 
     left: int = 0
     upcoming: int | None = None
+    increment: int = 0
 
 
 class SequenceValues:
@@ -106,6 +111,8 @@ class SequenceValues:
 
     def __init__(self) -> None:
         self._upcoming: dict[int, int] = {}
+        self._increments: dict[int, int] = {}
+        """By id, the distance from the last value to the next one. Logs and snapshots do not have it."""
         self.ready: dict[int, Iterator[int]] = {}
         self._ready_for: dict[int, Sequence] = {}
         self.keep: Callable[[int, int], None] | None = None
@@ -179,6 +186,8 @@ class SequenceValues:
         while True:
             with self._lock:
                 kept = self._kept.setdefault(sequence.id, _Kept())
+                if kept.left and kept.increment != sequence.increment:  # uncommitted DDL has changed it
+                    kept.left = 0
                 if kept.left:
                     kept.left -= 1
                     return self._take(sequence, 1).start
@@ -192,7 +201,7 @@ class SequenceValues:
                 keep(sequence.id, kept.upcoming)
                 with self._lock:
                     if self._kept.get(sequence.id) is kept:  # else it was set meanwhile
-                        kept.left = len(ahead)
+                        kept.left, kept.increment = len(ahead), sequence.increment
 
     def is_promised(self, sequence_id: int, upcoming: int) -> bool:
         """Whether this restart position is still current. The sequence may have been set or altered."""
@@ -242,7 +251,7 @@ class SequenceValues:
 
     def _take(self, sequence: Sequence, number: int) -> range:
         taken = self._reach(sequence, number)
-        self._upcoming[sequence.id] = taken.stop
+        self._upcoming[sequence.id], self._increments[sequence.id] = taken.stop, taken.step
         return taken
 
     def _reach(self, sequence: Sequence, number: int) -> range:
@@ -250,6 +259,8 @@ class SequenceValues:
         if self._ready_for:
             self._take_back(sequence.id)
         first = self._upcoming.get(sequence.id, sequence.start)
+        if former := self._increments.get(sequence.id):
+            first += sequence.increment - former
         if not sequence.minimum <= first <= sequence.maximum:
             if not sequence.cycle:
                 raise exhausted(sequence)
@@ -258,34 +269,77 @@ class SequenceValues:
         there = min(number, room // abs(sequence.increment) + 1)
         return range(first, first + there * sequence.increment, sequence.increment)
 
-    def set(self, sequence_id: int, upcoming: int) -> None:
-        """Set the next value of the sequence and invalidate its blocks."""
+    def set(self, sequence_id: int, upcoming: int, increment: int | None = None) -> None:
+        """Set the next value and invalidate the blocks. `increment` is its distance from the last value, if known."""
         with self._lock:
             self._take_back(sequence_id)
+            self._increments.pop(sequence_id, None)
+            if increment is not None:
+                self._increments[sequence_id] = increment
             self._upcoming[sequence_id] = upcoming
             self._blocks.pop(sequence_id, None)
             self._kept.pop(sequence_id, None)
 
-    def follow(self, before: Dictionary, after: Dictionary) -> None:
-        """After DDL, remove dropped sequences and the blocks of altered ones."""
+    def follow(self, before: Dictionary, after: Dictionary, *, in_cluster: bool) -> None:
+        """After DDL, adapt the positions of altered sequences, and remove dropped ones."""
         if before.sequences == after.sequences:
             return
+        self.follow_options(before, after, in_cluster=in_cluster)
         ids = {sequence.id for sequence in after.sequences.values()}
         with self._lock:
-            self._take_back(*self._ready_for)
-            for name, sequence in after.sequences.items():
-                if before.sequences.get(name) != sequence:
-                    self._blocks.pop(sequence.id, None)
-                    self._kept.pop(sequence.id, None)
-            for known in (self._upcoming, self._blocks, self._kept):
+            for known in (self._upcoming, self._increments, self._blocks, self._kept):
                 for gone in [one for one in known if one not in ids]:
                     del known[gone]
+
+    def follow_options(self, before: Dictionary, after: Dictionary, *, in_cluster: bool = False) -> None:
+        """Continue each altered sequence from its last value. Nodes of a cluster use only what all of them know (R2)."""
+        if before.sequences == after.sequences:
+            return
+        former = {sequence.id: sequence for sequence in before.sequences.values()}
+        with self._lock:
+            self._take_back(*self._ready_for)
+            for new in after.sequences.values():
+                if (old := former.get(new.id, new)) != new:
+                    self._kept.pop(new.id, None)
+                    self._adapt_block(old, new)
+                    if in_cluster:
+                        self._increments.pop(new.id, None)
+                    if follows_level_2():
+                        self._adapt_position(old, new)
+
+    def _adapt_block(self, old: Sequence, new: Sequence) -> None:
+        """Drop this node's block, unless it is the newest one: no other node has given out a later value then."""
+        block = self._blocks.pop(new.id, None)
+        left, end = [] if block is None else list(block.values), self._upcoming.get(new.id)
+        if not left or left[-1] + old.increment != end or old.increment * new.increment < 0:
+            return
+        values = range(
+            left[0] - old.increment + new.increment, left[-1] + (1 if new.increment > 0 else -1), new.increment
+        )
+        if (
+            values
+            and follows_level_2()
+            and all(new.minimum <= value <= new.maximum for value in (values[0], values[-1]))
+        ):
+            self._blocks[new.id] = _Block(iter(values))
+
+    def _adapt_position(self, old: Sequence, new: Sequence) -> None:
+        upcoming, increment = self._upcoming.get(new.id, old.start), self._increments.get(new.id)
+        if increment is None:
+            # The next value may have been set without a last one, so a smaller increment must not move it back.
+            is_smaller = old.increment * new.increment > 0 and abs(new.increment) < abs(old.increment)
+            increment = UNUSED if upcoming == old.start or is_smaller else old.increment
+        if increment:
+            self._upcoming[new.id], self._increments[new.id] = upcoming - increment + new.increment, new.increment
+        elif new.id not in self._upcoming and old.start != new.start and new.minimum <= old.start <= new.maximum:
+            self._upcoming[new.id], self._increments[new.id] = old.start, UNUSED  # START WITH only affects RESTART
 
     def replace(self, upcoming: Mapping[int, int]) -> None:
         """Install the sequence positions from another node."""
         with self._lock:
             self._take_back(*self._ready_for)
             self._upcoming = dict(upcoming)
+            self._increments.clear()
             self._blocks.clear()
             self._kept.clear()
 

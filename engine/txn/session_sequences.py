@@ -201,15 +201,14 @@ class Sequences:
     def last(self) -> int:
         """lastval; OperationalError 55000 if nextval was not called in the session."""
         given = self._transaction.given_values
-        if given.last is None:
+        sequence = next((one for one in self._transaction.dictionary.sequences.values() if one.id == given.last), None)
+        if sequence is None:
             raise OperationalError(
                 "lastval is not yet defined in this session", sqlstate=OBJECT_NOT_IN_PREREQUISITE_STATE
             )
         if given.current_user != SUPERUSER:
-            for sequence in self._transaction.below.sequences.values():
-                if sequence.id == given.last:
-                    self._require(sequence, "USAGE", "SELECT")
-        return given.by_id[given.last]
+            self._require(sequence, "USAGE", "SELECT")
+        return given.by_id[sequence.id]
 
     def set(self, name: str, value: int, is_called: bool = True) -> int:
         """setval; DataError 22003 for a value outside of the sequence's bounds."""
@@ -219,9 +218,9 @@ class Sequences:
         upcoming = after_value(sequence, value, is_called=is_called)
         own = self._own(sequence)
         if own is None:
-            self._database.set_sequence(sequence.id, upcoming)
+            self._database.set_sequence(sequence.id, upcoming, upcoming - value)
         else:
-            own.set(sequence.id, upcoming)
+            own.set(sequence.id, upcoming, upcoming - value)
         if is_called:
             self._transaction.given_values.set(sequence.id, value)
         return value

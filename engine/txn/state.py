@@ -300,14 +300,14 @@ class EngineState:
                 kept[store] = None
         self.unpruned = kept
 
-    def set_sequence(self, sequence_id: int, upcoming: int) -> None:
+    def set_sequence(self, sequence_id: int, upcoming: int, increment: int | None = None) -> None:
         """Set the next value of a sequence on all nodes."""
         log = self.sequences_through
         if log is None:
             with self.commit_lock:
                 if self.redo is not None:
                     self.redo.sequence(sequence_id, upcoming)
-                self.sequences.set(sequence_id, upcoming)
+                self.sequences.set(sequence_id, upcoming, increment)
         else:
             log.set(sequence_id, upcoming)
 

@@ -24,7 +24,7 @@ from exdbsql.engine.txn.catalogs import (
     SessionCatalog,
 )
 from exdbsql.engine.txn.deferral import AS_DEFINED, Deferral, named_constraints
-from exdbsql.engine.txn.foreign_key_actions import check_all, settle_statement
+from exdbsql.engine.txn.foreign_key_actions import Move, check_all, settle_statement
 from exdbsql.engine.txn.foreign_keys import ForeignKeyGraph
 from exdbsql.engine.txn.overlay import ABSENT, Overlay
 from exdbsql.engine.txn.read_set import ReadSet
@@ -77,7 +77,8 @@ class Transaction(Reads):
         takes_locks: whether its session uses waiting locks.
         needs: with waiting locks, collects the locks of the running statement.
         log: under READ COMMITTED, the statements that a conflict would run again.
-        emptied: the tables that TRUNCATE has emptied.
+        emptied: the tables that TRUNCATE has emptied, or whose rows have all got new keys.
+        placed_moves: the changes of keys in the running statement. Those of one list took effect together.
         read_at: by table id, the snapshot of the first statement that has read the table since the first DDL.
         has_unlisted_reads: whether statements may have run before the first DDL.
         first_snapshot: its first snapshot, once `refresh` has moved it.
@@ -100,8 +101,8 @@ class Transaction(Reads):
     read_at: Mapping[int, int] = MappingProxyType({})
     has_unlisted_reads = True
     first_snapshot = 0
-    _moves: list[tuple[TableStore, Key, Row]] | None = None
-    _moved: dict[tuple[TableStore, Key], Key] | None = None
+    _moves: list[Move] | None = None
+    placed_moves: tuple[list[Move], ...] = ()
     _statement_start = 0
     _checks_wanted = False
 
@@ -185,9 +186,8 @@ class Transaction(Reads):
             self._database.code[store].write(self, store, key, Reads.get(self, store, key), new_row)
         else:
             self.put(store, key, None)
-            self._moves, self._moved = self._moves or [], self._moved or {}
-            self._moves.append((store, new_key, new_row))
-            self._moved[store, key] = new_key
+            self._moves = self._moves or []
+            self._moves.append((store, key, new_key, new_row))
 
     def end_with_row(self, store: TableStore, key: Key, row: Row | None) -> None:
         """Buffer the only change of a statement, which is known to preserve all keys, and end the statement."""
@@ -325,7 +325,8 @@ class Transaction(Reads):
             links = self._database.links if self.catalog is None and self.temporary is None else self.links
             if links:
                 settle_statement(self, links, self._undo, self._statement_start)
-                self._moved = None
+            if self.placed_moves:
+                self.placed_moves = ()
             if any(overlay.store.checked_indexes for overlay, _, _ in self._undo[self._statement_start :]):
                 for overlay, keys in self._statement_keys().items():
                     if overlay.store.checked_indexes:
@@ -359,8 +360,11 @@ class Transaction(Reads):
         Raises:
             IntegrityError: 23505, the key is taken.
         """
-        moves, self._moves = self._moves or (), None
-        for store, key, row in moves:
+        moves, self._moves = self._moves, None
+        if not moves:
+            return
+        self.placed_moves += (moves,)
+        for store, _, key, row in moves:
             if self.get(store, key) is not None:
                 assert store.primary is not None
                 raise constraints.unique_violation(store, store.primary, key)
@@ -406,7 +410,7 @@ class Transaction(Reads):
         }
 
     def _undo_to(self, length: int) -> None:
-        self._moves = self._moved = None
+        self._moves, self.placed_moves = None, ()
         self._checks_wanted = False
         undo = self._undo
         while len(undo) > length:
@@ -462,10 +466,6 @@ class Transaction(Reads):
     def links(self) -> ForeignKeyGraph:
         """The foreign keys that it sees."""
         return self.definitions.links
-
-    def moved_to(self, store: TableStore, key: Key) -> Key | None:
-        """The key that the statement gave to the row of `key`, or None if it gave none."""
-        return self._moved.get((store, key)) if self._moved else None
 
     def row_rules(self, store: TableStore) -> "RowFunctions":
         """Return the compiled row constraints and defaults of a table."""

@@ -48,7 +48,8 @@ from exdbsql.schema.base.identifiers import quote_names
 from exdbsql.schema.base.lock_modes import ACCESS_EXCLUSIVE_LOCK, KEYWORDS
 from exdbsql.schema.base.tokens import TokenKind, scan, tokenize
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
-from exdbsql.schema.ddl.table import accept_temporary, read_on_commit
+from exdbsql.schema.ddl.storage import accept_tablespace
+from exdbsql.schema.ddl.table import accept_storage, accept_temporary, read_on_commit
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.table import OnCommit
 from exdbsql.schema.types.sql_types import INTERVAL
@@ -413,10 +414,7 @@ def _lock(reader: TokenReader) -> Control:
     reader.accept("table")
     tables: list[tuple[str, str]] = []
     while not tables or reader.accept_symbol(","):
-        reader.accept("only")
-        start = reader.offset
-        tables.append((_table(reader), reader.slice(start, reader.previous_end())))
-        reader.accept_symbol("*")
+        tables.append(_table_and_text(reader))
     mode = ACCESS_EXCLUSIVE_LOCK
     if reader.accept("in"):
         mode = next((one for one, words in KEYWORDS.items() if reader.accept(*words.split(), "mode")), 0)
@@ -454,11 +452,9 @@ def _set_constraints(reader: TokenReader) -> Control:
 
 def _truncate(reader: TokenReader) -> Control:
     reader.accept("table")
-    if reader.next_is("only"):
-        raise reader.not_supported("ONLY")
-    tables = [_table(reader)]
-    while reader.accept_symbol(","):
-        tables.append(_table(reader))
+    tables: list[str] = []
+    while not tables or reader.accept_symbol(","):
+        tables.append(_table_and_text(reader)[0])
     restart = reader.accept("restart", "identity")
     if not restart:
         reader.accept("continue", "identity")
@@ -472,6 +468,18 @@ def _table(reader: TokenReader) -> str:
     return ".".join(reader.dotted_name("the name of a table"))
 
 
+def _table_and_text(reader: TokenReader) -> tuple[str, str]:
+    """The name of a table and its text. ONLY and ``*`` have no effect, because there is no inheritance."""
+    in_parentheses = reader.accept("only") and reader.accept_symbol("(")
+    start = reader.offset
+    found = _table(reader), reader.slice(start, reader.previous_end())
+    if in_parentheses:
+        reader.expect_symbol(")")
+    else:
+        reader.accept_symbol("*")
+    return found
+
+
 def _create(reader: TokenReader) -> Control | None:
     return read_create_materialized(reader) if reader.accept("materialized", "view") else _create_table_as(reader)
 
@@ -480,6 +488,8 @@ def _create_table_as(reader: TokenReader) -> Control | None:
     """What follows CREATE, if it is TABLE ... AS; None, whatever was consumed, if it is not."""
     kind = reader.accept_one_of("local", "distributed", "replicated")
     is_temporary = accept_temporary(reader, kind)
+    if not is_temporary:
+        reader.accept("unlogged")
     if not reader.accept("table"):
         return None
     if_not_exists = reader.accept("if", "not", "exists")
@@ -496,7 +506,9 @@ def _create_table_as(reader: TokenReader) -> Control | None:
         if not reader.accept_symbol(")"):
             return None
     is_temporary |= name.startswith(f"{TEMPORARY_SCHEMA}.")
+    accept_storage(reader)
     on_commit = (read_on_commit(reader) or OnCommit.PRESERVE_ROWS) if is_temporary else None
+    accept_tablespace(reader)
     if not reader.accept("as"):
         return None
     if reader.peek() is None:

@@ -4,11 +4,14 @@ from contextlib import suppress
 from itertools import pairwise
 
 from exdbsql.commands.context import CommandDatabase, CommandSession
+from exdbsql.commands.create_table_like import create_table_like
 from exdbsql.commands.statement_cache import DdlText
 from exdbsql.engine.ddl.new_columns import needs_transaction
 from exdbsql.engine.ddl.table_locks import implied_locks, name_locks, named_locks
-from exdbsql.engine.ddl.temporary import for_temporary
+from exdbsql.engine.ddl.temporary import changes_used_type, for_temporary, split_drop
 from exdbsql.engine.query.definitions.date_literals import converting_in_session
+from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.base.identifiers import quote_names
 from exdbsql.schema.base.tokens import TokenKind, scan
 from exdbsql.schema.changes.ownership import authorize_ddl
 from exdbsql.schema.ddl.parser import parse_ddl
@@ -17,10 +20,13 @@ from exdbsql.schema.model.ddl_statements import (
     AccessChange,
     AlterDatabase,
     CreateDatabase,
+    CreateTableLike,
     DdlStatement,
+    Drop,
     DropDatabase,
     NamespaceStatement,
     SetSchema,
+    command_tag,
 )
 
 
@@ -40,6 +46,13 @@ def execute_ddl(session: CommandSession, database: CommandDatabase, ddl: DdlText
 def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText) -> None:
     if isinstance(ddl.statement, SetSchema) and session.names.is_temporary(ddl.statement.name):
         raise NotSupportedError("cannot move objects into or out of temporary schemas")
+    if isinstance(ddl.statement, CreateTableLike):
+        create_table_like(session, database, ddl.statement)
+        return
+    if parts := split_drop(ddl.statement, session.block.temporary_catalog):
+        _refuse_hidden(session, ddl.text)
+        _drop_both_sorts(session, database, *parts)
+        return
     if _is_about_temporary(session, ddl):
         if ddl.tag.startswith("CREATE"):
             session.require_create(temporary=True)
@@ -54,12 +67,35 @@ def _execute(session: CommandSession, database: CommandDatabase, ddl: DdlText) -
             authorize_ddl(session.dictionary, ddl.statement)  # before any row is read, locked or logged
     database.require_quorum()
     is_alone = session.block.autocommitting and not needs_transaction(ddl.statement, session.dictionary)
+    is_alone = is_alone and not changes_used_type(ddl.statement, session.block.temporary_catalog)
     locks, names = _locks_of(session, ddl.statement) if session.coordination.waits or is_alone else ({}, {})
     session.lock_tables(locks, names)
     if is_alone:
         session.commit_ddl(ddl, locks)
     else:
         session.perform(lambda transaction: transaction.execute_ddl(ddl.statement, ddl.text))
+
+
+def _drop_both_sorts(session: CommandSession, database: CommandDatabase, temporary: Drop, permanent: Drop) -> None:
+    """Drop temporary and permanent relations as one statement."""
+    session.check_roles()
+    if_exists, cascade = " IF EXISTS" * permanent.if_exists, " CASCADE" * permanent.cascade
+    text = f"{command_tag(permanent)}{if_exists} {quote_names(permanent.names)}{cascade}"
+    ddl = DdlText(text, permanent).executed_by(session.settings.current_user)
+    authorize_ddl(session.dictionary, ddl.statement)
+    database.require_quorum()
+    session.lock_tables(*_locks_of(session, ddl.statement))
+
+    def drop(transaction: Transaction) -> None:
+        before = transaction.temporary
+        try:
+            transaction.execute_ddl(temporary, "")
+            transaction.execute_ddl(ddl.statement, ddl.text)
+        except BaseException:
+            transaction.temporary = before
+            raise
+
+    session.perform(drop)
 
 
 def _locks_of(session: CommandSession, statement: DdlStatement) -> tuple[dict[int, int], dict[str, int]]:
@@ -90,8 +126,13 @@ def _is_about_temporary(session: CommandSession, ddl: DdlText) -> bool:
         NotSupportedError: it names the schema public while a temporary table hides a permanent one.
     """
     found = for_temporary(ddl.statement, session.block.temporary_catalog, session.permanent_dictionary)
-    if found is not None and session.dictionary.hidden and _names_public(ddl.text):
+    if found is not None:
+        _refuse_hidden(session, ddl.text)
+    return found is not None
+
+
+def _refuse_hidden(session: CommandSession, text: str) -> None:
+    if session.dictionary.hidden and _names_public(text):
         raise NotSupportedError(
             "the schema public in a definition, while a temporary table hides a permanent one, is not supported"
         )
-    return found is not None

@@ -29,6 +29,7 @@ from exdbsql.cluster.threads.fibers import without_yielding
 from exdbsql.common.forking import let_go
 from exdbsql.common.notifications import Sent
 from exdbsql.engine.database import Database as Engine
+from exdbsql.engine.ddl.ddl_commits import keeps_references_to_writes
 from exdbsql.engine.txn.commits import PreparedCommit
 from exdbsql.engine.txn.old_index_rules import depends_on_rules
 from exdbsql.engine.txn.serializable import SerializableTransaction
@@ -322,6 +323,8 @@ class Replication:
             self.require_quorum()
             if self._engine.certification.has_old_rules and depends_on_rules(transaction):
                 self.prefer_level(CURRENT_RULES)
+            if transaction.catalog is not None and keeps_references_to_writes(transaction, transaction.catalog):
+                self.prefer_level(LEVEL_2_DDL)
             prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
             if ahead is not None and prepared.definitions is None and ahead.arrived():
                 command = codec.pack(ahead.command(token, prepared.write_set))

@@ -74,11 +74,14 @@ def needs_level_2(feature: str) -> None:
 
 def follows_level_2() -> bool:
     """Whether to take the current behaviour where feature level 1 accepts a statement with another outcome."""
-    if _version.get() == LEVEL_2_RULES:
-        return True
+    prefer_level_2()
+    return _version.get() == LEVEL_2_RULES
+
+
+def prefer_level_2() -> None:
+    """Declare that `follows_level_2` may decide a later step, which depends on rows or on the values of a sequence."""
     if (use := _level_use.get()) is not None:
         use.differs = True
-    return False
 
 
 def level_use(work: Callable[[], object]) -> LevelUse:

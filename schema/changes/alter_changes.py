@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.changes import alter_identity, alter_renames
+from exdbsql.schema.changes import alter_constraints, alter_identity, alter_renames
 from exdbsql.schema.changes.alter_rules import (
     column_of,
     indexes_using,
@@ -29,8 +29,10 @@ from exdbsql.schema.model.ddl_actions import (
     AddConstraint,
     AddIdentity,
     AlterAction,
+    AlterConstraint,
     DropColumn,
     DropConstraint,
+    DropExpression,
     DropIdentity,
     RenameColumn,
     RenameConstraint,
@@ -40,6 +42,7 @@ from exdbsql.schema.model.ddl_actions import (
     SetNotNull,
     SetType,
     StorageSetting,
+    UseIndex,
     ValidateConstraint,
 )
 from exdbsql.schema.model.ddl_statements import AlterTable
@@ -119,6 +122,19 @@ def _add_constraint(dictionary: "Dictionary", table: Table, action: AddConstrain
         check_expression(constraint.expression, table.name, table.column_names)
         return with_table(dictionary, replace(table, checks=(*table.checks, constraint)))
     return with_table(dictionary, replace(table, foreign_keys=(*table.foreign_keys, constraint)))
+
+
+def _use_index(dictionary: "Dictionary", table: Table, action: UseIndex) -> "Dictionary":
+    added = alter_constraints.key_of_index(dictionary, table, action)
+    others = {name: index for name, index in dictionary.indexes.items() if name != action.index}
+    made = _add_constraint(dictionary.changed(indexes=others), table, added)
+    return alter_constraints.after_replacing(dictionary, made, dictionary.indexes[action.index], added.constraint.name)
+
+
+def _alter_constraint(dictionary: "Dictionary", table: Table, action: AlterConstraint) -> "Dictionary":
+    _require_constraint(table, action.name)
+    made = alter_constraints.with_timing(table, action)
+    return dictionary if made == table else with_table(dictionary, made)
 
 
 def _drop_column(dictionary: "Dictionary", table: Table, action: DropColumn) -> "Dictionary":
@@ -232,7 +248,7 @@ def _set_type(dictionary: "Dictionary", table: Table, action: SetType) -> "Dicti
         default_expression(column.default, action.type)
     made = _with_column(table, replace(column, type=action.type, domain=action.domain, collation=action.collation))
     require_types(made, dictionary.types)
-    changed = with_table(dictionary, made)
+    changed = alter_identity.with_sequence_type(with_table(dictionary, made), made, action.name)
     for child in changed.tables.values():
         complete_foreign_keys(child, changed)
     return changed
@@ -248,6 +264,16 @@ def _set_default(dictionary: "Dictionary", table: Table, action: SetDefault) -> 
     if default == column.default:
         return dictionary
     return with_table(dictionary, _with_column(table, replace(column, default=default)))
+
+
+def _drop_expression(dictionary: "Dictionary", table: Table, action: DropExpression) -> "Dictionary":
+    column = column_of(table, action.name)
+    if column.generated is not None:
+        return with_table(dictionary, _with_column(table, replace(column, generated=None)))
+    if action.if_exists:
+        return dictionary
+    message = f'column "{action.name}" of relation "{table.name}" is not a stored generated column'
+    raise ProgrammingError(message, sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE)
 
 
 def _set_not_null(dictionary: "Dictionary", table: Table, action: SetNotNull) -> "Dictionary":
@@ -267,6 +293,9 @@ def _set_not_null(dictionary: "Dictionary", table: Table, action: SetNotNull) ->
 _ACTIONS: dict[type[AlterAction], Callable[["Dictionary", Table, Any], "Dictionary"]] = {
     AddColumn: _add_column,
     AddConstraint: _add_constraint,
+    UseIndex: _use_index,
+    AlterConstraint: _alter_constraint,
+    DropExpression: _drop_expression,
     DropColumn: _drop_column,
     DropConstraint: _drop_constraint,
     RenameTable: alter_renames.rename_table,

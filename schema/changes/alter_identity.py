@@ -4,11 +4,12 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.changes.alter_rules import column_of
 from exdbsql.schema.changes.table_changes import require_sequences_unused, with_own_sequence
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_actions import AddIdentity, DropIdentity, SetIdentity
-from exdbsql.schema.model.sequences import altered_sequence
+from exdbsql.schema.model.sequences import SequenceOptions, altered_sequence
 from exdbsql.schema.model.table import Identity, Sequence, Table
 
 if TYPE_CHECKING:
@@ -48,6 +49,18 @@ def set_identity(dictionary: "Dictionary", table: Table, action: SetIdentity) ->
         tables=_with_identity(dictionary, table, action.name, action.identity or table.column(action.name).identity),
         sequences={**dictionary.sequences, sequence.name: sequence},
     )
+
+
+def with_sequence_type(dictionary: "Dictionary", table: Table, name: str) -> "Dictionary":
+    """The dictionary in which the sequence of an identity column has the column's new type."""
+    column = table.column(name)
+    if column.identity is None:
+        return dictionary
+    sequence = identity_sequence(dictionary, table, name)
+    if sequence.type == column.type or not follows_level_2():
+        return dictionary
+    typed = altered_sequence(sequence, SequenceOptions(type=column.type))
+    return dictionary.changed(sequences={**dictionary.sequences, typed.name: typed})
 
 
 def drop_identity(dictionary: "Dictionary", table: Table, action: DropIdentity) -> "Dictionary":

@@ -20,9 +20,11 @@ from exdbsql.schema.changes.object_changes import (
     no_effect,
 )
 from exdbsql.schema.changes.object_renames import rename_index, rename_view
+from exdbsql.schema.changes.other_relations import for_actual_kind
 from exdbsql.schema.changes.ownership import authorize_ddl, set_view_options, with_owners
 from exdbsql.schema.changes.privilege_changes import change_access
 from exdbsql.schema.changes.table_changes import create_table, drop_tables
+from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.ddl_statements import (
     AccessChange,
     AlterDomain,
@@ -36,6 +38,7 @@ from exdbsql.schema.model.ddl_statements import (
     CreateIndex,
     CreateSequence,
     CreateTable,
+    CreateTableLike,
     CreateType,
     CreateView,
     DdlStatement,
@@ -47,6 +50,7 @@ from exdbsql.schema.model.ddl_statements import (
     DropView,
     NoEffect,
     SetViewOptions,
+    TruncateRewritten,
 )
 
 if TYPE_CHECKING:
@@ -74,6 +78,7 @@ _CHANGES: Final[dict[type[DdlStatement], Callable[["Dictionary", Any], "Dictiona
     DropView: drop_views,
     CommentOn: comment_on,
     NoEffect: no_effect,
+    TruncateRewritten: lambda dictionary, _: dictionary,
     **MATERIALIZED_VIEW_CHANGES,
 }
 
@@ -84,6 +89,11 @@ def apply_ddl(dictionary: "Dictionary", stmt: DdlStatement) -> "Dictionary":
         return change_access(dictionary, stmt)[0]
     if type(stmt) in NAMESPACE_CHANGES:
         return NAMESPACE_CHANGES[type(stmt)](dictionary, stmt)
+    if isinstance(stmt, CreateTableLike):
+        raise NotSupportedError(
+            "LIKE in a list of definitions is not supported", hint="Execute each statement separately."
+        )
+    stmt = for_actual_kind(dictionary, stmt)
     authorize_ddl(dictionary, stmt)
     made = with_materialized_views(_CHANGES[type(stmt)], dictionary, stmt)
     return made if made is dictionary else with_owners(dictionary, made, stmt)

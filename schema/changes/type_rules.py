@@ -60,13 +60,18 @@ def type_missing(name: str, types: Iterable[str]) -> ProgrammingError:
     return ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_OBJECT, hint=did_you_mean(name, types))
 
 
-def require_unused(name: str, dictionary: "Dictionary") -> None:
-    """No column, default, check, index or view needs the type (2BP01)."""
+def dependents_of(name: str, dictionary: "Dictionary") -> list[str]:
+    """A line for each column, default, check, index or view that needs the type."""
     tables = sorted(dictionary.tables.values(), key=lambda table: table.name)
     lines = [line for table in tables for line in _uses(name, table)]
     lines += [f"index {index} depends on type {name}" for index in sorted(indexes_with_type(dictionary, name))]
     lines += [f"view {view} depends on type {name}" for view in sorted(views_with_type(dictionary, name))]
-    if lines:
+    return lines
+
+
+def require_unused(name: str, dictionary: "Dictionary") -> None:
+    """Nothing needs the type (2BP01)."""
+    if lines := dependents_of(name, dictionary):
         message = f"cannot drop type {name} because other objects depend on it"
         hint = "Use DROP ... CASCADE to drop the dependent objects too."
         raise ProgrammingError(

@@ -65,7 +65,8 @@ def is_access_statement(reader: TokenReader) -> bool:
             at = 3 if kind == "materialized" else 2
             at += 2 if words[at : at + 2] == ["if", "exists"] else 0
             at += 2 if words[at] == "only" else 1
-            at += 2 if (dot := reader.peek(at)) is not None and dot.is_symbol(".") else 0
+            for symbol, ahead, length in (("(", -1, 1), (".", 0, 2), (")", 0, 1), ("*", 0, 1)):
+                at += length if (token := reader.peek(at + ahead)) is not None and token.is_symbol(symbol) else 0
             return words[at : at + 2] == ["owner", "to"]
     return False
 
@@ -336,8 +337,12 @@ class AccessParser:
     def _owner(self, kind: str) -> actions.SetOwner:
         reader = self._reader
         if_exists = read_if_exists(reader)
-        reader.accept("only")
+        in_parentheses = reader.accept("only") and reader.accept_symbol("(")
         name = self._name(kind)
+        if in_parentheses:
+            reader.expect_symbol(")")
+        elif kind == "table":
+            reader.accept_symbol("*")
         reader.expect("owner", "to")
         owner = self._role()
         if reader.next_is_symbol(","):

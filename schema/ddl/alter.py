@@ -5,8 +5,10 @@ Schemas, partitions, triggers, rules, row-level security and inheritance raise a
 
 from dataclasses import replace
 
+from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.ddl.constraints import TableDraft, read_table_constraint, skip_expression, within
-from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists, read_relation_name
+from exdbsql.schema.ddl.foreign_keys import read_timing
+from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists, read_table_name
 from exdbsql.schema.ddl.sequences import read_identity_changes, read_identity_kind, read_sequence_options
 from exdbsql.schema.ddl.storage import accept_column_setting, read_collation, read_table_setting
 from exdbsql.schema.ddl.table import read_column
@@ -15,8 +17,10 @@ from exdbsql.schema.model.ddl_actions import (
     AddConstraint,
     AddIdentity,
     AlterAction,
+    AlterConstraint,
     DropColumn,
     DropConstraint,
+    DropExpression,
     DropIdentity,
     RenameColumn,
     RenameConstraint,
@@ -26,6 +30,7 @@ from exdbsql.schema.model.ddl_actions import (
     SetNotNull,
     SetType,
     StorageSetting,
+    UseIndex,
     ValidateConstraint,
 )
 from exdbsql.schema.model.ddl_statements import AlterTable
@@ -42,9 +47,7 @@ _FEATURE_WORDS = ("always", "replica", "trigger", "rule", "force", "row", "level
 def read_alter_table(reader: TokenReader) -> AlterTable:
     """What follows ALTER TABLE."""
     if_exists = read_if_exists(reader)
-    if reader.next_is("only"):
-        reader.take()
-    name = read_relation_name(reader)
+    name = read_table_name(reader)
     if reader.accept("rename"):
         return AlterTable(name, (_read_rename(reader),), if_exists)
     actions = [_read_action(reader, name)]
@@ -70,7 +73,7 @@ def _read_action(reader: TokenReader, table: str) -> AlterAction:
     if reader.accept("add"):
         following = reader.peek()
         if following is not None and following.is_word(*_CONSTRAINT_WORDS):
-            return _read_add_constraint(reader, table)
+            return _read_use_index(reader) or _read_add_constraint(reader, table)
         reader.accept("column")
         return _read_add_column(reader, table)
     if reader.accept("drop"):
@@ -79,8 +82,9 @@ def _read_action(reader: TokenReader, table: str) -> AlterAction:
         reader.accept("column")
         return _read_drop(reader, DropColumn)
     if reader.accept("alter"):
-        if reader.next_is("constraint"):
-            raise reader.not_supported("ALTER CONSTRAINT")
+        if reader.accept("constraint"):
+            needs_level_2("ALTER CONSTRAINT")
+            return AlterConstraint(reader.name("a constraint name"), *read_timing(reader))
         reader.accept("column")
         return _read_alter_column(reader)
     if reader.accept_new("validate", "constraint"):
@@ -100,6 +104,19 @@ def _read_drop(reader: TokenReader, action: type[DropColumn] | type[DropConstrai
     name = reader.name("a name")
     behaviour = reader.accept_one_of("cascade", "restrict")
     return action(name, if_exists, behaviour is not None and behaviour.value == "cascade")
+
+
+def _read_use_index(reader: TokenReader) -> UseIndex | None:
+    """``[CONSTRAINT name] {PRIMARY KEY | UNIQUE} USING INDEX name``, if it comes next."""
+    start = 2 if reader.next_is("constraint") else 0
+    primary = (token := reader.peek(start)) is not None and token.is_word("primary")
+    words = ("primary", "key", "using") if primary else ("unique", "using")
+    if not all((token := reader.peek(at)) is not None and token.is_word(word) for at, word in enumerate(words, start)):
+        return None
+    needs_level_2("ADD CONSTRAINT ... USING INDEX")
+    name = reader.name("a constraint name") if reader.accept("constraint") else ""
+    reader.expect(*words, "index")
+    return UseIndex(name, reader.name("an index name"), primary, *read_timing(reader))
 
 
 def _read_add_constraint(reader: TokenReader, table: str) -> AlterAction:
@@ -154,6 +171,8 @@ def _read_alter_column(reader: TokenReader) -> AlterAction:
             return SetDefault(name, default_expression(reader.slice(start, end), None))
     if accept_column_setting(reader):
         return StorageSetting(column=name)
+    if reader.accept_level_2("drop", "expression"):
+        return DropExpression(name, read_if_exists(reader))
     return _read_identity_action(reader, name)
 
 
@@ -165,7 +184,7 @@ def _read_identity_action(reader: TokenReader, name: str) -> AlterAction:
         return AddIdentity(name, identity, read_sequence_options(reader, in_parentheses=True))
     if reader.accept("drop", "identity"):
         return DropIdentity(name, read_if_exists(reader))
-    if reader.next_is("set", "expression") or reader.next_is("drop", "expression"):
+    if reader.next_is("set", "expression"):
         raise reader.not_supported("changing the expression of a generated column")
     if reader.next_is("set") or reader.next_is("restart"):
         return SetIdentity(name, *read_identity_changes(reader))

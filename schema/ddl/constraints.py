@@ -78,8 +78,6 @@ def _read_constraint_name(reader: TokenReader, draft: TableDraft) -> str:
 
 def read_table_constraint(reader: TokenReader, draft: TableDraft) -> bool:
     """Consumes a constraint of the table, if one comes next."""
-    if reader.next_is("like"):
-        raise reader.not_supported("LIKE in CREATE TABLE")
     following = reader.peek(1)
     if reader.next_is("exclude") and following is not None and (following.is_word("using") or following.is_symbol("(")):
         raise reader.not_supported("an EXCLUDE constraint")
@@ -110,7 +108,7 @@ def read_table_constraint(reader: TokenReader, draft: TableDraft) -> bool:
 
 def _read_table_key(reader: TokenReader, draft: TableDraft, name: str, *, primary: bool, at: Token | None) -> None:
     if reader.next_is("using"):
-        raise reader.not_supported("USING INDEX")
+        raise reader.not_supported("USING INDEX in CREATE TABLE")
     nulls_equal = not primary and _read_nulls_not_distinct(reader)
     parts = read_column_names(reader)
     draft.key_columns.append(parts)

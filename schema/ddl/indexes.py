@@ -5,7 +5,7 @@ Every index is an ordered index. The index method, storage options and most oper
 
 from exdbsql.schema.base.tokens import Token
 from exdbsql.schema.ddl.constraints import within
-from exdbsql.schema.ddl.names import read_column_names, read_if_not_exists, read_relation_name
+from exdbsql.schema.ddl.names import read_column_names, read_if_not_exists, read_table_name
 from exdbsql.schema.ddl.storage import accept_parameters, accept_tablespace, read_collation, read_qualified_name
 from exdbsql.schema.model.ddl_statements import CreateIndex
 from exdbsql.schema.model.expressions import check_expression
@@ -22,8 +22,9 @@ def read_create_index(reader: TokenReader) -> CreateIndex:
     if_not_exists = read_if_not_exists(reader)
     name = "" if reader.next_is("on") and not if_not_exists else reader.name("an index name")
     reader.expect("on")
-    reader.accept_new("only")
-    table = read_relation_name(reader)
+    if reader.next_is("only"):
+        reader.uses("ONLY")
+    table = read_table_name(reader)
     if reader.accept("using") and not reader.accept_one_of("btree", "hash"):
         _read_other_method(reader, unique=unique)
     columns = _read_columns(reader, table)

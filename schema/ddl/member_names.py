@@ -39,6 +39,10 @@ def _action(table: str, action: Any) -> Any:
             return actions.AddIdentity(name, identity, _placed(table, options))
         case actions.DropConstraint() | actions.ValidateConstraint() | actions.RenameTable():
             return _placed(table, action)
+        case actions.AlterConstraint():
+            return _placed(table, action)
+        case actions.UseIndex():
+            return _placed(table, _placed(table, action), "index")
         case actions.RenameConstraint():
             return _placed(table, _placed(table, action), "new_name")
         case actions.StorageSetting():

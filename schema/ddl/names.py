@@ -3,6 +3,7 @@
 from typing import Final
 
 from exdbsql.schema.base import stored_names
+from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.tokens import Token, TokenKind
 from exdbsql.schema.types.token_reader import TokenReader
@@ -14,6 +15,19 @@ def read_relation_name(reader: TokenReader) -> str:
     """Consume a possibly qualified name and return the stored name. ``pg_temp.`` stays part of it."""
     start = reader.offset
     return reader.object_name(reader.dotted_name(), start, reader.previous_end())
+
+
+def read_table_name(reader: TokenReader) -> str:
+    """Consume ``name``, ``name *``, ``ONLY name`` or ``ONLY (name)``. Without inheritance, they mean the same."""
+    only = reader.accept("only")
+    if in_parentheses := only and reader.accept_symbol("("):
+        needs_level_2("ONLY with parentheses")
+    name = read_relation_name(reader)
+    if in_parentheses:
+        reader.expect_symbol(")")
+    elif not only and reader.accept_symbol("*"):
+        needs_level_2("* after the name of a table")
+    return name
 
 
 def read_column_names(reader: TokenReader) -> list[tuple[str, Token | None]]:

@@ -4,7 +4,7 @@ from typing import Final
 
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import sibling_name
-from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists, read_relation_name
+from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists, read_table_name
 from exdbsql.schema.model import ddl_statements as ddl
 from exdbsql.schema.types.token_reader import TokenReader
 
@@ -103,7 +103,6 @@ def _read_set_schema(reader: TokenReader) -> ddl.SetSchema | None:
     reader.uses("SET SCHEMA")
     reader.expect("alter", *(("materialized", "view") if is_materialized else (kind,)))
     if_exists = read_if_exists(reader)
-    reader.accept("only")
-    name = read_relation_name(reader)
+    name = read_table_name(reader)
     reader.expect("set", "schema")
     return ddl.SetSchema(kind, name, reader.schema_name(), if_exists)

@@ -13,6 +13,7 @@ from dataclasses import replace
 from types import MappingProxyType
 from typing import Final
 
+from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.base.statements import split_tokens
 from exdbsql.schema.base.tokens import Token, tokenize
 from exdbsql.schema.changes.enum_changes import altered_type
@@ -58,6 +59,7 @@ from exdbsql.schema.model.ddl_statements import (
     NoEffect,
     SetSchema,
     SetViewOptions,
+    TruncateRewritten,
     command_tag,
 )
 from exdbsql.schema.model.sequences import SequenceOptions
@@ -153,6 +155,9 @@ def read_ddl(reader: TokenReader) -> DdlStatement:
         return found
     if (found := read_materialized_view_statement(reader)) is not None:
         return with_member_names(found)
+    if reader.accept("truncate", "rewritten", "table"):
+        needs_level_2("changing the primary key of a table whose rows the same transaction writes")
+        return TruncateRewritten(read_relation_name(reader))
     reader.take()
     read = {"create": _read_create, "drop": _read_drop, "alter": _read_alter, "comment": _read_comment}.get(start.value)
     stmt = read(reader, start) if read is not None else None
@@ -182,7 +187,7 @@ def _read_create(reader: TokenReader, start: Token) -> DdlStatement | None:
         if reader.accept(*scope, "sequence") or reader.accept_new("unlogged", "sequence"):
             name, if_not_exists = read_sequence_name(reader, new=True)
             return CreateSequence(name, read_sequence_options(reader), if_not_exists, is_temporary=bool(scope))
-    return read_create_table(reader)
+    return read_create_table(reader, start)
 
 
 def _read_alter(reader: TokenReader, start: Token) -> DdlStatement | None:
@@ -194,6 +199,8 @@ def _read_alter(reader: TokenReader, start: Token) -> DdlStatement | None:
         name, if_exists = read_sequence_name(reader, new=False)
         if reader.accept("rename", "to"):
             return AlterSequence(name, SequenceOptions(), if_exists, reader.name("a sequence name"))
+        if reader.accept_level_2("set", "logged") or reader.accept_level_2("set", "unlogged"):
+            return AlterSequence(name, SequenceOptions(), if_exists)
         return AlterSequence(name, read_sequence_options(reader, altering=True), if_exists)
     if reader.next_is("index") or reader.next_is("view"):
         return _read_rename(reader)

@@ -12,7 +12,7 @@ from exdbsql.schema.ddl.constraints import TableDraft, read_column_constraint, r
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA, read_if_not_exists, read_relation_name
 from exdbsql.schema.ddl.storage import accept_parameters, accept_tablespace
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.model.ddl_statements import CreateTable
+from exdbsql.schema.model.ddl_statements import CreateTable, CreateTableLike, LikeClause
 from exdbsql.schema.model.expressions import check_expression, generated_expression
 from exdbsql.schema.model.sequences import SequenceOptions
 from exdbsql.schema.model.table import Check, Column, OnCommit, Table, TableKind
@@ -35,6 +35,9 @@ _SERIAL: Final = {
     "smallserial": SMALLINT,
     "serial2": SMALLINT,
 }
+_LIKE_OPTIONS: Final = (
+    "comments", "compression", "constraints", "defaults", "generated", "identity", "indexes", "statistics", "storage",
+)  # fmt: skip
 _REFUSED_TABLE_OPTIONS: Final = {
     "inherits": "INHERITS",
     "partition": "PARTITION BY",
@@ -44,7 +47,7 @@ _REFUSED_TABLE_OPTIONS: Final = {
 }
 
 
-def read_create_table(reader: TokenReader) -> CreateTable | None:
+def read_create_table(reader: TokenReader, create: Token) -> CreateTable | None:
     """What follows CREATE, if it is a table; None, with nothing but a modifier consumed, if it is something else."""
     start = reader.peek()
     kind = reader.accept_one_of(*_KIND_WORDS)
@@ -64,8 +67,10 @@ def read_create_table(reader: TokenReader) -> CreateTable | None:
     name = read_relation_name(reader)
     is_temporary |= name.startswith(f"{TEMPORARY_SCHEMA}.")
     draft = TableDraft(name.removeprefix(f"{TEMPORARY_SCHEMA}."))
-    _read_elements(reader, draft)
-    _accept_storage(reader)
+    head = reader.slice(create.start, reader.offset)
+    elements, clauses = _read_elements(reader, draft)
+    tail_start = reader.previous_end()
+    accept_storage(reader)
     on_commit = None
     if is_temporary:
         on_commit = read_on_commit(reader) or OnCommit.PRESERVE_ROWS
@@ -73,9 +78,12 @@ def read_create_table(reader: TokenReader) -> CreateTable | None:
         _refuse_options(reader)
     else:
         kind = _read_options(reader, kind)
-    table = _finish(reader, draft, kind)
+    table = Table(0, draft.name, TableKind.REPLICATED, ()) if clauses else _finish(reader, draft, kind)
     if on_commit is not None:
         table = replace(table, kind=TableKind.LOCAL, on_commit=on_commit)
+    if clauses:
+        tail = reader.slice(tail_start, reader.previous_end())
+        return CreateTableLike(table, if_not_exists, (), tuple(clauses), tuple(elements), head, tail)
     return CreateTable(table, if_not_exists, tuple(draft.sequences))
 
 
@@ -106,7 +114,7 @@ def _read_options(reader: TokenReader, kind: Token | None) -> Token | None:
             with reader.at(second):
                 raise ProgrammingError("the table kind is specified more than once", sqlstate=sqlstate.SYNTAX_ERROR)
         kind = second
-        _accept_storage(reader)
+        accept_storage(reader)
     _refuse_options(reader)
     token = reader.peek()
     if token is not None and token.is_word("engine", "strict"):
@@ -114,7 +122,8 @@ def _read_options(reader: TokenReader, kind: Token | None) -> Token | None:
     return kind
 
 
-def _accept_storage(reader: TokenReader) -> None:
+def accept_storage(reader: TokenReader) -> None:
+    """Consume the access method, storage parameters and tablespace of a table."""
     reader.accept_new("using", "heap")
     if not reader.accept_new("without", "oids"):
         accept_parameters(reader)
@@ -127,7 +136,8 @@ def _refuse_options(reader: TokenReader) -> None:
         raise reader.not_supported(_REFUSED_TABLE_OPTIONS[token.value])
 
 
-def _read_elements(reader: TokenReader, draft: TableDraft) -> None:
+def _read_elements(reader: TokenReader, draft: TableDraft) -> tuple[list[str], list[LikeClause]]:
+    """Consume the list in parentheses. Return the texts of its columns and constraints, and its LIKE clauses."""
     if reader.next_is("as"):
         raise reader.not_supported("CREATE TABLE AS")
     if reader.next_is("partition") or reader.next_is("of"):
@@ -135,14 +145,33 @@ def _read_elements(reader: TokenReader, draft: TableDraft) -> None:
     reader.expect_symbol("(")
     closing = reader.peek()
     is_empty = closing is not None and closing.is_symbol(")")
+    elements: list[str] = []
+    clauses: list[LikeClause] = []
     while not is_empty:
-        if not read_table_constraint(reader, draft):
-            read_column(reader, draft)
+        start = reader.offset
+        if reader.accept("like"):
+            clauses.append(LikeClause(read_relation_name(reader), _read_like_options(reader), len(elements)))
         else:
-            reader.accept_new("not", "valid")  # A new table has no rows, so the constraint is valid.
+            if read_table_constraint(reader, draft):
+                reader.accept_new("not", "valid")  # A new table has no rows, so the constraint is valid.
+            else:
+                read_column(reader, draft)
+            elements.append(reader.slice(start, reader.previous_end()))
         if not reader.accept_symbol(","):
             break
     reader.expect_symbol(")")
+    return elements, clauses
+
+
+def _read_like_options(reader: TokenReader) -> frozenset[str]:
+    included: set[str] = set()
+    while verb := reader.accept_one_of("including", "excluding"):
+        option = reader.accept_one_of("all", *_LIKE_OPTIONS)
+        if option is None:
+            raise reader.syntax_error(expected=f"{', '.join(_LIKE_OPTIONS).upper()} or ALL")
+        named = set(_LIKE_OPTIONS) if option.value == "all" else {option.value}
+        included = included | named if verb.value == "including" else included - named
+    return frozenset(included)
 
 
 def read_column(reader: TokenReader, draft: TableDraft) -> None:

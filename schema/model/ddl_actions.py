@@ -19,6 +19,34 @@ class AddConstraint:
 
 
 @dataclass(frozen=True, slots=True)
+class UseIndex:
+    """``ADD [CONSTRAINT name] {PRIMARY KEY | UNIQUE} USING INDEX index``."""
+
+    name: str
+    index: str
+    primary: bool
+    deferrable: bool
+    initially_deferred: bool
+
+
+@dataclass(frozen=True, slots=True)
+class AlterConstraint:
+    """``ALTER CONSTRAINT``: when a foreign key is checked."""
+
+    name: str
+    deferrable: bool
+    initially_deferred: bool
+
+
+@dataclass(frozen=True, slots=True)
+class DropExpression:
+    """``ALTER COLUMN ... DROP EXPRESSION``. The column keeps its values."""
+
+    name: str
+    if_exists: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class AddColumn:
     """``ADD COLUMN``, with the column's constraints and the options of its sequence."""
 
@@ -141,6 +169,9 @@ AlterAction: TypeAlias = (
     AddColumn
     | DropColumn
     | AddConstraint
+    | UseIndex
+    | AlterConstraint
+    | DropExpression
     | DropConstraint
     | RenameTable
     | RenameColumn

@@ -38,6 +38,30 @@ class CreateTable(Statement):
 
 
 @dataclass(frozen=True, slots=True)
+class LikeClause:
+    """``LIKE source`` in CREATE TABLE. `included` holds the options in lower case. `position` other elements precede it."""
+
+    source: str
+    included: frozenset[str]
+    position: int
+
+
+@dataclass(frozen=True, slots=True)
+class CreateTableLike(CreateTable):
+    """``CREATE TABLE`` with LIKE, which :mod:`exdbsql.schema.ddl.like` turns into plain DDL. `table` has no columns.
+
+    Attributes:
+        elements: the texts of the other columns and constraints.
+        head, tail: the text before and after the parentheses.
+    """
+
+    clauses: tuple[LikeClause, ...] = ()
+    elements: tuple[str, ...] = ()
+    head: str = ""
+    tail: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class DropTable(Statement):
     """``DROP TABLE a, b``: the tables and their indexes; with `cascade`, foreign keys and views that refer to them."""
 
@@ -154,6 +178,13 @@ class AlterMaterializedView(AlterTable):
     """``ALTER MATERIALIZED VIEW``. If it sets `is_populated`, its action changes nothing."""
 
     is_populated: bool | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class TruncateRewritten(Statement):
+    """The first step of a transaction that writes all rows of a table under new keys. Only logs contain it."""
+
+    name: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -319,6 +350,7 @@ class DropDatabase(Statement):
     force: bool = False
 
 
+Drop: TypeAlias = DropTable | DropIndex | DropSequence | DropView
 NamespaceStatement: TypeAlias = (
     CreateSchema | AlterSchema | DropSchema | SetSchema | CreateDatabase | AlterDatabase | DropDatabase
 )
@@ -326,6 +358,7 @@ DdlStatement: TypeAlias = (
     CreateTable
     | DropTable
     | AlterTable
+    | TruncateRewritten
     | CreateIndex
     | AlterIndex
     | DropIndex
@@ -351,6 +384,8 @@ def command_tag(stmt: DdlStatement) -> str:
     """PostgreSQL's command tag: ``CREATE TABLE``, ``ALTER SEQUENCE``, ``COMMENT`` ..."""
     if isinstance(stmt, (NoEffect, AccessChange, SetViewOptions)):
         return stmt.tag
+    if isinstance(stmt, CreateTableLike):
+        return "CREATE TABLE"
     if isinstance(stmt, SetSchema):
         return f"ALTER {stmt.kind.upper()}"
     words = " ".join(re.findall("[A-Z][a-z]+", type(stmt).__name__)).upper()

@@ -43,7 +43,7 @@ def create_table_sql(table: Table, indexes: Iterable[IndexDef] = (), sequences: 
         ending = "" if table.on_commit is OnCommit.PRESERVE_ROWS else f" ON COMMIT {table.on_commit.value}"
     own = {s.owned_by[1]: s for s in sequences if s.owned_by is not None and s.owned_by[0] == table.name}
     table, added = _split_constraints(table)
-    lines = [_column_sql(column, table, own.get(column.name)) for column in table.columns] + _constraint_lines(table)
+    lines = [column_sql(column, table, own.get(column.name)) for column in table.columns] + _constraint_lines(table)
     body = ",\n    ".join(lines)
     statements = [f"CREATE {kind}TABLE {quote_name(table.name)} (\n    {body}\n){ending};"]
     if table.query is not None:
@@ -195,7 +195,8 @@ def _identity_sql(column: Column, table: Table, sequence: Sequence | None) -> st
     return f"GENERATED {how} AS IDENTITY" + (f" ({options.strip()})" if options else "")
 
 
-def _column_sql(column: Column, table: Table, sequence: Sequence | None) -> str:
+def column_sql(column: Column, table: Table, sequence: Sequence | None) -> str:
+    """The definition of a column. `sequence` belongs to its identity."""
     primary = table.declared_primary_key
     in_primary_key = primary is not None and column.name in primary.columns
     parts = [quote_name(column.name), str(column.domain or column.type)]

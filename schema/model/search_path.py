@@ -19,6 +19,7 @@ from exdbsql.schema.base.stored_names import (
 )
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import SUPERUSER, ObjectKey
+from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.sql_types import SqlType
 
 if TYPE_CHECKING:
@@ -92,8 +93,13 @@ class Names:
         if stored in known.sequences:
             return known.sequences[stored].id < 0
         name = known.indexes[stored].table if stored in known.indexes else stored
-        relation = known.tables.get(name) or known.views.get(name)
+        relation = known.tables.get(name) or known.views.get(name) or self._temporary_keys.get(name)
         return relation is not None and relation.is_temporary
+
+    @cached_property
+    def _temporary_keys(self) -> dict[str, Table]:
+        tables = self.dictionary.tables.values()
+        return {key.name: table for table in tables if table.is_temporary for key in table.unique_keys}
 
     def in_database(self, stored: str) -> bool:
         """Whether an object is temporary or belongs to the session's database."""

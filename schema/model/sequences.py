@@ -6,6 +6,7 @@ The rules are those of PostgreSQL's CREATE SEQUENCE. The next value is not part 
 from dataclasses import dataclass, replace
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import follows_level_2, prefer_level_2
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.table import Sequence
 from exdbsql.schema.types.sql_types import BIGINT, SqlType
@@ -47,6 +48,8 @@ def made_sequence(name: str, options: SequenceOptions) -> Sequence:
 def altered_sequence(sequence: Sequence, options: SequenceOptions) -> Sequence:
     """The sequence after ALTER SEQUENCE, its owner unchanged. Raises ProgrammingError 22023."""
     altered = _checked(_with_options(sequence, options, new=False))
+    if (altered.increment, altered.start) != (sequence.increment, sequence.start):
+        prefer_level_2()  # level 1 does not continue from the last value
     restart = options.restart
     if type(restart) is int and not altered.minimum <= restart <= altered.maximum:
         side, bound = ("less", "MINVALUE") if restart < altered.minimum else ("greater", "MAXVALUE")
@@ -62,10 +65,8 @@ def _with_options(old: Sequence, options: SequenceOptions, *, new: bool) -> Sequ
     sql_type = options.type or old.type
     increment = old.increment if options.increment is None else options.increment
     low, high = _natural_bounds(sql_type, increment)
-    was_low, was_high = (old.minimum, old.maximum) if new else _natural_bounds(old.type, old.increment)
-    # An own bound of the old type moves along with the type.
-    minimum = _bound(options.minimum, low if new or old.minimum == was_low else old.minimum, low)
-    maximum = _bound(options.maximum, high if new or old.maximum == was_high else old.maximum, high)
+    kept_low, kept_high = (low, high) if new else _kept_bounds(old, sql_type, increment)
+    minimum, maximum = _bound(options.minimum, kept_low, low), _bound(options.maximum, kept_high, high)
     start = options.start
     if start is None:
         start = (minimum if increment > 0 else maximum) if new else old.start
@@ -79,6 +80,19 @@ def _with_options(old: Sequence, options: SequenceOptions, *, new: bool) -> Sequ
         cache=old.cache if options.cache is None else options.cache,
         cycle=old.cycle if options.cycle is None else options.cycle,
     )
+
+
+def _kept_bounds(old: Sequence, sql_type: SqlType, increment: int) -> tuple[int, int]:
+    """The bounds that ALTER SEQUENCE leaves. A limit of the old type becomes that of the new type."""
+
+    def moved(before: tuple[int, int], after: tuple[int, int]) -> tuple[int, int]:
+        return after[0] if old.minimum == before[0] else old.minimum, after[1] if old.maximum == before[
+            1
+        ] else old.maximum
+
+    current = moved(old.type.integer_range or (0, 0), sql_type.integer_range or (0, 0))
+    of_level_1 = moved(_natural_bounds(old.type, old.increment), _natural_bounds(sql_type, increment))
+    return current if current == of_level_1 or follows_level_2() else of_level_1
 
 
 def _natural_bounds(sql_type: SqlType, increment: int) -> tuple[int, int]:

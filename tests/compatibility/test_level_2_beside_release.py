@@ -13,7 +13,10 @@ from exdbsql.schema.model.dictionary import Dictionary
 
 OLD, NEW = 0, 2
 SCHEMA = """
-CREATE TABLE t (id int PRIMARY KEY, a int NOT NULL, b text);
+CREATE TABLE t (
+    id int PRIMARY KEY, a int NOT NULL, b text, up int CONSTRAINT up REFERENCES t, twice int GENERATED ALWAYS AS (a * 2) STORED
+);
+CREATE TABLE w (a int); CREATE TABLE keyless (a int); CREATE SEQUENCE counter;
 CREATE UNIQUE INDEX i ON t (a); CREATE SEQUENCE s; CREATE VIEW v AS SELECT id FROM t
 """
 LEVEL_1 = [
@@ -21,12 +24,18 @@ LEVEL_1 = [
     "CREATE TABLE o1 (id int REFERENCES t, c text DEFAULT lower('X')) /* feature level 2 */",
     "ALTER TABLE o1 ADD n int, ALTER c TYPE varchar(9) USING upper(c)",
 ]
-LOGGED_BY_THE_RELEASE = []
+LOGGED_BY_THE_RELEASE = ["ALTER TABLE s RENAME TO s2", "ALTER TABLE v RENAME TO v2", "ALTER INDEX w RENAME TO w2"]
 """The release parses these, and rejects them when it applies the log entry. Each succeeds only once."""
 LEVEL_2 = [
     *LOGGED_BY_THE_RELEASE,
     'CREATE EXTENSION IF NOT EXISTS "plpgsql"',
+    "ALTER TABLE t ADD UNIQUE USING INDEX i",
+    "ALTER TABLE t ALTER CONSTRAINT up DEFERRABLE",
+    "ALTER TABLE t ALTER twice DROP EXPRESSION",
+    "ALTER TABLE t * ALTER b SET DEFAULT 'x'",
+    "ALTER SEQUENCE counter SET LOGGED",
 ]
+ADD_KEY = "ALTER TABLE keyless ADD id serial PRIMARY KEY"
 APPLY = """
 import json
 connection = exdbsql.connect()
@@ -66,12 +75,21 @@ def test_rolling_upgrade_to_level_2(tmp_path):
                     with pytest.raises(exdbsql.NotSupportedError, match=r"(?s)level 2.*Node 0 runs an older version"):
                         new.execute(text)
                     new.rollback()
-            assert old.execute("SELECT n FROM o1").fetchall() == []
+            new.autocommit = True
+            for text in ("CREATE TABLE copy (LIKE t INCLUDING ALL)", "INSERT INTO keyless VALUES (7), (8)"):
+                new.execute(text)
+            with pytest.raises(exdbsql.NotSupportedError, match="level 2"):
+                new.execute(ADD_KEY)
+            assert old.execute("INSERT INTO copy VALUES (1, 2) RETURNING twice").fetchall() == [(4,)]
+            assert old.execute("SELECT nextval('counter')").fetchall() == [(1,)]
+            new.execute("ALTER SEQUENCE counter INCREMENT 100")
+            assert old.execute("SELECT nextval('counter')").fetchall() == [(33,)]
         cluster.upgrade(OLD)
         assert cluster.status(OLD)["cluster"]["feature_level"] == 1
         with cluster.connect_consistent(OLD) as upgraded:
-            for text in LEVEL_2:
+            for text in (*LEVEL_2, ADD_KEY):
                 upgraded.execute(text)
+            assert upgraded.execute("SELECT nextval('counter')").fetchall() == [(33 + 32 * 100,)]
         assert cluster.status(NEW)["cluster"]["feature_level"] == 2
 
         assert cluster.terminate(OLD) == 0
@@ -85,6 +103,7 @@ def test_rolling_upgrade_to_level_2(tmp_path):
         for node in range(3):
             with cluster.connect_consistent(node) as connection:
                 catalogs.add(tuple(connection.execute("SELECT relname, relnatts FROM pg_class ORDER BY 1, 2")))
+                assert connection.execute("TABLE keyless ORDER BY id").fetchall() == [(7, 1), (8, 2)]
         assert len(catalogs) == 1
 
 

@@ -107,6 +107,8 @@ class ModelLog:
 class ModelNode:
     """What `Replication` needs of a cluster node, over a ModelLog."""
 
+    feature_level = 0
+
     def __init__(self, log: ModelLog, node_id: int, replication: Replication) -> None:
         self.log = log
         self.node_id = node_id
@@ -149,7 +151,8 @@ class ModelNode:
 
     def require_level(self, level: int, feature: str) -> None:
         for node in self.log.nodes:
-            node.replication.log.use_level(level)
+            node.feature_level = max(node.feature_level, level)
+            node.replication.log.use_level(node.feature_level)
 
     def require_quorum(self) -> None:
         if self.stopped:

@@ -69,6 +69,8 @@ class ModelLog:
 class ModelNode:
     """A database, and what its `Replication` needs of a cluster node."""
 
+    feature_level = 2
+
     def __init__(self, log: ModelLog, node_id: int) -> None:
         self.log = log
         self.node_id = node_id

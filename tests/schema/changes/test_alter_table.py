@@ -182,7 +182,7 @@ def test_views_hold_what_they_read(made: Dictionary) -> None:
         ("alter table t add constraint c ^exclude using gist (a with =)", "0A000"),
         ("alter table t add unique (a) ^not valid", "0A000"),
         ("alter table t ^owner to me", "0A000"),
-        ("alter table t alter a ^drop expression", "0A000"),
+        ("alter table t alter a ^set expression", "0A000"),
         ("alter table t ^enable row level security", "0A000"),
         ("alter table t alter a type ^nope", "42704"),
         ("alter table t alter a set default ^b", "0A000"),
@@ -225,6 +225,10 @@ def test_differences_are_told_in_lines(made: Dictionary) -> None:
         ),
         "table child: constraint me: only on this side",
         "index i: only on this side",
+        (
+            "sequence ci: CREATE SEQUENCE ci AS integer START WITH 7 OWNED BY child.id on this side, "
+            "CREATE SEQUENCE ci START WITH 7 OWNED BY child.id on the other side"
+        ),
         (
             "sequence odd: CREATE SEQUENCE odd AS smallint START WITH 5 INCREMENT BY -2 MINVALUE -100 MAXVALUE 50 CACHE 3 CYCLE "
             "on this side, CREATE SEQUENCE odd AS smallint START WITH 2 INCREMENT BY 3 MAXVALUE 50 CACHE 3 CYCLE on the other side"

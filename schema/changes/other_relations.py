@@ -1,0 +1,43 @@
+"""ALTER TABLE on a sequence, an index or a view, and ALTER INDEX on other relations, which PostgreSQL allows."""
+
+from typing import TYPE_CHECKING
+
+from exdbsql.schema.base.coercion_rules import needs_level_2
+from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.ddl_actions import RenameTable, StorageSetting
+from exdbsql.schema.model.sequences import SequenceOptions
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+
+def for_actual_kind(dictionary: "Dictionary", statement: ddl.DdlStatement) -> ddl.DdlStatement:
+    """The equivalent statement for the kind of relation that `statement` names, or `statement` itself."""
+    if type(statement) is ddl.AlterIndex:
+        if dictionary.kind_of_relation(statement.name) in ("INDEX", "CONSTRAINT"):
+            return statement
+        needs_level_2("ALTER INDEX on another kind of relation")
+        return _rename(dictionary, statement.name, statement.new_name, statement.role)
+    if type(statement) is not ddl.AlterTable or statement.name in dictionary.tables:
+        return statement
+    name, first = statement.name, statement.actions[0]
+    if name not in dictionary.relation_names():
+        return statement
+    if isinstance(first, RenameTable):
+        needs_level_2("ALTER TABLE on another kind of relation")
+        return _rename(dictionary, name, first.name, statement.role)
+    if name not in dictionary.views and all(action == StorageSetting() for action in statement.actions):
+        needs_level_2("ALTER TABLE on another kind of relation")
+        return ddl.NoEffect("ALTER TABLE", name, role=statement.role)
+    return statement
+
+
+def _rename(dictionary: "Dictionary", name: str, new_name: str, role: str) -> ddl.DdlStatement:
+    match dictionary.kind_of_relation(name):
+        case "TABLE":
+            return ddl.AlterTable(name, (RenameTable(new_name),), role=role)
+        case "SEQUENCE":
+            return ddl.AlterSequence(name, SequenceOptions(), new_name=new_name, role=role)
+        case "VIEW":
+            return ddl.AlterView(name, new_name, role=role)
+    return ddl.AlterIndex(name, new_name, role=role)
