@@ -4,76 +4,66 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from sqlglot import exp
-
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.query.binder import literal_lists
 from exdbsql.engine.query.binder.dml import ChangeBinder
-from exdbsql.engine.query.binder.query import QueryBinder, settle
-from exdbsql.engine.query.binder.with_clause import CHANGES, CommonTables
+from exdbsql.engine.query.binder.merge import bind_merge
+from exdbsql.engine.query.binder.query import QueryBinder
+from exdbsql.engine.query.binder.with_clause import CommonTables
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import OutputColumn, Plan, Project, Scan, output_columns, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Insert, Merge, Update
 from exdbsql.engine.query.rules import optimise
 from exdbsql.engine.query.semantics.collation_keys import collate_statement
 from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.outputs import settle
 from exdbsql.engine.query.statistics import DatabaseStatistics
-
-_KINDS: dict[type[exp.Expr], str] = {
-    exp.Insert: "insert",
-    exp.Update: "update",
-    exp.Delete: "delete",
-    exp.Merge: "merge",
-}
+from exdbsql.schema.syntax import nodes as syntax
 
 
-def bind_statement(tree: exp.Expr, context: StatementContext, database: Catalog) -> BoundStatement:
-    """The bound and optimised statement; RecursionError where there is no room for one that is nested deeply (`nesting.deeply`)."""
-    bound = _bound(tree, context, DatabaseStatistics(database, context))
+def bind_statement(tree: syntax.Statement, context: StatementContext, database: Catalog) -> BoundStatement:
+    """The bound and optimised statement. Raises RecursionError if it is nested too deeply; see `nesting.deeply`."""
+    statistics = DatabaseStatistics(database, context)
+    parts = [cte.statement for cte in tree.with_.tables] if tree.with_ else []
+    if isinstance(tree, syntax.Query) and not any(isinstance(part, syntax.Change) for part in parts):
+        plan = collate_statement(context, settle(context, QueryBinder(context).bind(tree, None)))
+        bound = BoundStatement("select", query=optimise(plan, statistics), columns=output_columns(plan))
+    else:
+        bound = _with_changes(tree, context, statistics)
     literal_lists.settle(context)
     return bound
 
 
-def _bound(tree: exp.Expr, context: StatementContext, statistics: DatabaseStatistics) -> BoundStatement:
-    kind = _KINDS.get(type(tree))
-    with_ = tree.args.get("with_")
-    if kind is not None or (with_ is not None and any(isinstance(c.this, CHANGES) for c in with_.expressions)):
-        return _with_changes(tree, kind, context, statistics)
-    if not isinstance(tree, (exp.Select, exp.SetOperation, exp.Subquery, exp.Values)):
-        raise context.unsupported(tree, f"the statement {context.text.split(None, 1)[0].upper()}")
-    plan = collate_statement(context, settle(context, QueryBinder(context).bind(tree, None)))
-    return BoundStatement("select", query=optimise(plan, statistics), columns=output_columns(plan))
-
-
-def _with_changes(
-    tree: exp.Expr, kind: str | None, context: StatementContext, statistics: DatabaseStatistics
-) -> BoundStatement:
+def _with_changes(tree: syntax.Statement, context: StatementContext, statistics: DatabaseStatistics) -> BoundStatement:
     """A statement that changes a table, itself or in its WITH. All of its parts see the tables as they were before it."""
-    queries = QueryBinder(context)
-    tables = CommonTables(queries, lambda node, inner: ChangeBinder(context, inner).bind(node))
-    with_ = tree.args.get("with_")
-    if with_ is not None:
-        queries = tables.tables(with_, None)
-    ctes = tuple((table.number, table.plan or table.change) for table in tables.made)
+    tables = CommonTables(context)
+    queries = tables.define(tree.with_, QueryBinder(context), None, _change)
+    ctes = tuple((table.number, table.part) for table in tables.made)
     parts: list[tuple[int, Plan | Change]] = []
-    for table in tables.made:
-        if table.plan is not None:
-            parts.append((table.number, optimise(collate_statement(context, table.plan, ctes), statistics)))
-        else:
-            parts.append((table.number, _optimised(collate_statement(context, table.change, ctes), statistics)))
-    if kind is not None:
-        change = _optimised(collate_statement(context, ChangeBinder(context, queries).bind(tree), ctes), statistics)
-        columns = change.returning.columns if change.returning is not None else ()
-        bound = BoundStatement(kind, change=change, columns=columns, tables=tuple(parts))
+    for number, part in ctes:
+        part = collate_statement(context, part, ctes)
+        parts.append((number, optimise(part, statistics) if isinstance(part, Plan) else _optimised(part, statistics)))
+    if isinstance(tree, syntax.Query):
+        plan = collate_statement(context, settle(context, queries.body(tree, None)), ctes)
+        bound = BoundStatement("select", optimise(plan, statistics), None, output_columns(plan), tuple(parts))
     else:
-        body = tree.copy()
-        body.set("with_", None)
-        plan = collate_statement(context, settle(context, queries.bind(body, None)), ctes)
-        bound = BoundStatement(
-            "select", query=optimise(plan, statistics), columns=output_columns(plan), tables=tuple(parts)
-        )
+        assert isinstance(tree, syntax.Change)
+        change = _optimised(collate_statement(context, _change(tree, queries), ctes), statistics)
+        columns = change.returning.columns if change.returning is not None else ()
+        bound = BoundStatement(type(change).__name__.lower(), None, change, columns, tuple(parts))
     _refuse_early_writes(bound, context)
     return bound
+
+
+def _change(node: syntax.Change, queries: QueryBinder) -> Change:
+    if isinstance(node, syntax.Insert):
+        return ChangeBinder(queries, node, "INSERT").insert(node)
+    if isinstance(node, syntax.Update):
+        return ChangeBinder(queries, node, "UPDATE").update(node)
+    if isinstance(node, syntax.Delete):
+        return ChangeBinder(queries, node, "DELETE").delete(node)
+    assert isinstance(node, syntax.Merge)
+    return bind_merge(ChangeBinder(queries, node, None), node)
 
 
 def _optimised(change: Change, statistics: DatabaseStatistics) -> Change:

@@ -40,7 +40,6 @@ from exdbsql.engine.query.parser.explain_options import ExplainOptions, as_docum
 from exdbsql.engine.query.parser.lexical import LiftedText, Literal, lift_literals
 from exdbsql.engine.query.parser.literal_lists import NotUsable, Runs, shortened
 from exdbsql.engine.query.parser.nesting import deeply
-from exdbsql.engine.query.parser.parse import CALLED_PLAINLY, ParsedStatement, Placeholders, parse_statement
 from exdbsql.engine.query.replanning import ReplanningFunction, Run, depends_on_sizes
 from exdbsql.engine.query.runtime.row_locks import with_row_locks
 from exdbsql.engine.query.semantics.context import Slot, StatementContext
@@ -55,6 +54,7 @@ from exdbsql.schema.model.access import Requirement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import DEFAULT_PATH, Names, SearchPath
 from exdbsql.schema.model.table import Table, TableKind
+from exdbsql.schema.syntax.parse import ParsedStatement, Placeholders, parse_statement
 from exdbsql.schema.types.sql_types import JSON, TEXT, SqlType
 from exdbsql.schema.values import date_style
 
@@ -235,8 +235,7 @@ class Planner:
 
     def placeholders(self, sql: str) -> Placeholders:
         """The placeholders of a text, which need not have a generic plan."""
-        plans = self._plans
-        return deeply(lambda: parse_statement(sql, plans.names(), plans.visible.types)).placeholders
+        return deeply(lambda: parse_statement(sql)).placeholders
 
     def forget(self) -> None:
         """Discard all plans after a change to the user-defined functions."""
@@ -364,7 +363,7 @@ class _Plans:
     def _bound_with(
         self, sql: str, text: str, runs: Runs, lifted: LiftedText, types: ParameterTypes
     ) -> tuple[ParsedStatement, StatementContext, BoundStatement]:
-        parsed = replace(parse_statement(text, self.names(), self.visible.types), text=sql)
+        parsed = replace(parse_statement(text), text=sql)
         context = StatementContext.of(parsed, self.database.dictionary, lifted.literals)
         context.runs, context.names = runs, self.visible
         for slot, t in zip(context.slots[len(lifted.literals) :], types, strict=False):
@@ -375,11 +374,6 @@ class _Plans:
         except ProgrammingError as error:
             error._table_ids = tuple(table.id for table in context.tables.values())
             raise
-
-    def names(self) -> frozenset[str]:
-        """The functions that the parser reads as plain calls."""
-        own = self.user_functions.names
-        return CALLED_PLAINLY | own if own else CALLED_PLAINLY
 
     def _watched(
         self,

@@ -24,7 +24,6 @@ from exdbsql.engine.query.codegen.write_fast_path import COMMITS, LOCKS, LOGS, W
 from exdbsql.engine.query.definitions.date_literals import with_iso_dates
 from exdbsql.engine.query.functions.reals import with_shortest_reals
 from exdbsql.engine.query.functions.user_functions import UserFunctions
-from exdbsql.engine.query.parser.parse import Placeholders
 from exdbsql.engine.query.prepare import Bound, Planner
 from exdbsql.engine.query.semantics.context import ASSIGN
 from exdbsql.engine.query.semantics.parameter_types import (
@@ -48,6 +47,7 @@ from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.ddl_statements import DdlStatement, command_tag
 from exdbsql.schema.model.dictionary import Dictionary, TableKind
 from exdbsql.schema.model.search_path import DEFAULT_PATH, Names, SearchPath
+from exdbsql.schema.syntax.parse import Placeholders
 from exdbsql.schema.values.adaptation import adapt
 
 LIMIT: Final = 1000

@@ -22,7 +22,6 @@ from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.mvcc.empty_stack import with_room
 from exdbsql.engine.query.definitions.corrected_definitions import corrected_feature, evaluates_stored_rows
 from exdbsql.engine.query.definitions.new_expressions import level_2_use, new_expression
-from exdbsql.engine.query.definitions.view_checks import check_new_view
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.statistics import Statistics
@@ -33,7 +32,7 @@ from exdbsql.schema.base.locks import new_reentrant_lock
 from exdbsql.schema.ddl.features import new_feature
 from exdbsql.schema.errors import IntegrityError, InterfaceError
 from exdbsql.schema.model.access import SUPERUSER
-from exdbsql.schema.model.ddl_statements import CreateView, DdlStatement
+from exdbsql.schema.model.ddl_statements import DdlStatement
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.search_path import SearchPath
 from exdbsql.session.databases import end_sessions
@@ -252,8 +251,6 @@ class Database:
 
     def _admit_ddl(self, text: str, statement: DdlStatement, dictionary: Dictionary) -> bool:
         """Make the checks that apply to new DDL, and not to logged DDL. Return whether it needs EXTENDED_DDL."""
-        if isinstance(statement, CreateView):
-            with_room(partial(check_new_view, statement.view))
         return self.replication is not None and self._require_ddl_level(text, statement, dictionary)
 
     def _admit_ddl_in_transaction(self, text: str, statement: DdlStatement, dictionary: Dictionary) -> int:

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.stored_names import bare_name, schema_of, sibling_name
+from exdbsql.schema.base.stored_names import SEPARATOR, bare_name, schema_of, sibling_name
 from exdbsql.schema.errors import ProgrammingError
 
 MAX_NAME_BYTES: Final = 63
@@ -38,6 +38,18 @@ _COLUMN_NAME = """
 COLUMN_NAME_WORDS: Final = frozenset(_COLUMN_NAME.split())
 NOT_A_NAME: Final = RESERVED_WORDS - COLUMN_NAME_WORDS
 """Words that an unquoted name of a table or a column cannot be."""
+_FUNCTION_NAME = """
+    authorization binary collation concurrently cross current_schema freeze full ilike inner is isnull join left like
+    natural notnull outer overlaps right similar tablesample verbose
+"""
+FUNCTION_NAME_WORDS: Final = frozenset(_FUNCTION_NAME.split())
+"""Reserved words that can name a function or a type."""
+_NOT_BARE = """
+    array as create except fetch for from grant group having intersect into isnull limit notnull offset on order
+    overlaps returning to union where window with
+"""
+NOT_A_BARE_LABEL: Final = frozenset(_NOT_BARE.split())
+"""Words that can label an output column only after AS."""
 
 _PLAIN = re.compile(r"[a-z_][a-z0-9_$]*")
 _FOLD = {upper: upper + 32 for upper in range(ord("A"), ord("Z") + 1)}
@@ -45,7 +57,15 @@ _FOLD = {upper: upper + 32 for upper in range(ord("A"), ord("Z") + 1)}
 
 def fold(word: str) -> str:
     """An unquoted name as it is looked up: ASCII letters in lower case, others as they are."""
-    return word.translate(_FOLD)
+    return word.lower() if word.isascii() else word.translate(_FOLD)
+
+
+def truncate_name(name: str) -> str:
+    """The first 63 bytes of a name, without a partial character. A stored name with its schema is left whole."""
+    if (len(name) <= MAX_NAME_BYTES and name.isascii()) or SEPARATOR in name:
+        return name
+    encoded = name.encode("utf-8", "surrogatepass")
+    return name if len(encoded) <= MAX_NAME_BYTES else encoded[:MAX_NAME_BYTES].decode("utf-8", "ignore")
 
 
 def quote_name(name: str) -> str:

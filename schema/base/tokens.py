@@ -1,18 +1,21 @@
-"""The SQL tokenizer, which follows PostgreSQL's lexical rules (manual, section 4.1).
+"""The SQL lexer, which follows PostgreSQL's lexical rules (manual, section 4.1).
 
-Callers use it to find statement boundaries and keywords such as DISTRIBUTED outside strings, quoted names and comments.
-Positions are exact offsets into the text. Unlike sqlglot's tokenizer, it distinguishes an unterminated string from an
-invalid one, which the shell needs. It also keeps words such as PRIMARY KEY separate, and it is faster.
+Every reader of SQL, in the server and in the shell, finds strings, names, comments and statement ends through it.
+Positions are exact offsets into the text. Two rules differ from PostgreSQL's. ``?`` and ``:name`` are placeholders. A
+sign after an operator is a token of its own, so ``a!=-1`` is a comparison.
 """
 
 import re
 from collections.abc import Iterator
+from contextlib import suppress
 from enum import Enum
-from typing import NamedTuple
+from itertools import islice
+from typing import Final, NamedTuple
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import uses_old_rules
-from exdbsql.schema.base.identifiers import fold
+from exdbsql.schema.base.escapes import decode_unicode_escapes
+from exdbsql.schema.base.identifiers import fold, truncate_name
 from exdbsql.schema.errors import ProgrammingError
 
 
@@ -33,8 +36,8 @@ class Token(NamedTuple):
 
     Attributes:
         kind: the lexical class.
-        value: a word folded to lower case, a quoted name without its quotes, a string's content, else the text itself;
-            for an unfinished token, what is missing.
+        value: a folded word or an unquoted name, truncated to 63 bytes; a string's content; else the text itself.
+            For an unfinished token it says what is missing.
         start: offset of its first character.
         end: offset after its last character.
     """
@@ -56,25 +59,35 @@ class Token(NamedTuple):
 STRING_CONTINUATION = r"[ \t\f]*+(?:--[^\n\r]*+)?[\n\r](?:\s|--[^\n\r]*+)*+"
 """The pattern of what joins two quoted strings into one constant: white space with a line break."""
 
+OPERATOR_CHARACTERS: Final = frozenset("+-*/<>=~!@#%^&|`")
+
+_LETTER = r"(?:[A-Za-z_]|[^\x00-\x7f\s])"
+_NAME_TAIL = r"(?:[A-Za-z0-9_$]++|[^\x00-\x7f\s])*+"
 _LEXICON = re.compile(
-    r"""
-      (?P<blank> (?: \s+ | --[^\r\n]* )+ )
+    rf"""(?: \s++ | --[^\r\n]*+ )*+ (?:
+      (?P<word> (?![eEbBxXnN]'|[uU]&['"]) {_LETTER}{_NAME_TAIL} )
+    | (?P<number> 0[xXoObB]\w+ | (?:[0-9][0-9_]*(?:\.(?!\.)[0-9_]*)?|\.[0-9][0-9_]*)(?:[eE][+-]?[0-9]+)? )
+    | (?P<string> [eE]'(?:[^'\\]++|\\.|'')*+' | (?:[bBxXnN]|[uU]&)?'(?:[^']++|'')*+' )
+    | (?P<quoted> (?:[uU]&)?"(?:[^"]++|"")*+" )
+    | (?P<open> (?:[eEbBxXnN]|[uU]&)?['"] )
     | (?P<comment> /\* )
-    | (?P<escaped> [eE]'(?:[^'\\]|\\.|'')*(?P<escaped_end>')? )
-    | (?P<string> [bBxXnN]?'(?:[^']|'')*(?P<string_end>')? )
-    | (?P<quoted> "(?:[^"]|"")*(?P<quoted_end>")? )
-    | (?P<dollar> \$(?:[^\W\d]\w*)?\$ )
-    | (?P<parameter> \$\d+ | \? | (?<!:):[^\W\d]\w* )
-    | (?P<number> 0[xXoObB]\w+ | (?:\d[\d_]*(?:\.(?!\.)[\d_]*)?|\.\d[\d_]*)(?:[eE][+-]?\d+)? )
-    | (?P<word> [^\W\d][\w$]* )
-    | (?P<symbol> ::|:=|=>|<>|!=|<=|>=|\|\||->>|->|\#>>|\#>|@>|<@|!~~\*|!~\*|!~|~\*|\.\.|. )
-    """,
+    | (?P<dollar> \$(?:{_LETTER}(?:{_LETTER}|[0-9])*+)?\$ )
+    | (?P<parameter> \$[0-9]+ | \? | (?<!:):[^\W\d]\w* )
+    | (?P<operator> (?:[+*<>=~!@\#%^&|`]|-(?!-)|/(?!\*)){{2,63}} )
+    | (?P<symbol> ::|:=|\.\.|. )
+    )""",
     re.VERBOSE | re.DOTALL,
 )
+_SIGNS = re.compile(r"(?<=.)(?:[+-]|(?<=[-+*&|=<>])~)+$")
+_MAX_GAP = 200
+_UESCAPE = re.compile(r"(?i)uescape\b")
 _NEXT_PART = re.compile(STRING_CONTINUATION + r"('(?:[^']|'')*+')")
 _NEXT_ESCAPED_PART = re.compile(STRING_CONTINUATION + r"('(?:[^'\\]|\\.|'')*+')", re.DOTALL)
 _COMMENT_EDGE = re.compile(r"/\*|\*/")
 _ESCAPE = re.compile(r"\\(?:([0-7]{1,3})|x([0-9a-fA-F]{1,2})|u([0-9a-fA-F]{4})|U([0-9a-fA-F]{8})|(.))", re.DOTALL)
+_WORD = TokenKind.WORD
+_PLAIN_KINDS = {"symbol": TokenKind.SYMBOL, "number": TokenKind.NUMBER, "parameter": TokenKind.PARAMETER}
+_new = tuple.__new__
 _CONTROL = {"b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t"}
 
 
@@ -84,24 +97,25 @@ def scan(text: str, start: int = 0) -> Iterator[Token]:
     A text that ends within a string, a quoted name or a comment gives a last token of the kind UNFINISHED.
     """
     position = start
-    while position < len(text):
-        found = _LEXICON.match(text, position)
-        assert found is not None, "the symbol alternative matches any character"
+    while found := _LEXICON.match(text, position):
         kind = found.lastgroup
-        if kind == "blank":
-            position = found.end()
+        assert kind is not None
+        start, position = found.span(kind)
+        raw = found[kind]
+        if kind == "word":
+            yield _new(Token, (_WORD, truncate_name(fold(raw)), start, position))
+        elif kind in _PLAIN_KINDS:
+            yield _new(Token, (_PLAIN_KINDS[kind], raw, start, position))
         elif kind == "comment":
-            end = _comment_end(text, position)
+            end = _comment_end(text, start)
             if end is None:
-                yield Token(TokenKind.UNFINISHED, "/* comment", position, len(text))
+                yield Token(TokenKind.UNFINISHED, "/* comment", start, len(text))
                 return
             position = end
         else:
-            token = _token(text, found)
-            if token.kind is TokenKind.STRING and kind != "dollar":
-                token = _continued(text, token)
-            yield token
+            token = _token(text, kind, raw, start)
             position = token.end
+            yield token
 
 
 def tokenize(text: str) -> list[Token]:
@@ -132,42 +146,59 @@ def _comment_end(text: str, start: int) -> int | None:
     return None
 
 
-def _token(text: str, found: re.Match[str]) -> Token:
-    start, end = found.span()
-    raw = found[0]
-    if found["word"] is not None:
-        return Token(TokenKind.WORD, fold(raw), start, end)
-    if found["string"] is not None or found["escaped"] is not None:
-        if found["string_end"] is None and found["escaped_end"] is None:
-            return Token(TokenKind.UNFINISHED, "quoted string", start, len(text))
-        return Token(TokenKind.STRING, _string_content(raw), start, end)
-    if found["quoted"] is not None:
-        if found["quoted_end"] is None:
-            return Token(TokenKind.UNFINISHED, "quoted identifier", start, len(text))
-        return Token(TokenKind.QUOTED_NAME, raw[1:-1].replace('""', '"'), start, end)
-    if found["dollar"] is not None:
+def _token(text: str, kind: str, raw: str, start: int) -> Token:
+    end = start + len(raw)
+    if kind == "operator":
+        symbol = raw if raw in ("#-", "-|-") else _SIGNS.sub("", raw)
+        return Token(TokenKind.SYMBOL, symbol, start, start + len(symbol))
+    if kind == "open":
+        return Token(TokenKind.UNFINISHED, "quoted string" if raw[-1] == "'" else "quoted identifier", start, len(text))
+    if kind == "dollar":
         close = text.find(raw, end)
         if close < 0:
             return Token(TokenKind.UNFINISHED, "dollar-quoted string", start, len(text))
         return Token(TokenKind.STRING, text[end:close], start, close + len(raw))
-    if found["parameter"] is not None:
-        return Token(TokenKind.PARAMETER, raw, start, end)
-    return Token(TokenKind.NUMBER if found["number"] is not None else TokenKind.SYMBOL, raw, start, end)
+    if kind == "quoted":
+        value = raw[raw.index('"') + 1 : -1].replace('""', '"')
+    else:
+        parts, end = _parts(text, raw, end)
+        value = "".join(parts).replace("''", "'")
+        if raw[0] in "eE":
+            value = _ESCAPE.sub(_unescape, value)
+    if raw[0] in "uU":
+        escape, end = _escape_character(text, end)
+        with suppress(ProgrammingError):
+            value = decode_unicode_escapes(value, escape, start, text)
+    if kind == "quoted":
+        return Token(TokenKind.QUOTED_NAME, truncate_name(value), start, end)
+    return Token(TokenKind.STRING, value, start, end)
 
 
-def _continued(text: str, first: Token) -> Token:
-    """A string together with the parts that continue it on the next lines."""
-    prefix, pattern = ("E", _NEXT_ESCAPED_PART) if text[first.start] in "eE" else ("", _NEXT_PART)
-    parts, end = [first.value], first.end
+def string_parts(text: str, token: Token) -> tuple[list[str], str]:
+    """The text between the quotes of each line of a quoted string, and the escape character of ``U&'...'``."""
+    first = _LEXICON.match(text, token.start)
+    assert first is not None
+    parts, end = _parts(text, first[0], first.end())
+    return parts, _escape_character(text, end)[0]
+
+
+def _parts(text: str, raw: str, end: int) -> tuple[list[str], int]:
+    """The content of a string and of the parts that continue it on the next lines, and the end of the last one."""
+    pattern = _NEXT_ESCAPED_PART if raw[0] in "eE" else _NEXT_PART
+    parts = [raw[raw.index("'") + 1 : -1]]
     while (part := pattern.match(text, end)) and not uses_old_rules():
-        parts.append(_string_content(prefix + part[1]))
+        parts.append(part[1][1:-1])
         end = part.end()
-    return first if end == first.end else Token(TokenKind.STRING, "".join(parts), first.start, end)
+    return parts, end
 
 
-def _string_content(raw: str) -> str:
-    content = raw[raw.index("'") + 1 : -1].replace("''", "'")
-    return _ESCAPE.sub(_unescape, content) if raw[0] in "eE" else content
+def _escape_character(text: str, end: int) -> tuple[str, int]:
+    """The character of the UESCAPE clause at `end`, and the end of that clause. The default is a backslash."""
+    if _UESCAPE.search(text, end, end + _MAX_GAP):
+        clause = list(islice(scan(text[: end + _MAX_GAP], end), 2))
+        if len(clause) == 2 and clause[0].is_word("uescape") and clause[1].kind is TokenKind.STRING:
+            return clause[1].value, clause[1].end
+    return "\\", end
 
 
 def _unescape(found: re.Match[str]) -> str:

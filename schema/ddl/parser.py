@@ -1,7 +1,6 @@
 """The entry point of the recursive-descent DDL parser.
 
-sqlglot parses only the embedded expressions (:mod:`exdbsql.schema.model.expressions`). Its DDL parser drops positions
-and accepts unknown syntax as an opaque command, so it cannot report errors exactly. The table kind has two spellings:
+:mod:`exdbsql.schema.syntax` parses the embedded expressions and queries. The table kind has two spellings:
 ``CREATE DISTRIBUTED TABLE t (...)`` and ``CREATE TABLE t (...) DISTRIBUTED``.
 
 Each kind of statement has its own module in this package. Other PostgreSQL DDL raises an error that names the feature.

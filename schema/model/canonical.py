@@ -1,7 +1,7 @@
 """Normalizes expressions and queries to canonical text.
 
-The text is built from the original tokens. Printing a sqlglot tree could change the meaning of ``->``, ``a[1]`` or
-``?``. Comments are removed and spacing is uniform. Keywords are in upper case, and other unquoted names are in lower
+The text is built from the original tokens. Stored definitions and the log depend on it, so it must not change.
+Comments are removed and spacing is uniform. Keywords are in upper case, and other unquoted names are in lower
 case. A name keeps its quotes only if it needs them. Normalization is idempotent.
 """
 
@@ -10,7 +10,6 @@ from typing import Final
 
 from exdbsql.schema.base.identifiers import RESERVED_WORDS, quote_name
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
-from exdbsql.schema.model.name_positions import name_places, words_of
 
 _OPERATOR_CHARACTERS: Final = frozenset("+-*/<>=~!@#%^&|`?")
 _OPERATOR_MAY_END_IN_SIGN: Final = frozenset("~!@#%^&|`?")
@@ -223,48 +222,6 @@ def called_name(text: str) -> str | None:
     return tokens[0].value
 
 
-def shadow(text: str, *, expression: bool = False) -> str:
-    """A text of the same length that a simpler parser reads: names and literals are where they are in `text`.
-
-    Operators that it would not know, or would take for a parameter, become ``||``; a slice ``[a:b]`` becomes ``[a,b]``; the name of a type before a
-    string goes, and the precision in ``interval second(2)``. Unquoted names begin with a letter that no word of any language has (`without_disguise` gives it back).
-    """
-    out = list(text)
-    depth = 0
-    tokens = list(_with_operators(text, tokenize(text)))
-    for i in name_places(words_of(tokens), expression=expression):
-        start = tokens[i].start
-        if text[start].isascii():
-            out[start] = chr(_DISGUISE + ord(text[start]))
-    for i, token in enumerate(tokens):
-        depth += token.is_symbol("[") - token.is_symbol("]")
-        if _is_operator(token) and token.value not in _COMMON_OPERATORS:
-            out[token.start : token.end] = ("||" if len(token.value) > 1 else "+").ljust(len(token.value))
-        elif depth and (token.is_symbol(":") or (token.kind is TokenKind.PARAMETER and token.value[0] == ":")):
-            out[token.start] = ","
-        elif token.kind is TokenKind.STRING and text.count("\n", token.start, token.end) > token.value.count("\n"):
-            joined = token.value.replace("'", "''")  # a string that continues on another line
-            out[token.start : token.end] = f"'{joined}'".ljust(token.end - token.start)
-        elif _is_type_before_string(tokens, i):
-            out[token.start : token.end] = " " * (token.end - token.start)
-        elif _is_precision_of_fields(tokens, i):
-            out[token.start : tokens[i + 2].end] = " " * (tokens[i + 2].end - token.start)
-    return "".join(out)
-
-
-_DISGUISE: Final = 0xE000
-"""Where the private-use characters begin."""
-
-
-def without_disguise(name: str) -> str:
-    """A name of the text that a `shadow` was made of."""
-    first = ord(name[0]) - _DISGUISE if name else -1
-    return chr(first) + name[1:] if 0 <= first < 128 else name
-
-
-_COMMON_OPERATORS: Final = frozenset(
-    ["+", "-", "*", "/", "%", "<", ">", "=", "<=", ">=", "<>", "!=", "||", "~", "~*", "!~", "!~*", "&", "|", "#", "^"]
-)
 _TYPES_BEFORE_STRINGS: Final = frozenset(["date", "time", "timestamp", "interval", "timestamptz"])
 
 
@@ -276,24 +233,6 @@ def _is_type_before_string(tokens: Sequence[Token], i: int) -> bool:
     if token.kind is TokenKind.QUOTED_NAME:
         return True
     return token.kind is TokenKind.WORD and token.value not in _KEYWORDS and token.value not in _TYPES_BEFORE_STRINGS
-
-
-def _is_precision_of_fields(tokens: Sequence[Token], i: int) -> bool:
-    """Whether ``(2)`` of ``interval second(2)``, ``interval '1' day to second(2)`` begins here."""
-    if not tokens[i].is_symbol("(") or i < 2 or not tokens[i - 1].is_word("second"):
-        return False
-    if i + 2 >= len(tokens) or tokens[i + 1].kind is not TokenKind.NUMBER or not tokens[i + 2].is_symbol(")"):
-        return False
-    at = i - 4 if tokens[i - 2].is_word("to") else i - 2
-    if at > 0 and tokens[at].kind is TokenKind.STRING:
-        at -= 1
-    return at >= 0 and tokens[at].is_word("interval")
-
-
-def types_before_strings(text: str) -> frozenset[str]:
-    """The types in literals such as ``mood 'ok'``."""
-    tokens = tokenize(text)
-    return frozenset(token.value for i, token in enumerate(tokens) if _is_type_before_string(tokens, i))
 
 
 def with_renamed_type(text: str, name: str, new_name: str) -> str:

@@ -3,14 +3,14 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from sqlglot import exp
-
 from exdbsql.schema.base.identifiers import RESERVED_WORDS, quote_name, quote_text
 from exdbsql.schema.base.stored_names import split_name
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
-from exdbsql.schema.model.expressions import identifier_name
-from exdbsql.schema.model.queries import parse_query, table_nodes
+from exdbsql.schema.model.queries import table_nodes
 from exdbsql.schema.model.search_path import STORED_PATH, Names, split_identifiers
+from exdbsql.schema.syntax import nodes
+from exdbsql.schema.syntax.parse import parse_query
+from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.type_names import is_built_in
 
 _IDENTIFIERS: Final = (TokenKind.WORD, TokenKind.QUOTED_NAME)
@@ -80,11 +80,14 @@ def expression_references(tokens: Sequence[Token]) -> Iterator[Reference]:
 def query_references(text: str, offset: int = 0) -> Iterator[Reference]:
     """The relations and qualifiers of the query that begins at `offset`."""
     root = parse_query(text[offset:])
-    names = [("relation", table.parts) for table in table_nodes(root)]
-    names += [("qualifier", column.parts[:-1]) for column in root.find_all(exp.Column) if column.args.get("db")]
-    for kind, parts in names:
-        start, end = parts[0].meta["start"], parts[-1].meta["end"] + 1
-        yield Reference(kind, tuple(map(identifier_name, parts)), offset + start, offset + end)
+    for table in table_nodes(root):
+        yield Reference("relation", table.parts, offset + table.start, offset + table.end)
+    for node in walk(root):
+        if isinstance(node, (nodes.ColumnRef, nodes.Star)) and len(node.parts) > 1 + isinstance(node, nodes.ColumnRef):
+            start = offset + node.start
+            *_, last, _, _ = tokenize(text[start : offset + node.end])
+            parts = node.parts if isinstance(node, nodes.Star) else node.parts[:-1]
+            yield Reference("qualifier", parts, start, start + last.end)
 
 
 def _rewritten(text: str, new_name: Callable[[Reference], str | None], *, query: bool) -> str:

@@ -2,7 +2,9 @@
 
 import re
 
-from exdbsql.engine.query.parser.parse import CALLED_PLAINLY
+from exdbsql.engine.query.binder.special_functions import FORMS
+from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
+from exdbsql.engine.query.functions.scalar import FUNCTIONS as _SCALAR
 from exdbsql.shell.execution.sql_help import STATEMENTS
 
 _KEYWORDS = """
@@ -28,5 +30,12 @@ KEYWORDS = tuple(dict.fromkeys((*_KEYWORDS.split(), *_OWN_KEYWORDS.split(), *_OF
 """Everything that may be completed as a keyword, PostgreSQL's words and ours."""
 
 FUNCTIONS = tuple(
-    dict.fromkeys((*_FUNCTIONS.split(), *sorted(name for name in CALLED_PLAINLY if not name.startswith("pg_"))))
+    dict.fromkeys(
+        (
+            *_FUNCTIONS.split(),
+            *sorted(
+                name for name in {*_SCALAR, *AGGREGATE_NAMES, *WINDOW_FUNCTIONS, *FORMS} if not name.startswith("pg_")
+            ),
+        )
+    )
 )

@@ -1,17 +1,21 @@
-"""Binds calls of `GENERAL_AGGREGATES`, ordered-set aggregates and user-defined aggregates."""
+"""Binds the calls of aggregates: built-in, ordered-set and user-defined ones."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
-from sqlglot import exp
-
-from exdbsql.engine.query.binder.whole_rows import document
+from exdbsql.engine.query.binder import whole_rows
 from exdbsql.engine.query.functions.aggregates import (
+    AGGREGATE_NAMES,
+    GENERAL_AGGREGATES,
     ORDERED_SETS,
+    find_aggregate,
     find_general_aggregate,
     ordered_set,
 )
+from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.functions.reals import for_output
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.ir.plan import AggregateCall, SortKey, used_rels
@@ -20,62 +24,96 @@ from exdbsql.engine.query.library.number_values import hypothetical_rank
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
-from exdbsql.schema.types.sql_types import BIGINT, DOUBLE, JSON, TEXT, array_of
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, BYTEA, DOUBLE, JSON, TEXT, array_of
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.expressions import ExpressionBinder
 
 
-def arguments(
-    context: StatementContext, inner: ExpressionBinder, node: exp.Anonymous, name: str
-) -> tuple[list[Expr], bool, tuple[SortKey, ...]]:
-    """Bound arguments, whether DISTINCT, and the order."""
-    from exdbsql.engine.query.binder.grouping import sort_key
-
-    nodes = list(node.expressions)
-    order: tuple[SortKey, ...] = ()
-    if nodes and isinstance(nodes[-1], exp.Order):
-        order = tuple(sort_key(inner, key) for key in nodes[-1].expressions)
-        nodes[-1] = nodes[-1].this
-    distinct = bool(nodes) and isinstance(nodes[0], exp.Distinct)
-    if distinct:
-        context.only(nodes[0], ("expressions",), "DISTINCT")
-        nodes = [*nodes[0].expressions, *nodes[1:]]
-    args = []
-    for part in nodes:
-        if isinstance(part, exp.Star):
-            raise context.error(node, f"{name}(*) does not exist", sqlstate.UNDEFINED_FUNCTION)
-        arg = document(inner, part, name) or inner.bind(part)
-        args.append(operators.resolved(context, part, arg, TEXT) if arg.type is None else arg)
-    return args, distinct, order
+def sort_key(binder: ExpressionBinder, node: syntax.SortKey) -> SortKey:
+    """One key of the ORDER BY of an aggregate or a window."""
+    expr = operators.sortable(binder.context, node, binder.typed(node.value))
+    return SortKey(expr, node.descending, node.descending if node.nulls_first is None else node.nulls_first)
 
 
-def call(
-    context: StatementContext, inner: ExpressionBinder, node: exp.Expr, name: str, condition: Expr | None
-) -> AggregateCall:
-    """A call of one of `GENERAL_AGGREGATES`."""
-    assert isinstance(node, exp.Anonymous)
-    args, distinct, order = arguments(context, inner, node, name)
+def bound_call(inner: ExpressionBinder, filtering: ExpressionBinder, node: syntax.Call) -> AggregateCall:
+    """The call of an aggregate. `inner` binds its arguments, and `filtering` binds its FILTER."""
+    context, name = inner.context, AGGREGATE_NAMES.get(node.name, node.name)
+    condition = None if node.filter is None else filtering.condition(node.filter)
+    if node.is_variadic:
+        raise context.error(node, f"function {node.name}(VARIADIC ...) does not exist", sqlstate.UNDEFINED_FUNCTION)
+    if node.is_star and name != "count":
+        raise context.error(node, f"{name}(*) does not exist", sqlstate.UNDEFINED_FUNCTION)
+    if node.is_within_group and node.is_distinct:
+        raise context.error(node, "cannot use DISTINCT with WITHIN GROUP", sqlstate.SYNTAX_ERROR)
+    if node.is_within_group and name in HYPOTHETICAL_SETS:
+        return _hypothetical_call(context, inner, node, name, condition)
+    if node.is_within_group or (name in ORDERED_SETS and node.name not in context.aggregates):
+        return _ordered_set_call(context, inner, node, name, condition)
+    args = _arguments(inner, node, name)
+    order = tuple(sort_key(inner, key) for key in node.order)
+    if node.is_distinct:
+        _check_distinct(context, node, args, order)
+    if node.name in context.aggregates:
+        call = _user_defined_call(context, node, context.aggregates[node.name], args)
+    elif name in GENERAL_AGGREGATES:
+        call = _general_call(context, node, name, args)
+    else:
+        call = _plain_call(context, node, name, args)
+    return replace(call, distinct=node.is_distinct, condition=condition, order=order)
+
+
+def _arguments(inner: ExpressionBinder, node: syntax.Call, name: str) -> list[Expr]:
+    if name == "count" and len(node.args) == 1 and not node.is_distinct:
+        source = whole_rows.source_of(inner, node.args[0])
+        if source is not None:
+            return whole_rows.counted(inner, node, source)
+    default = BOOLEAN if name in ("bool_and", "bool_or") else TEXT
+    return [whole_rows.document(inner, part, name) or inner.typed(part, default) for part in node.args]
+
+
+def _check_distinct(context: StatementContext, node: syntax.Call, args: list[Expr], order: Sequence[SortKey]) -> None:
+    if len(args) > 1 and node.name != "string_agg":
+        raise context.unsupported(node, f"{node.name}(DISTINCT ...) of several expressions")
+    if args and node.name in GENERAL_AGGREGATES:
+        operators.sortable(context, node, args[0])
+    if any(key.expr not in args for key in order):
+        raise context.error(
+            node,
+            "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list",
+            sqlstate.INVALID_COLUMN_REFERENCE,
+        )
+
+
+def _plain_call(context: StatementContext, node: syntax.Call, name: str, args: list[Expr]) -> AggregateCall:
+    if name == "count" and not args:
+        if not (node.is_star or node.args):
+            raise context.error(node, "count() needs one argument", sqlstate.UNDEFINED_FUNCTION, "count(*) counts rows")
+        return AggregateCall(name, (), BIGINT, False, None, ())
+    if name == "string_agg" and len(args) == 1:
+        raise operators.no_function(context, node, name, args, "give a separator")
+    if name == "string_agg" and args and args[0].type == BYTEA:
+        raise context.unsupported(node, "string_agg of bytea")
+    found = find_aggregate(name, args[0].type) if len(args) == 1 + (name == "string_agg") else None
+    if found is None:
+        raise _missing(context, node, node.name, args)
+    if name == "string_agg":
+        args = [convert(args[0], TEXT), operators.implicit(context, node, args[1], TEXT, "the separator")]
+    return AggregateCall(name, tuple(args), found.result, False, None, ())
+
+
+def _general_call(context: StatementContext, node: syntax.Call, name: str, args: list[Expr]) -> AggregateCall:
     found = find_general_aggregate(name, [a.known_type for a in args])
     if found is None:
         raise _missing(context, node, name, args)
-    if distinct and len(args) > 1:
-        raise context.unsupported(node, f"{name}(DISTINCT ...) of several expressions")
-    if distinct:
-        operators.sortable(context, node, args[0])
-        if any(key.expr != args[0] for key in order):
-            raise context.error(
-                node,
-                "in an aggregate with DISTINCT, ORDER BY expressions must appear in argument list",
-                sqlstate.INVALID_COLUMN_REFERENCE,
-            )
     converted = [
         operators.coerced(context, node, a, t) if t is not None else a for a, t in zip(args, found.args, strict=True)
     ]
     if "json" in name:
         converted = [_raw(for_output(a)) for a in converted]
     return AggregateCall(
-        name, tuple(converted), found.result, distinct, condition, order, found.template, found.nulls, (), found.names
+        name, tuple(converted), found.result, False, None, (), found.template, found.nulls, (), found.names
     )
 
 
@@ -85,40 +123,28 @@ def _raw(arg: Expr) -> Expr:
     return Call(JSON, arg.nullable, "json", "RawJson({0})", (arg,), names=(("RawJson", RawJson),))
 
 
-def _missing(context: StatementContext, node: exp.Expr, name: str, args: list[Expr]) -> Exception:
-    shown = ", ".join(operators.type_name(a.type) for a in args)
-    return context.error(
-        node,
-        f"function {name}({shown}) does not exist",
-        sqlstate.UNDEFINED_FUNCTION,
-        "no aggregate matches the name and argument types; you might need a cast",
-    )
+def _missing(context: StatementContext, node: syntax.Expression, name: str, args: list[Expr]) -> Exception:
+    hint = "no aggregate matches the name and argument types; you might need a cast"
+    return operators.no_function(context, node, name, args, hint)
 
 
-def ordered_set_call(
-    context: StatementContext,
-    inner: ExpressionBinder,
-    node: exp.Expr,
-    name: str,
-    within: exp.Expr | None,
-    condition: Expr | None,
+def _ordered_set_call(
+    context: StatementContext, inner: ExpressionBinder, node: syntax.Call, name: str, condition: Expr | None
 ) -> AggregateCall:
     """``percentile_cont(fraction) WITHIN GROUP (ORDER BY value)`` and its kin."""
-    from exdbsql.engine.query.binder.grouping import sort_key
-
     if name not in ORDERED_SETS:
         raise context.error(node, f"{name} is not an ordered-set aggregate", sqlstate.WRONG_OBJECT_TYPE)
-    if within is None:
+    if not node.is_within_group:
         raise context.error(
             node,
             f"WITHIN GROUP is required for ordered-set aggregate {name}",
             sqlstate.WRONG_OBJECT_TYPE,
             f"{name}(...) WITHIN GROUP (ORDER BY ...)",
         )
-    if len(within.expressions) != 1 or len(node.expressions) > 1:
+    if len(node.order) != 1 or len(node.args) > 1:
         raise context.unsupported(node, f"{name} of several expressions")
-    key = sort_key(inner, within.expressions[0])
-    direct: list[Expr] = [inner.bind(n) for n in node.expressions]
+    key = sort_key(inner, node.order[0])
+    direct: list[Expr] = [inner.bind(n) for n in node.args]
     for part in direct:
         if used_rels(part):
             raise context.unsupported(node, f"a fraction of {name} that uses columns")
@@ -141,26 +167,19 @@ HYPOTHETICAL_SETS: Final = {"rank": BIGINT, "dense_rank": BIGINT, "percent_rank"
 """Functions that say which place a row would have among those of a group, and their results."""
 
 
-def hypothetical_call(
-    context: StatementContext,
-    inner: ExpressionBinder,
-    node: exp.Expr,
-    name: str,
-    within: exp.Expr,
-    condition: Expr | None,
+def _hypothetical_call(
+    context: StatementContext, inner: ExpressionBinder, node: syntax.Call, name: str, condition: Expr | None
 ) -> AggregateCall:
     """``rank(values) WITHIN GROUP (ORDER BY keys)`` and its kin."""
-    from exdbsql.engine.query.binder.grouping import sort_key
-
-    if len(node.expressions) != len(within.expressions):
+    if len(node.args) != len(node.order):
         raise context.error(
             node,
             f"function {name} needs as many arguments as there are ORDER BY expressions",
             sqlstate.UNDEFINED_FUNCTION,
         )
     args, direct = [], []
-    keys = [sort_key(inner, item) for item in within.expressions]
-    for part, key in zip(node.expressions, keys, strict=True):
+    keys = [sort_key(inner, item) for item in node.order]
+    for part, key in zip(node.args, keys, strict=True):
         value = inner.bind(part)
         if used_rels(value):
             raise context.unsupported(node, f"an argument of {name} that uses columns")
@@ -185,26 +204,21 @@ def hypothetical_call(
     )
 
 
-def user_aggregate_call(
-    context: StatementContext, inner: ExpressionBinder, node: exp.Anonymous, own: Any, condition: Expr | None
-) -> AggregateCall:
-    """A call of a user-defined aggregate (`user_aggregates.UserAggregate`)."""
-    args, distinct, order = arguments(context, inner, node, own.name)
+def _user_defined_call(context: StatementContext, node: syntax.Call, own: Any, args: list[Expr]) -> AggregateCall:
+    """A call of a `user_aggregates.UserAggregate`."""
     if len(args) != len(own.args):
         raise _missing(context, node, own.name, args)
     converted = [
         operators.implicit(context, node, a, t, f"argument of {own.name}") for a, t in zip(args, own.args, strict=True)
     ]
-    if distinct and len(args) > 1:
-        raise context.unsupported(node, f"{own.name}(DISTINCT ...) of several expressions")
     name = f"own_{own.name}"
     return AggregateCall(
         own.name,
         tuple(converted),
         own.result,
-        distinct,
-        condition,
-        order,
+        False,
+        None,
+        (),
         f"{name}({{0}})",
         "keep",
         (),

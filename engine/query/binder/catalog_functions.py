@@ -11,8 +11,6 @@ from dataclasses import replace
 from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Any, Final
 
-from sqlglot import exp
-
 from exdbsql.engine.query.binder.role_functions import (
     CURRENT_USER,
     INQUIRIES,
@@ -25,10 +23,12 @@ from exdbsql.engine.query.catalog.lookups import Lookups, elementwise
 from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.functions.signatures import Function, resolve
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr
-from exdbsql.engine.query.parser.tokens import MARK
 from exdbsql.engine.query.semantics import operators
-from exdbsql.engine.query.semantics.context import StatementContext, name_of
+from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.tree import children, walk
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, TEXT, SqlType, array_of
 
 if TYPE_CHECKING:
@@ -37,66 +37,77 @@ if TYPE_CHECKING:
 _KINDS: Final = ("regclass", "regtype", "regnamespace", "regrole")
 
 
-def alias_cast(binder: ExpressionBinder, node: exp.Cast) -> Expr | None:
+def alias_cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr | None:
     """Bind a cast to an object identifier type or to an array of one. Return None for any other cast."""
-    kind, brackets, _ = _target(node).partition("[")
+    target = system_type_name(node.type)
+    kind, brackets, _ = target.partition("[")
     if kind in ("regconfig", "regdictionary", "tsquery"):
         raise binder.context.unsupported(node, "full-text search")
     if kind == "jsonpath" and not brackets:  # Paths are text, and the functions that take them parse them.
         refuse_under_old_rules("a cast to jsonpath")
-        return operators.cast(binder.context, node, binder.bind(node.this), TEXT)
-    if kind == "oid" and _called(node.this) == "pg_typeof":
-        return _converted(binder.context, binder.bind(node.this), "regtype", "oid")
-    if kind == "regproc" and node.this.is_string:
-        return Const(TEXT, False, binder.context.literal_value(node.this).removeprefix("pg_catalog."))
+        return operators.cast(binder.context, node, binder.bind(node.operand), TEXT)
+    if kind == "oid" and _called(node.operand) == "pg_typeof":
+        return _converted(binder.context, binder.bind(node.operand), "regtype", "oid")
+    if kind == "regproc" and isinstance(node.operand, syntax.String):
+        return Const(TEXT, False, binder.context.literal_value(node.operand).removeprefix("pg_catalog."))
     if kind not in _KINDS:
         return None
     if brackets or kind == "regrole":
-        refuse_under_old_rules(f"a cast to {_target(node)}")
-    arg = binder.bind(node.this)
+        refuse_under_old_rules(f"a cast to {target}")
+    arg = binder.bind(node.operand)
     if arg.type is None:
         arg = operators.resolved(binder.context, node, arg, array_of(TEXT) if brackets else TEXT)
     given = arg.known_type.element or arg.known_type
     if not (given.is_integer or given.is_text) or arg.known_type.is_array != bool(brackets):
-        raise binder.context.error(node, f"cannot cast type {arg.type} to {_target(node)}", sqlstate.CANNOT_COERCE)
-    if given.is_text and _called(_consumer(node)) in ("nextval", "currval", "setval"):
+        raise binder.context.error(node, f"cannot cast type {arg.type} to {target}", sqlstate.CANNOT_COERCE)
+    if given.is_text and _called(_consumer(binder.context, node)) in ("nextval", "currval", "setval"):
         return arg
     oid = _converted(binder.context, arg, kind, "oid") if given.is_text else arg
     return _converted(binder.context, oid, kind, "name") if _is_printed(binder.context, node, given.is_integer) else oid
 
 
-def _optional_oid(binder: ExpressionBinder, node: exp.Anonymous) -> Expr:
+def _optional_oid(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     """``to_regclass`` and the like."""
-    kind = name_of(node.this).removeprefix("to_")
+    kind = node.name.removeprefix("to_")
     (arg,) = _call(binder, node, ((TEXT,),), BIGINT).args
     oid = replace(_converted(binder.context, arg, kind, "optional_oid"), nullable=True)
     return _converted(binder.context, oid, kind, "name") if _is_printed(binder.context, node, False) else oid
 
 
-def _target(node: exp.Cast) -> str:
-    return str(node.args["to"].sql("postgres")).replace(MARK, "").lower()
+def system_type_name(node: syntax.TypeName) -> str:
+    """The lower-case spelling of a type without a system schema. Only ``"char"`` keeps its quotes."""
+    text = node.text.lower()
+    if len(node.parts) == 2 and node.parts[0] in SYSTEM_SCHEMAS:
+        text = text.partition(".")[2].lstrip()
+    return text if text.startswith('"char"') or not node.parts[-1].islower() else text.replace('"', "")
 
 
-def _called(node: exp.Expr | None) -> str:
-    return name_of(node.this) if isinstance(node, exp.Anonymous) else ""
+def _called(node: syntax.Node | None) -> str:
+    return node.name if isinstance(node, syntax.Call) else ""
 
 
-def _consumer(node: exp.Expr) -> exp.Expr | None:
-    parent = node.parent
-    return _consumer(parent) if isinstance(parent, (exp.Paren, exp.Alias)) else parent
+def _consumer(context: StatementContext, node: syntax.Node) -> syntax.Node | None:
+    """The node that has `node` as an operand or as an item of its select list."""
+    tree = context.tree
+    parents = _once(context, "parents", lambda: tree and {c: parent for parent in walk(tree) for c in children(parent)})
+    parent: syntax.Node | None = parents and parents.get(node)
+    return _consumer(context, parent) if isinstance(parent, syntax.Target) else parent
 
 
-def _is_printed(context: StatementContext, node: exp.Expr, default: bool) -> bool:
+def _is_printed(context: StatementContext, node: syntax.Expression, default: bool) -> bool:
     """Whether the place of an object identifier calls for the name instead of the OID."""
-    parent = _consumer(node)
-    if isinstance(parent, exp.Cast):
-        return _target(parent).startswith(("text", "varchar", "name"))
-    if isinstance(parent, (exp.EQ, exp.NEQ, exp.In)):
-        if any(_called(one) == "pg_typeof" for one in parent.iter_expressions()):
-            return True
-        return default and any(one.is_string or isinstance(one, exp.Parameter) for one in parent.iter_expressions())
-    if isinstance(parent, exp.DPipe) or (isinstance(parent, exp.Select) and parent.parent is None):
-        return default or not context.names.path.is_stored  # Stored definitions keep the types that they had.
+    match parent := _consumer(context, node):
+        case syntax.Cast():
+            return system_type_name(parent.type).startswith(("text", "varchar", "name", "character varying"))
+        case syntax.Operator(op="=" | "<>") | syntax.InList() | syntax.InQuery():
+            operands = children(parent)
+            if any(_called(one) == "pg_typeof" for one in operands):
+                return True
+            return default and any(isinstance(one, (syntax.String, syntax.Parameter)) for one in operands)
+        case syntax.Operator(op="||") | syntax.Select() if parent is context.tree or isinstance(
+            parent, syntax.Operator
+        ):
+            return default or not context.names.path.is_stored  # Stored definitions keep the types that they had.
     return default and _called(parent) not in FORMS
 
 
@@ -147,11 +158,11 @@ _SIGNATURES: Final[dict[str, tuple[_Overloads, SqlType]]] = {
 }
 
 
-def _call(binder: ExpressionBinder, node: exp.Anonymous, overloads: _Overloads, result: SqlType) -> Call:
-    name = name_of(node.this)
+def _call(binder: ExpressionBinder, node: syntax.Call, overloads: _Overloads, result: SqlType) -> Call:
+    name = node.name
     if name.endswith(_ADDED_AT_LEVEL_1):
         refuse_under_old_rules(f"the function {name}")
-    args = [binder.bind(a) for a in node.expressions]
+    args = [binder.bind(a) for a in node.args]
     if name in INQUIRIES and len(args) == len(overloads[0]) - 1:
         args.insert(0, CURRENT_USER)
     slots = ["txn"] * name.endswith("_size") + [f"{{{i}}}" for i in range(len(args))]
@@ -159,8 +170,7 @@ def _call(binder: ExpressionBinder, node: exp.Anonymous, overloads: _Overloads, 
     candidates = [Function(name, types, result, template, strict=name != "format_type") for types in overloads]
     found = resolve(candidates, [a.type for a in args])
     if found is None:
-        shown = ", ".join(operators.type_name(a.type) for a in args)
-        raise binder.context.error(node, f"function {name}({shown}) does not exist", sqlstate.UNDEFINED_FUNCTION)
+        raise operators.no_function(binder.context, node, name, args)
     return operators.call_of(binder.context, node, found, args)
 
 
@@ -175,8 +185,8 @@ def _implementation(context: StatementContext, name: str) -> Any:
     return getattr(_lookups(context), name)
 
 
-def _information_function(binder: ExpressionBinder, node: exp.Anonymous) -> Expr:
-    name = name_of(node.this)
+def _information_function(binder: ExpressionBinder, node: syntax.Call) -> Expr:
+    name = node.name
     function = _once(binder.context, name, partial(_implementation, binder.context, name))
     return replace(_call(binder, node, *_SIGNATURES[name]), nullable=True, names=((name, function),))
 
@@ -185,7 +195,7 @@ TEXT_SEARCH_FUNCTIONS: Final = (
     "to_tsvector", "to_tsquery", "plainto_tsquery", "phraseto_tsquery", "websearch_to_tsquery", "ts_rank", "ts_rank_cd",
     "ts_headline", "setweight",
 )  # fmt: skip
-FORMS: Final[dict[str, Callable[[ExpressionBinder, exp.Anonymous], Expr]]] = {
+FORMS: Final[dict[str, Callable[[ExpressionBinder, syntax.Call], Expr]]] = {
     **dict.fromkeys(_SIGNATURES, _information_function),
     **{f"to_{kind}": _optional_oid for kind in _KINDS},
 }

@@ -3,15 +3,12 @@
 from dataclasses import replace
 from functools import cache
 
-from sqlglot import exp
-
 from exdbsql.engine.query.binder.deparse import deparse
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.query import QueryBinder
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.engine.query.catalog.view_text import with_column_names
 from exdbsql.engine.query.ir.plan import output_columns
-from exdbsql.engine.query.parser.parse import parse_statement
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, table_source
 from exdbsql.schema.base.coercion_rules import bind_stored
@@ -20,11 +17,13 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import shown_text
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import Column, Table
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.parse import Placeholders, parse_statement
 from exdbsql.schema.types.sql_types import TEXT, SqlType
 
 
 def _query_columns(query: str, dictionary: Dictionary) -> tuple[Column, ...]:
-    context = StatementContext.of(parse_statement(query, types=dictionary.types), dictionary, ())
+    context = StatementContext(query, dictionary, Placeholders(), ())
     context.only_checks = True
     _, plan = QueryBinder(context).bind_text(query, 0)
     return tuple(Column(column.name, column.type or TEXT) for column in output_columns(plan))
@@ -50,13 +49,15 @@ class BoundSource(CatalogSource):
                 return True
         return False
 
-    def _parsed(self, text: str, table: Table | None) -> tuple[ExpressionBinder, list[exp.Expr]]:
-        parsed = parse_statement(f"SELECT {text}", types=self.dictionary.types)
+    def _parsed(self, text: str, table: Table | None) -> tuple[ExpressionBinder, list[syntax.Expression]]:
+        parsed = parse_statement(f"SELECT {text}")
         context = StatementContext.of(parsed, self.dictionary, ())
         scope = Scope(context)
         if table is not None:
-            scope.add(table_source(table, table.name, context.new_rel()), None)
-        return ExpressionBinder(context, scope, QueryBinder(context), "a definition"), parsed.tree.expressions
+            scope.add(table_source(table, table.name, context.new_rel()))
+        assert isinstance(parsed.tree, syntax.Select)
+        nodes = [target.value for target in parsed.tree.targets]
+        return ExpressionBinder(context, scope, QueryBinder(context), "a definition"), nodes
 
     def expression_sql(self, text: str, table: Table | None, pretty: bool = False) -> str:
         binder, nodes = bind_stored(self._parsed, text, table)

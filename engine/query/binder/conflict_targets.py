@@ -8,36 +8,33 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from sqlglot import exp
-
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.index_matching import BoundIndex, Matcher, bound_index
 from exdbsql.engine.query.binder.query import QueryBinder
 from exdbsql.engine.query.ir.expressions import Column, Expr, conjuncts
-from exdbsql.engine.query.semantics.context import StatementContext, name_of
+from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, table_source
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.model.table import IndexDef, Table, UniqueKey
+from exdbsql.schema.syntax import nodes as syntax
 
 
-def arbiters(context: StatementContext, node: exp.OnConflict, table: Table) -> tuple[UniqueKey, ...]:
+def arbiters(context: StatementContext, node: syntax.OnConflict, table: Table, alias: str) -> tuple[UniqueKey, ...]:
     """The keys that a conflict target names or matches; none where there is no target.
 
     Raises:
         ProgrammingError: 42704, there is no such constraint; 42P10, nothing matches; 55000, the constraint is deferrable.
     """
-    constraint = node.args.get("constraint")
-    targets = node.args.get("conflict_keys")
-    if constraint is not None:
-        found: tuple[UniqueKey, ...] = (_named(context, constraint, table),)
+    if node.constraint is not None:
+        found: tuple[UniqueKey, ...] = (_named(context, node, table),)
     else:
-        found = _inferred(context, node, targets, table) if targets else ()
-    concerned = found if constraint is not None or targets else table.unique_keys
+        found = _inferred(context, node, table, alias) if node.elements else ()
+    concerned = found if node.constraint is not None or node.elements else table.unique_keys
     if any(key.deferrable for key in concerned):
         message = "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters"
         raise context.error(node, message, sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE)
-    if targets and not found:
+    if node.elements and not found:
         raise context.error(
             node,
             "there is no unique or exclusion constraint matching the ON CONFLICT specification",
@@ -46,25 +43,27 @@ def arbiters(context: StatementContext, node: exp.OnConflict, table: Table) -> t
     return found
 
 
-def _named(context: StatementContext, constraint: exp.Expr, table: Table) -> UniqueKey:
-    name = name_of(constraint)
+def _named(context: StatementContext, node: syntax.OnConflict, table: Table) -> UniqueKey:
+    name = node.constraint
     found = next((key for key in table.unique_keys if bare_name(key.name) == name), None)
     if found is None:
         message = f'constraint "{name}" for table "{table.name}" does not exist'
-        raise context.error(constraint, message, sqlstate.UNDEFINED_OBJECT)
+        raise context.error(node, message, sqlstate.UNDEFINED_OBJECT)
     return found
 
 
-def _inferred(
-    context: StatementContext, node: exp.OnConflict, targets: Sequence[exp.Expr], table: Table
-) -> tuple[UniqueKey, ...]:
-    source = table_source(table, bare_name(table.name), context.new_rel())
+def _inferred(context: StatementContext, node: syntax.OnConflict, table: Table, alias: str) -> tuple[UniqueKey, ...]:
+    source = table_source(table, alias, context.new_rel())
     scope = Scope(context)
-    scope.add(source, None)
+    scope.add(source)
+    if alias != bare_name(table.name):  # Earlier releases knew only the table's own name here.
+        scope.sources.append(table_source(table, bare_name(table.name), source.rel))
     binder = ExpressionBinder(context, scope, QueryBinder(context), "ON CONFLICT")
-    bound = [binder.bind(_target(context, target)) for target in targets]
-    predicate = node.args.get("index_predicate")
-    conditions = () if predicate is None else tuple(conjuncts(binder.condition(predicate.this)))
+    for element in node.elements:
+        if element.operator_class is not None:
+            raise context.unsupported(element, "an operator class in ON CONFLICT")
+    bound = [binder.bind(element.value) for element in node.elements]
+    conditions = () if node.index_where is None else tuple(conjuncts(binder.condition(node.index_where)))
     columns = {expr.index for expr in bound if isinstance(expr, Column)}
     expressions = [expr for expr in bound if not isinstance(expr, Column)]
     found = []
@@ -78,13 +77,6 @@ def _inferred(
         if matched:
             found.append(UniqueKey(index.name, index.column_names))
     return tuple(found)
-
-
-def _target(context: StatementContext, target: exp.Expr) -> exp.Expr:
-    inner = target.this if isinstance(target, exp.Ordered) else target
-    if isinstance(inner, exp.Paren):
-        inner = inner.this
-    return exp.Column(this=inner) if isinstance(inner, exp.Identifier) else inner
 
 
 def _unique_indexes(context: StatementContext, table: Table) -> Iterable[IndexDef]:

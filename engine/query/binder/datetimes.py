@@ -1,57 +1,48 @@
-"""Binds EXTRACT, the current date and time, and volatile functions."""
+"""Binds the date and time functions that no signature describes."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final
-from uuid import uuid4
-
-from sqlglot import exp
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.functions.conversions import apply_modifiers, convert
 from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
+from exdbsql.engine.query.library.datetime_values import age_today
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
+from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.datetime_types import MAX_SECOND_DIGITS
-from exdbsql.schema.types.sql_types import DATE, TEXT, TIME, TIMESTAMP, TIMESTAMPTZ, UUID, SqlType
+from exdbsql.schema.types.sql_types import (
+    DATE,
+    DOUBLE,
+    INTEGER,
+    INTERVAL,
+    TEXT,
+    TIME,
+    TIMESTAMP,
+    TIMESTAMPTZ,
+    SqlType,
+)
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.expressions import ExpressionBinder
 
 
-def extract(binder: ExpressionBinder, node: exp.Extract) -> Expr:
-    """``EXTRACT(field FROM moment)``."""
-    binder.context.only(node, ("this", "expression"), "EXTRACT")
-    if isinstance(node.this, exp.Literal):
-        binder.context.literal_value(node.this)  # the plan depends on it
-    field = Const(TEXT, False, node.this.name.lower())
-    return binder.call(node, "extract", [field, binder.bind(node.expression)])
+CLOCKS: Final = {
+    "current_date": DATE,
+    "current_timestamp": TIMESTAMPTZ,
+    "localtime": TIME,
+    "localtimestamp": TIMESTAMP,
+}
+_INTERVAL_ARGUMENTS: Final = ("years", "months", "weeks", "days", "hours", "mins", "secs")
 
 
-def date_trunc(binder: ExpressionBinder, node: exp.TimestampTrunc) -> Expr:
-    """``date_trunc`` where sqlglot knows it."""
-    binder.context.only(node, ("this", "unit"), "DATE_TRUNC")
-    unit = Const(TEXT, False, node.args["unit"].name.lower())  # what a CHECK of the dictionary may still hold
-    arg = binder.bind(node.this)
-    if arg.type == DATE:
-        arg = convert(arg, TIMESTAMPTZ)
-    return binder.call(node, "date_trunc", [unit, arg])
-
-
-def clock(binder: ExpressionBinder, node: exp.Expr) -> Expr:
-    """CURRENT_TIMESTAMP, CURRENT_DATE, LOCALTIME, LOCALTIMESTAMP."""
-    moment = Clock(TIMESTAMPTZ, False)
-    if isinstance(node, exp.CurrentDate):
-        binder.context.only(node, ())
-        return convert(moment, DATE)
-    binder.context.only(node, ("this",))
-    target = (
-        TIME if isinstance(node, exp.Localtime) else TIMESTAMP if isinstance(node, exp.Localtimestamp) else TIMESTAMPTZ
-    )
-    if node.this is None:
+def clock(binder: ExpressionBinder, node: syntax.ValueKeyword) -> Expr:
+    """One of `CLOCKS`."""
+    moment, target = Clock(TIMESTAMPTZ, False), CLOCKS[node.name]
+    if node.precision is None:
         return convert(moment, target)
-    digits = binder.context.literal_value(node.this) if isinstance(node.this, exp.Literal) else None
+    digits = binder.context.literal_value(node.precision)
     if not isinstance(digits, int):
         raise binder.context.error(node, "the precision must be an integer constant", sqlstate.SYNTAX_ERROR)
     rounded = apply_modifiers(
@@ -60,39 +51,88 @@ def clock(binder: ExpressionBinder, node: exp.Expr) -> Expr:
     return convert(rounded, target)
 
 
-def date(binder: ExpressionBinder, node: exp.Date) -> Expr:
+def _now(binder: ExpressionBinder, node: syntax.Call) -> Expr:
+    if node.args:
+        raise binder.context.error(node, f"function {node.name} takes no arguments", sqlstate.UNDEFINED_FUNCTION)
+    return Clock(TIMESTAMPTZ, False, "statement_start" if node.name == "statement_timestamp" else "transaction_start")
+
+
+def _extract(binder: ExpressionBinder, node: syntax.Call) -> Expr:
+    args = node.args
+    if args and isinstance(args[0], syntax.String):
+        field = Const(TEXT, False, binder.context.literal_value(args[0]).lower())
+        return binder.call(node, "extract", [field, *map(binder.bind, args[1:])])
+    return binder.call(node, "extract", list(map(binder.bind, args)))
+
+
+def _moments(binder: ExpressionBinder, node: syntax.Call) -> list[Expr]:
+    """The arguments, with a date as its midnight in the session's time zone."""
+    return [convert(a, TIMESTAMPTZ) if a.type == DATE else a for a in map(binder.bind, node.args)]
+
+
+def _of_moments(binder: ExpressionBinder, node: syntax.Call) -> Expr:
+    return binder.call(node, node.name, _moments(binder, node))
+
+
+def _age(binder: ExpressionBinder, node: syntax.Call) -> Expr:
+    """``age(a, b)``, and ``age(a)`` from today."""
+    args = _moments(binder, node)
+    if len(args) != 1 or args[0].type not in (None, TIMESTAMP, TIMESTAMPTZ):
+        return binder.call(node, "age", args)
+    arg = args[0] if args[0].type is not None else operators.resolved(binder.context, node, args[0], TIMESTAMPTZ)
+    names = (("age_today", age_today),)
+    return Call(INTERVAL, arg.nullable, "age", "age_today({0}, {1})", (Clock(TIMESTAMPTZ, False), arg), names=names)
+
+
+def _overlaps(binder: ExpressionBinder, node: syntax.Call) -> Expr:
+    """``(start, end) OVERLAPS (start, end)``; an end may be given as an interval."""
+    context, ends = binder.context, [binder.bind(part) for part in node.args]
+    if len(ends) != 4:
+        raise operators.no_function(context, node, "overlaps", ends)
+    for i in (1, 3):
+        if (kind := ends[i].type) is not None and kind.name == INTERVAL.name:
+            ends[i] = operators.arithmetic(context, node, "+", ends[i - 1], ends[i])
+    unified, target = operators.unify(context, node, ends, "OVERLAPS")
+    if target is None or target == DATE:
+        target = TIMESTAMP
+    if target.name not in (TIMESTAMP.name, TIMESTAMPTZ.name, TIME.name):
+        raise operators.no_operator(context, node, "OVERLAPS", (unified[0], unified[2]))
+    return binder.call(node, "overlaps", [operators.coerced(context, node, e, target) for e in unified])
+
+
+def _make_interval(binder: ExpressionBinder, node: syntax.Call) -> Expr:
+    """``make_interval(days => 1)``."""
+    args: dict[int, Expr] = {}
+    for i, part in enumerate(node.args):
+        if not isinstance(part, syntax.NamedArgument):
+            args[i] = binder.bind(part)
+        elif part.name in _INTERVAL_ARGUMENTS:
+            args[_INTERVAL_ARGUMENTS.index(part.name)] = binder.bind(part.value)
+        else:
+            message = f"function make_interval has no argument {part.name}"
+            raise binder.context.error(part, message, sqlstate.UNDEFINED_FUNCTION)
+    zeros = [
+        Const(DOUBLE, False, 0.0) if i == 6 else Const(INTEGER, False, 0) for i in range(max(args, default=-1) + 1)
+    ]
+    return binder.call(node, "make_interval", [args.get(i, zero) for i, zero in enumerate(zeros)])
+
+
+def _date(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     """``date(value)``, which is a cast."""
     refuse_under_old_rules("the function date()")
-    binder.context.only(node, ("this",), "date()")
-    if node.this is None:
-        raise binder.context.error(node, "function date() does not exist", sqlstate.UNDEFINED_FUNCTION)
-    return operators.cast(binder.context, node, binder.bind(node.this), DATE)
+    args = [binder.bind(part) for part in node.args]
+    if len(args) != 1:
+        raise operators.no_function(binder.context, node, "date", args)
+    return operators.cast(binder.context, node, args[0], DATE)
 
 
-def uuid(binder: ExpressionBinder, node: exp.Uuid) -> Expr:
-    """``gen_random_uuid()``."""
-    return Call(UUID, False, "gen_random_uuid", "random_uuid(txn)", (), names=(("random_uuid", random_uuid),))
-
-
-def random_uuid(transaction: Any) -> Any:
-    """What ``gen_random_uuid()`` gives in a transaction, or without one."""
-    return uuid4() if transaction is None else transaction.given_values.random_uuid()
-
-
-def random(binder: ExpressionBinder, node: exp.Rand) -> Expr:
-    """``random()``."""
-    binder.context.only(node, ())
-    return binder.call(node, "random", [])
-
-
-METHODS: Final[dict[type[exp.Expr], Callable[[Any, Any], Expr]]] = {
-    exp.Extract: extract,
-    exp.TimestampTrunc: date_trunc,
-    exp.CurrentTimestamp: clock,
-    exp.CurrentDate: clock,
-    exp.Localtimestamp: clock,
-    exp.Localtime: clock,
-    exp.Date: date,
-    exp.Uuid: uuid,
-    exp.Rand: random,
+FORMS: Final = {
+    **dict.fromkeys(("now", "transaction_timestamp", "statement_timestamp"), _now),
+    "age": _age,
+    "date": _date,
+    "date_trunc": _of_moments,
+    "extract": _extract,
+    "make_interval": _make_interval,
+    "overlaps": _overlaps,
+    "timezone": _of_moments,
 }

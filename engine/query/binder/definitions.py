@@ -4,19 +4,17 @@ from __future__ import annotations
 
 from typing import Final
 
-from sqlglot import exp
-
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
-from exdbsql.engine.query.binder.query import QueryBinder, settle
+from exdbsql.engine.query.binder.query import QueryBinder
 from exdbsql.engine.query.functions.catalog_functions import preset_option
 from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr, null
 from exdbsql.engine.query.ir.plan import output_columns, rewrite, walk
 from exdbsql.engine.query.ir.zone_dependence import evaluated_in_utc
-from exdbsql.engine.query.parser.parse import parse_statement
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.collation_keys import collate_definition
 from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.outputs import settle
 from exdbsql.engine.query.semantics.scope import Scope, table_source
 from exdbsql.schema.base.coercion_rules import bind_stored, old_rules
 from exdbsql.schema.errors import Error, ProgrammingError
@@ -25,6 +23,8 @@ from exdbsql.schema.model.domains import expanded_column
 from exdbsql.schema.model.table import IndexDef, Table, View
 from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.sqlstate import DUPLICATE_COLUMN, INVALID_TABLE_DEFINITION, UNDEFINED_COLUMN
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.parse import ParsedStatement, parse_statement
 from exdbsql.schema.types.sql_types import BIGINT, TEXT
 from exdbsql.schema.values.session_zone import in_utc
 
@@ -41,7 +41,7 @@ IMMUTABLE_PLACES: Final = {
 
 def stored_expression(
     text: str, dictionary: Dictionary, table: Table | None, rel: int, place: str, *, nullable: bool = True
-) -> tuple[StatementContext, exp.Expr, Expr]:
+) -> tuple[StatementContext, syntax.Expression, Expr]:
     """Like `new_expression`, for a stored definition, which an earlier version may have accepted."""
     context, node, value = bind_stored(new_expression, text, dictionary, table, rel, place, nullable=nullable)
     return context, node, rewrite(value, preset_option) if place in IMMUTABLE_PLACES else value
@@ -49,7 +49,7 @@ def stored_expression(
 
 def new_expression(
     text: str, dictionary: Dictionary, table: Table | None, rel: int, place: str, *, nullable: bool = True
-) -> tuple[StatementContext, exp.Expr, Expr]:
+) -> tuple[StatementContext, syntax.Expression, Expr]:
     """An expression of the dictionary, bound over a row of `table` as relation `rel`; its literals are constants.
 
     Args:
@@ -60,18 +60,24 @@ def new_expression(
         place: what the expression is, for messages.
         nullable: take any column for nullable: the row has not passed its checks yet.
     """
-    parsed = parse_statement(f"SELECT {text}", types=dictionary.types)
+    parsed = parse_statement(f"SELECT {text}")
     context = StatementContext.of(parsed, dictionary, ())
-    node = parsed.tree.expressions[0]
+    node = selected(parsed)
     scope = Scope(context)
     if table is not None:
         source = table_source(table, table.name, rel)
         if nullable:
             source.nullable = [True] * len(table.columns)
-        scope.add(source, None)
+        scope.add(source)
     context.next_rel = rel + 1
     value = in_utc(ExpressionBinder(context, scope, QueryBinder(context), place).bind, node)
     return context, node, collate_definition(value, table, rel)
+
+
+def selected(parsed: ParsedStatement) -> syntax.Expression:
+    """The expression of a definition that was parsed after ``SELECT``."""
+    assert isinstance(parsed.tree, syntax.Select)
+    return parsed.tree.targets[0].value
 
 
 def bound_default(dictionary: Dictionary, table: Table, position: int) -> Expr:
@@ -131,9 +137,10 @@ def binds_differently(text: str, table: Table, dictionary: Dictionary) -> bool:
 
 def check_view(view: View, dictionary: Dictionary) -> list[str]:
     """Bind the query of one view and return its column names; raises what `check_views` raises."""
-    parsed = parse_statement(view.query, types=dictionary.types)
+    parsed = parse_statement(view.query)
     context = StatementContext.of(parsed, dictionary, ())
     context.only_checks = True
+    assert isinstance(parsed.tree, syntax.Query)
     names = [column.name for column in output_columns(settle(context, QueryBinder(context).bind(parsed.tree, None)))]
     if len(view.columns) > len(names):
         raise ProgrammingError(

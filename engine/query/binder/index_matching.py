@@ -17,7 +17,7 @@ from dataclasses import dataclass, fields, replace
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.engine.query.binder.definitions import is_corrected
+from exdbsql.engine.query.binder.definitions import is_corrected, selected
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.query import QueryBinder
 from exdbsql.engine.query.functions.catalog_functions import preset_option
@@ -38,7 +38,6 @@ from exdbsql.engine.query.ir.expressions import (
 from exdbsql.engine.query.ir.plan import CHILD_FIELDS, rewrite
 from exdbsql.engine.query.ir.zone_dependence import evaluated_in_utc
 from exdbsql.engine.query.parser.lexical import lift_literals
-from exdbsql.engine.query.parser.parse import parse_statement
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, table_source
@@ -46,6 +45,7 @@ from exdbsql.schema.base.coercion_rules import bind_stored
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import IndexDef, Table
+from exdbsql.schema.syntax.parse import parse_statement
 from exdbsql.schema.types.sql_types import TEXT
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values.session_zone import in_utc
@@ -119,12 +119,12 @@ def _bound(table: Table, text: str, dictionary: Dictionary) -> tuple[StatementCo
 
 def _bind_text(table: Table, text: str, dictionary: Dictionary) -> tuple[StatementContext, Expr]:
     statement = f"SELECT {text}"
-    parsed = parse_statement(statement, types=dictionary.types)
+    parsed = parse_statement(statement)
     context = StatementContext.of(parsed, dictionary, lift_literals(statement).literals)
     scope = Scope(context)
-    scope.add(table_source(table, table.name, REL), None)
+    scope.add(table_source(table, table.name, REL))
     context.next_rel = REL + 1
-    node = parsed.tree.expressions[0]
+    node = selected(parsed)
     expr = rewrite(ExpressionBinder(context, scope, QueryBinder(context), "an index").bind(node), preset_option)
     return context, operators.resolved(context, node, expr, TEXT) if expr.type is None else expr
 

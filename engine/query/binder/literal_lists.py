@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from sqlglot import exp
-
 from exdbsql.engine.query.ir.expressions import Case, Column, Compare, Const, Expr, Param, ParamRange
 from exdbsql.engine.query.ir.plan import OutputColumn, ParamRows, Project, rewrite
 from exdbsql.engine.query.parser.literal_lists import NotUsable, Run
 from exdbsql.engine.query.parser.row_layout import RowLayout
 from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax import tree
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER
 
 
-def find(context: StatementContext, nodes: Sequence[exp.Expr], *, is_list: bool) -> Run | None:
+def find(context: StatementContext, nodes: Sequence[syntax.Expression], *, is_list: bool) -> Run | None:
     """The run that begins with the first of some nodes, which are what the parser saw of it."""
-    if not context.runs.by_offset or not nodes or not isinstance(nodes[0], exp.Literal):
+    if not context.runs.by_offset or not nodes or not isinstance(nodes[0], (syntax.String, syntax.Number)):
         return None
-    run = context.runs.take(nodes[0].meta.get("start"), is_list=is_list)
+    run = context.runs.take(nodes[0].start, is_list=is_list)
     if run is not None and len(nodes) != run.width:
         raise NotUsable
     return run
@@ -32,17 +32,16 @@ def items(run: Run, bound: Sequence[Expr]) -> tuple[Expr, ...]:
     return (ParamRange(first.type, False, run.first, run.last - run.first),)
 
 
-def find_rows(context: StatementContext, node: exp.Values) -> RowLayout | None:
+def find_rows(context: StatementContext, node: syntax.Values) -> RowLayout | None:
     """The layout of the run whose sample rows are `node`."""
     if not context.runs.by_offset:
         return None
-    for literal in node.find_all(exp.Literal):
-        start = literal.meta.get("start", -1)
-        run = context.runs.by_offset.get(start)
-        if run is not None and run.layout is not None and literal.find_ancestor(exp.Values) is node:
-            if len(node.expressions) != len(run.layout.samples):
+    for part in tree.walk(node, lambda part: part is node or not isinstance(part, syntax.Statement)):
+        run = context.runs.by_offset.get(part.start)
+        if run is not None and run.layout is not None:
+            if len(node.rows) != len(run.layout.samples):
                 raise NotUsable
-            context.runs.take(start, is_list=False)
+            context.runs.take(part.start, is_list=False)
             return run.layout
     return None
 

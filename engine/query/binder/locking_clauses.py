@@ -12,11 +12,9 @@ grouped queries and the nullable side of an outer join.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
-
-from sqlglot import exp
 
 from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.ir.expressions import Column
@@ -36,15 +34,15 @@ from exdbsql.engine.query.ir.plan import (
     output_columns,
     walk,
 )
-from exdbsql.engine.query.semantics.context import StatementContext, name_of
+from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import Output
-from exdbsql.engine.query.semantics.scope import Scope, Source
+from exdbsql.engine.query.semantics.scope import Scope, Source, alias_of
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.table import Table, TableKind
+from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT
 
-_NOT_WITH: Final = (("distinct", "DISTINCT clause"), ("group", "GROUP BY clause"), ("having", "HAVING clause"))
 _OPTIONS: Final = ("", "SKIP LOCKED", "NOWAIT")
 _LOCKED: Final = "locked tables"
 
@@ -56,14 +54,9 @@ class Clause(NamedTuple):
     option: str
 
     @classmethod
-    def of(cls, node: exp.Lock) -> Clause:
+    def of(cls, node: syntax.LockingClause) -> Clause:
         """The clause that was written."""
-        if node.args.get("update"):
-            strength = "NO KEY UPDATE" if node.args.get("key") else "UPDATE"
-        else:
-            strength = "KEY SHARE" if node.args.get("key") else "SHARE"
-        wait = node.args.get("wait")
-        return cls(strength, "NOWAIT" if wait is True else "SKIP LOCKED" if wait is False else "")
+        return cls(node.strength.upper(), "" if node.wait == "wait" else node.wait.upper())
 
     def __str__(self) -> str:
         return f"FOR {self.strength}"
@@ -100,9 +93,13 @@ def result_columns(plan: Plan, inherited: InheritedClause | None) -> tuple[Outpu
     return columns if inherited is None else columns[: len(columns) - inherited.hidden]
 
 
-def check_set_operation(node: exp.SetOperation, inherited: InheritedClause | None) -> None:
-    """Reject a clause on a set operation. As in PostgreSQL, one that is inherited through a view locks nothing."""
-    clauses = [Clause.of(lock) for side in (node.this, node.expression) for lock in side.args.get("locks") or ()]
+def check_not_locked(node: syntax.Query, inherited: InheritedClause | None) -> None:
+    """Reject a clause on VALUES or a set operation. As in PostgreSQL, some inherited clauses lock nothing instead."""
+    if not isinstance(node, syntax.SetOperation):
+        if node.locks:
+            raise NotSupportedError(f"{Clause.of(node.locks[0])} cannot be applied to VALUES")
+        return
+    clauses = [Clause.of(lock) for part in (node, node.left, node.right) for lock in part.locks]
     if inherited is not None and not inherited.in_view:
         clauses.append(inherited.clause)
     if clauses:
@@ -112,11 +109,11 @@ def check_set_operation(node: exp.SetOperation, inherited: InheritedClause | Non
 class Locking:
     """The locking clauses of one SELECT: its own, and the one that it inherits."""
 
-    def __init__(self, node: exp.Select, scope: Scope, inherited: InheritedClause | None) -> None:
+    def __init__(self, node: syntax.Select, scope: Scope, inherited: InheritedClause | None) -> None:
         self._node = node
         self._scope = scope
         self._inherited = inherited
-        self._own: Sequence[exp.Lock] = node.args.get("locks") or ()
+        self._own = node.locks
         self._below: dict[int, tuple[InheritedClause, tuple[OutputColumn, ...]]] = {}
         if self._own:
             refuse_under_old_rules("a locking clause in a view")
@@ -134,7 +131,9 @@ class Locking:
 
     def check(self, *, has_aggregates: bool, has_windows: bool, has_sets: bool) -> None:
         """Reject a locking query whose result rows are not table rows."""
-        reasons = [called for name, called in _NOT_WITH if self._node.args.get(name)]
+        node = self._node
+        clauses = {"DISTINCT": node.is_distinct or node.distinct_on, "GROUP BY": node.group, "HAVING": node.having}
+        reasons = [f"{name} clause" for name, content in clauses.items() if content]
         reasons += ["aggregate functions"] * has_aggregates + ["window functions"] * has_windows
         if self._own:
             clause = Clause.of(self._own[0])
@@ -142,7 +141,7 @@ class Locking:
             assert self._inherited is not None
             clause = self._inherited.clause
             reasons += ["set-returning functions in the target list"] * has_sets
-            if self._inherited.in_view and not (self._below or any(s.table for s in self._scope.sources)):
+            if self._inherited.in_view and not (self._below or any(s.table for s in self._scope.relations)):
                 return
         if reasons:
             raise NotSupportedError(f"{clause} is not allowed with {reasons[0]}")
@@ -151,7 +150,7 @@ class Locking:
         """The locks of the query whose input is `plan`. Appends their key columns to `outputs`."""
         self._check_names(plan)
         locks: list[RowLock] = []
-        for source in self._scope.sources:
+        for source in self._scope.relations:
             clause = self._clause(source.alias)
             if clause is None:
                 continue
@@ -179,7 +178,7 @@ class Locking:
 
     def _clause(self, alias: str) -> Clause | None:
         """The combination of the clauses that apply to a relation."""
-        clauses = [Clause.of(one) for one in self._own if not one.expressions or alias in map(name_of, one.expressions)]
+        clauses = [Clause.of(one) for one in self._own if not one.tables or alias in map(alias_of, one.tables)]
         if self._inherited is not None:
             clauses.append(self._inherited.clause)
         if not clauses:
@@ -192,10 +191,10 @@ class Locking:
         context, sources = self._scope.context, self._scope.sources
         for lock in self._own:
             clause = Clause.of(lock)
-            for named in (table.this for table in lock.expressions):
-                source = next((source for source in sources if source.alias == name_of(named)), None)
+            for named in lock.tables:
+                source = next((source for source in sources if source.alias == alias_of(named)), None)
                 if source is None:
-                    message = f'relation "{name_of(named)}" in {clause} clause not found in FROM clause'
+                    message = f'relation "{alias_of(named)}" in {clause} clause not found in FROM clause'
                     raise context.error(named, message, sqlstate.UNDEFINED_TABLE)
                 if source.table is None and source.rel not in self._below:
                     raise NotSupportedError(f"{clause} cannot be applied to {_kind_of(source, plan)}")
@@ -218,7 +217,7 @@ class Locking:
         if table.primary_key is None:
             key = [Column(BIGINT, False, source.rel, len(table.columns), "row id")]
         else:
-            key = [source.column(table.column_names.index(name)) for name in table.primary_key.columns]
+            key = [source.implicit_column(table.column_names.index(name)) for name in table.primary_key.columns]
         return RowLock(table.name, self._hidden(key, outputs), *clause)
 
     def _hidden(self, key: Iterable[Column], outputs: list[Output]) -> tuple[int, ...]:
@@ -228,6 +227,8 @@ class Locking:
 
 
 def _kind_of(source: Source, plan: Plan) -> str:
+    if source.joined is not None:
+        return "a join"
     for item in walk(plan):
         if isinstance(item, (CteScan, FunctionScan)) and item.rel == source.rel:
             return "a WITH query" if isinstance(item, CteScan) else "a function"

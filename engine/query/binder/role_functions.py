@@ -3,8 +3,6 @@
 from itertools import product
 from typing import TYPE_CHECKING, Final
 
-from sqlglot import exp
-
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.system_views import find_system_view
 from exdbsql.engine.query.ir.expressions import Call, Expr
@@ -14,6 +12,7 @@ from exdbsql.schema.changes.ownership import relation_key
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.model.access import PRIVILEGES, PUBLIC, Access, ObjectKey
 from exdbsql.schema.model.search_path import Names, split_identifiers
+from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, TEXT
 
 if TYPE_CHECKING:
@@ -30,11 +29,11 @@ INQUIRIES: Final = {f"has_{kind}_privilege": kind for kind in ("table", "sequenc
 INQUIRY_ARGUMENTS: Final = tuple(product((TEXT, BIGINT), (TEXT, BIGINT), (TEXT,)))
 
 
-def user(binder: "ExpressionBinder", node: exp.Expr) -> Expr:
+def user(binder: "ExpressionBinder", node: syntax.ValueKeyword) -> Expr:
     """Bind ``current_user``, one of its synonyms, or ``session_user``."""
     if uses_old_rules():  # Logged DDL that the first release rejected must fail again.
         raise binder.context.unsupported(node, "current_user")
-    return _SESSION_USER if isinstance(node, exp.SessionUser) else CURRENT_USER
+    return _SESSION_USER if node.name == "session_user" else CURRENT_USER
 
 
 def role_name(access: Access, oid: int) -> str:

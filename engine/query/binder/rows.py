@@ -7,13 +7,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from sqlglot import exp
-
 from exdbsql.engine.query.binder import whole_rows
 from exdbsql.engine.query.ir.expressions import (
     Call,
     Expr,
-    InSubquery,
     IsDistinct,
     IsNull,
     Logical,
@@ -25,40 +22,35 @@ from exdbsql.engine.query.ir.expressions import (
 from exdbsql.engine.query.ir.plan import output_columns
 from exdbsql.engine.query.library.row_order import ordered_as
 from exdbsql.engine.query.semantics import operators
-from exdbsql.engine.query.semantics.context import name_of
-from exdbsql.engine.query.semantics.outputs import comparable_with_query
 from exdbsql.engine.query.semantics.single_evaluation import all_evaluated_once, may_be_repeated
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.expressions import ExpressionBinder
 
 
-@recursive
-def is_row(node: exp.Expr) -> bool:
-    """Whether a node is a row of values."""
-    if isinstance(node, exp.Paren):
-        return is_row(node.this)
-    return isinstance(node, exp.Tuple) or (isinstance(node, exp.Anonymous) and name_of(node.this) == "row")
+def is_row(node: syntax.Expression) -> bool:
+    """Whether a node is a row constructor."""
+    return isinstance(node, syntax.Row)
 
 
-def parts(node: exp.Expr) -> list[exp.Expr]:
-    """The values of a row."""
-    return parts(node.this) if isinstance(node, exp.Paren) else list(node.expressions)
+def has_fields(binder: ExpressionBinder, node: syntax.Expression) -> bool:
+    """Whether a node is a row constructor or a whole row."""
+    return is_row(node) or whole_rows.source_of(binder, node) is not None
 
 
-def values(binder: ExpressionBinder, node: exp.Expr, width: int | None) -> list[Expr]:
+def values(binder: ExpressionBinder, node: syntax.Expression, width: int | None) -> list[Expr]:
     """The bound values of a row, or of the one row of a subquery."""
-    if is_row(node):
-        return [binder.bind(part) for part in parts(node)]
-    from exdbsql.engine.query.binder.expressions import query_in
-
-    query = query_in(node)
-    if query is None:
+    if isinstance(node, syntax.Row):
+        return [binder.bind(part) for part in node.fields]
+    source = whole_rows.source_of(binder, node)
+    if source is not None:
+        return [source.column(i) for i in range(len(source.names))]
+    if not isinstance(node, syntax.Subquery):
         raise binder.context.unsupported(node, "comparing a row with a non-row value")
-    plan = binder.queries.bind(query, binder.scope)
+    plan = binder.queries.bind(node.query, binder.scope)
     columns = output_columns(plan)
     if width is not None and len(columns) != width:
         many = "many" if len(columns) > width else "few"
@@ -67,39 +59,36 @@ def values(binder: ExpressionBinder, node: exp.Expr, width: int | None) -> list[
     return [Call(c.type or TEXT, True, c.name, f"{{0}}[{i}]", (row,)) for i, c in enumerate(columns)]
 
 
-def comparison(binder: ExpressionBinder, node: exp.Expr, op: str, left: exp.Expr, right: exp.Expr) -> Expr:
+def comparison(binder: ExpressionBinder, node: syntax.Operator, op: str) -> Expr:
     """A comparison of two rows."""
-    width = len(parts(left)) if is_row(left) else len(parts(right))
-    a, b = values(binder, left, width), values(binder, right, width)
+    a = values(binder, node.left, None)
+    b = values(binder, node.right, len(a))
     _check_widths(binder, node, a, b)
     return compared(binder, node, op, a, b)
 
 
-def _check_widths(binder: ExpressionBinder, node: exp.Expr, left: list[Expr], right: list[Expr]) -> None:
+def _check_widths(binder: ExpressionBinder, node: syntax.Expression, left: list[Expr], right: list[Expr]) -> None:
     if len(left) != len(right):
         raise binder.context.error(node, "unequal number of entries in row expressions", sqlstate.SYNTAX_ERROR)
     if not left:
         raise binder.context.error(node, "cannot compare rows of zero length", sqlstate.FEATURE_NOT_SUPPORTED)
 
 
-def in_list(binder: ExpressionBinder, node: exp.In) -> Expr:
+def in_list(binder: ExpressionBinder, node: syntax.InList) -> Expr:
     """``row IN (row, ...)``: the row on the left is bound, and evaluated, once."""
-    left = values(binder, node.this, None)
-    items = []
-    for item in node.expressions:
-        equality = exp.EQ(this=node.this, expression=item)
-        right = values(binder, whole_rows.taken_apart(binder, item), len(left))
-        _check_widths(binder, equality, left, right)
-        items.append((equality, right))
+    left = values(binder, node.operand, None)
+    items = [(item, values(binder, item, len(left))) for item in node.items]
+    for item, right in items:
+        _check_widths(binder, item, left, right)
 
     def any_equal(row: list[Expr]) -> Expr:
-        equal = [compared(binder, equality, "==", row, right) for equality, right in items]
+        equal = [compared(binder, item, "==", row, right) for item, right in items]
         return equal[0] if len(equal) == 1 else Logical(BOOLEAN, any(e.nullable for e in equal), "or", tuple(equal))
 
     return all_evaluated_once(left, any_equal) if len(items) > 1 else any_equal(left)
 
 
-def compared(binder: ExpressionBinder, node: exp.Expr, op: str, left: list[Expr], right: list[Expr]) -> Expr:
+def compared(binder: ExpressionBinder, node: syntax.Expression, op: str, left: list[Expr], right: list[Expr]) -> Expr:
     """``left op right`` for rows of the same width: the first column that differs decides."""
     if op in ("==", "!="):
         pairs = zip(left, right, strict=True)
@@ -120,7 +109,9 @@ def compared(binder: ExpressionBinder, node: exp.Expr, op: str, left: list[Expr]
     return Logical(BOOLEAN, result.nullable, "and", (implied, result))
 
 
-def _compared_once(binder: ExpressionBinder, node: exp.Expr, op: str, left: list[Expr], right: list[Expr]) -> Expr:
+def _compared_once(
+    binder: ExpressionBinder, node: syntax.Expression, op: str, left: list[Expr], right: list[Expr]
+) -> Expr:
     """An ordering of rows with values that may not stand in it twice."""
     pairs = [operators.comparable(binder.context, node, op, a, b) for a, b in zip(left, right, strict=True)]
     args = tuple(value for pair in pairs for value in pair)
@@ -130,21 +121,20 @@ def _compared_once(binder: ExpressionBinder, node: exp.Expr, op: str, left: list
     return Call(BOOLEAN, nullable, op, template, args, strict=False, names=(("ordered_as", ordered_as),))
 
 
-def is_null(binder: ExpressionBinder, node: exp.Expr, negated: bool) -> Expr:
+def is_null(binder: ExpressionBinder, node: syntax.IsNull) -> Expr:
     """``row IS [NOT] NULL``: whether all of its values are, or are not."""
     tests: list[Expr] = []
-    for part in parts(node):
-        arg = binder.bind(part)
-        arg = operators.resolved(binder.context, part, arg, TEXT) if arg.type is None else arg
-        tests.append(IsNull(BOOLEAN, False, arg, negated))
+    for arg in values(binder, node.operand, None):
+        arg = operators.resolved(binder.context, node, arg, TEXT) if arg.type is None else arg
+        tests.append(IsNull(BOOLEAN, False, arg, node.negated))
     return conjunction(tests) or true()
 
 
-def distinct_from(binder: ExpressionBinder, node: exp.NullSafeEQ | exp.NullSafeNEQ) -> Expr:
+def distinct_from(binder: ExpressionBinder, node: syntax.IsDistinct) -> Expr:
     """``row IS [NOT] DISTINCT FROM row``."""
-    if not (is_row(node.this) and is_row(node.expression)):
+    if not (is_row(node.left) and is_row(node.right)):
         raise binder.context.unsupported(node, "comparing a row with a non-row value")
-    left, right = values(binder, node.this, None), values(binder, node.expression, None)
+    left, right = values(binder, node.left, None), values(binder, node.right, None)
     if len(left) != len(right):
         raise binder.context.error(node, "unequal number of entries in row expressions", sqlstate.SYNTAX_ERROR)
     same: list[Expr] = []
@@ -152,20 +142,12 @@ def distinct_from(binder: ExpressionBinder, node: exp.NullSafeEQ | exp.NullSafeN
         a, b = operators.comparable(binder.context, node, "=", a, b)
         same.append(IsDistinct(BOOLEAN, False, a, b, True))
     equal = conjunction(same) or true()
-    return equal if isinstance(node, exp.NullSafeEQ) else Not(BOOLEAN, False, equal)
+    return equal if node.negated else Not(BOOLEAN, False, equal)
 
 
-def quantified(binder: ExpressionBinder, node: exp.Expr, op: str, query: exp.Expr, every: bool) -> Expr:
+def quantified(binder: ExpressionBinder, node: syntax.Quantified, query: syntax.Query) -> Expr:
     """``row = ANY (SELECT ...)`` and ``row <> ALL (SELECT ...)``."""
-    if (op, every) not in (("==", False), ("!=", True)):
+    if (node.op, node.is_all) not in (("=", False), ("<>", True)):
         raise binder.context.unsupported(node, "a row with ANY or ALL other than = ANY and <> ALL")
-    plan = binder.queries.bind(query, binder.scope)
-    columns = output_columns(plan)
-    bound = values(binder, node.this, None)
-    if len(bound) != len(columns):
-        many = "many" if len(columns) > len(bound) else "few"
-        raise binder.context.error(node, f"subquery has too {many} columns", sqlstate.SYNTAX_ERROR)
-    args, plan = comparable_with_query(binder.context, node, "=", bound, plan)
-    nullable = any(a.nullable for a in args) or any(c.nullable for c in columns)
-    found = InSubquery(BOOLEAN, nullable, args, plan)
-    return Not(BOOLEAN, nullable, found) if every else found
+    found = binder.in_query(node, node.left, query)
+    return Not(BOOLEAN, found.nullable, found) if node.is_all else found

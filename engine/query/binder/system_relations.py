@@ -6,8 +6,6 @@ Catalog rows are computed when a statement is bound. A statement is valid for on
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any
 
-from sqlglot import exp
-
 from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.relations import SEQUENCE_COLUMNS, is_required
 from exdbsql.engine.query.catalog.source import CatalogSource
@@ -15,11 +13,12 @@ from exdbsql.engine.query.catalog.system_views import find_system_view
 from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.ir.expressions import Call, Column, Const, Expr
 from exdbsql.engine.query.ir.plan import Derived, FunctionScan, OutputColumn, Plan, Project
-from exdbsql.engine.query.semantics.context import StatementContext, name_of
+from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, Source
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.access import ObjectKey, Requirement
+from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, SqlType
 
 if TYPE_CHECKING:
@@ -37,10 +36,10 @@ def catalog_source(context: StatementContext) -> CatalogSource:
     return source
 
 
-def system_relation(binder: "FromBinder", node: exp.Table, alias: str, names: Sequence[str], rel: int) -> Plan | None:
+def system_relation(binder: "FromBinder", node: syntax.TableRef, alias: str, rel: int) -> Plan | None:
     """Add a system relation, sequence or unpopulated materialized view to the scope. Return None for other names."""
     context, dictionary = binder.context, binder.context.dictionary
-    parts = [name_of(part) for part in node.parts]
+    parts = node.parts
     stored = context.relation_name(node)
     schema = parts[-2] if len(parts) > 1 else None
     table = dictionary.tables.get(stored)
@@ -59,9 +58,7 @@ def system_relation(binder: "FromBinder", node: exp.Table, alias: str, names: Se
     else:
         return None
     outputs = tuple(OutputColumn(name, t, True) for name, t in (*columns, ("tableoid", BIGINT)))
-    source = binder.source(alias, rel, outputs[:-1], names, node)
-    source.schemas = (schema or "pg_catalog",)
-    binder.scope.add(source, node)
+    binder.add(node, alias, rel, outputs[:-1]).schemas = (schema or "pg_catalog",)
     context.made[f"tableoid {rel}"] = Column(BIGINT, True, rel, len(columns), "tableoid")
     inner = context.new_rel()
     call = Call(BIGINT, False, "system_rows", "system_rows(txn)", (), names=(("system_rows", read),))
@@ -99,18 +96,18 @@ def _sequence_reader(context: StatementContext, name: str) -> _Reader:
     return read
 
 
-def table_oid(scope: Scope, node: exp.Column) -> Expr:
+def table_oid(scope: Scope, node: syntax.ColumnRef) -> Expr:
     """Resolve a reference to ``tableoid``. An ordinary column of that name takes precedence."""
-    context, qualifier = scope.context, node.args.get("table")
-    sources = scope.sources if qualifier is None else list(filter(None, [scope.source(name_of(qualifier))]))
-    is_ordinary = scope.sees("tableoid") if qualifier is None else any("tableoid" in one.names for one in sources)
+    context, qualifier = scope.context, node.parts[:-1]
+    sources = [scope.qualifier(qualifier, node)] if qualifier else scope.sources
+    is_ordinary = "tableoid" in sources[0].names if qualifier else scope.sees("tableoid")
     found = [] if is_ordinary else [oid for one in sources if (oid := _table_oid(context, one, node)) is not None]
     if len(found) > 1:
         raise context.error(node, 'column reference "tableoid" is ambiguous', sqlstate.AMBIGUOUS_COLUMN)
     return found[0] if found else scope.resolve(node)
 
 
-def _table_oid(context: StatementContext, source: Source, node: exp.Column) -> Expr | None:
+def _table_oid(context: StatementContext, source: Source, node: syntax.ColumnRef) -> Expr | None:
     refuse_under_old_rules("tableoid")
     table = source.table
     if table is None:

@@ -1,89 +1,111 @@
-"""Binds string operations with special syntax: pattern matching, TRIM, padding and concatenation."""
+"""Binds the string operations that no signature describes: pattern matching, COLLATE and concatenation."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 
-from sqlglot import exp
-
-from exdbsql.engine.query.binder import structures, variadic
+from exdbsql.engine.query.binder import variadic
+from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.ir.expressions import Call, Expr, Not
+from exdbsql.engine.query.library.array_values import quantified_array
+from exdbsql.engine.query.library.regex_values import similar_to
+from exdbsql.engine.query.runtime import text as runtime
+from exdbsql.engine.query.runtime.regular_expressions import regexp_ilike, regexp_like
 from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.collation_derivation import with_collation
+from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import uses_old_rules
-from exdbsql.schema.types.sql_types import BOOLEAN, INET, TEXT
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.collations import is_collation
+from exdbsql.schema.types.sql_types import BOOLEAN, INET, TEXT, array_of
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.expressions import ExpressionBinder
 
-
-def like(binder: ExpressionBinder, node: exp.Expr, escape: exp.Expr | None = None) -> Expr:
-    """LIKE, ILIKE, SIMILAR TO and the operators of regular expressions, also with ANY and ALL of an array."""
-    binder.context.only(node, ("this", "expression", "negate"), "LIKE")
-    names: dict[type[exp.Expr], str] = {
-        exp.Like: "like",
-        exp.ILike: "ilike",
-        exp.RegexpLike: "regexp_like",
-        exp.RegexpILike: "regexp_ilike",
-        exp.SimilarTo: "similar_to",
-    }
-    name = names[type(node)]
-    pattern = node.args["expression"]
-    if isinstance(pattern, (exp.Any, exp.All)) or structures.array_quantifier(pattern) is not None:
-        if escape is not None and not uses_old_rules():
-            raise binder.context.error(node, "ESCAPE cannot be used with ANY or ALL", sqlstate.SYNTAX_ERROR)
-        return structures.like_quantified(binder, node, name)
-    args = [binder.text(node.this, name, padded=True), binder.text(pattern, name)]
-    template = f"{name}({{0}}, {{1}})"
-    if escape is not None:
-        args.append(binder.text(escape, "ESCAPE"))
-        template = f"{name}({{0}}, {{1}}, check_escape({{2}}))"
-    names_used = structures.NAMES_OF_LIKE.get(name, ())
-    found = Call(BOOLEAN, any(a.nullable for a in args), name.upper(), template, tuple(args), names=names_used)
-    return Not(BOOLEAN, found.nullable, found) if node.args.get("negate") else found
+_MATCHERS: Final[dict[str, Callable[..., Any]]] = {
+    "like": runtime.like,
+    "ilike": runtime.ilike,
+    "regexp_like": regexp_like,
+    "regexp_ilike": regexp_ilike,
+    "similar_to": similar_to,
+}
+_OPERATORS: Final = {"~~": "like", "~~*": "ilike", "~": "regexp_like", "~*": "regexp_ilike", "similar to": "similar_to"}
+MATCH_OPERATORS: Final = {negation + op: name for op, name in _OPERATORS.items() for negation in ("", "!")}
 
 
-def escape(binder: ExpressionBinder, node: exp.Escape) -> Expr:
-    """``LIKE ... ESCAPE``."""
-    inner = node.this
-    if isinstance(inner, exp.Not):
-        found = like(binder, inner.this, node.expression)
-        return Not(BOOLEAN, found.nullable, found)
-    if not isinstance(inner, (exp.Like, exp.ILike, exp.SimilarTo)):
-        raise binder.context.unsupported(node, "ESCAPE here")
-    return like(binder, inner, node.expression)
+def _text(context: StatementContext, node: syntax.Node, arg: Expr, what: str, *, padded: bool = False) -> Expr:
+    """An argument that must be a text. With `padded`, a char(n) keeps its trailing spaces."""
+    if arg.type is not None and not arg.type.is_text:
+        message = f"argument of {what.upper()} must be type text, not {arg.type}"
+        raise context.error(node, message, sqlstate.UNDEFINED_FUNCTION, "cast it: CAST(... AS text)")
+    if padded and arg.type is not None and not uses_old_rules():
+        return arg
+    return operators.implicit(context, node, arg, TEXT, f"argument of {what.upper()}")
 
 
-def trim(binder: ExpressionBinder, node: exp.Trim) -> Expr:
-    """``TRIM([LEADING | TRAILING | BOTH] characters FROM text)``."""
-    binder.context.only(node, ("this", "expression", "position"), "TRIM")
-    name = {"LEADING": "ltrim", "TRAILING": "rtrim"}.get(str(node.args.get("position") or ""), "btrim")
-    args = [binder.bind(node.this)]
-    if node.args.get("expression") is not None:
-        args.append(binder.bind(node.expression))
-    return binder.call(node, name, args)
+def like(binder: ExpressionBinder, node: syntax.Like) -> Expr:
+    """LIKE, ILIKE and SIMILAR TO."""
+    args = [binder.bind(part) for part in (node.operand, node.pattern, node.escape) if part is not None]
+    return _match(binder.context, node, "similar_to" if node.kind == "similar" else node.kind, args, node.negated)
 
 
-def pad(binder: ExpressionBinder, node: exp.Pad) -> Expr:
-    """``lpad`` and ``rpad``."""
-    binder.context.only(node, ("this", "expression", "fill_pattern", "is_left"), "LPAD")
-    nodes = [node.this, node.expression, node.args.get("fill_pattern")]
-    return binder.call(node, "lpad" if node.args.get("is_left") else "rpad", [binder.bind(n) for n in nodes if n])
+def match_operator(context: StatementContext, node: syntax.Operator, left: Expr, right: Expr) -> Expr:
+    """One of `MATCH_OPERATORS`."""
+    return _match(context, node, MATCH_OPERATORS[node.op], [left, right], node.op.startswith("!"))
 
 
-def initcap(binder: ExpressionBinder, node: exp.Initcap) -> Expr:
-    """``initcap``."""
-    return binder.call(node, "initcap", [binder.bind(node.this)])
+def _match(context: StatementContext, node: syntax.Node, name: str, operands: list[Expr], negated: bool) -> Expr:
+    args = tuple(
+        _text(context, node, arg, name if i < 2 else "ESCAPE", padded=i == 0) for i, arg in enumerate(operands)
+    )
+    template = f"{name}({{0}}, {{1}}, check_escape({{2}}))" if len(args) == 3 else f"{name}({{0}}, {{1}})"
+    names = (("similar_to", similar_to),) if name == "similar_to" else ()
+    found = Call(BOOLEAN, any(a.nullable for a in args), name.upper(), template, args, names=names)
+    return Not(BOOLEAN, found.nullable, found) if negated else found
 
 
-def concat(binder: ExpressionBinder, node: exp.Concat | exp.ConcatWs) -> Expr:
+def match_quantified(context: StatementContext, node: syntax.Quantified, left: Expr, patterns: Expr) -> Expr:
+    """One of `MATCH_OPERATORS` with ANY or ALL of an array."""
+    name, negated = MATCH_OPERATORS[node.op], node.op.startswith("!")
+    every = node.is_all != (negated and not uses_old_rules())  # x NOT LIKE ALL (...) is NOT (x LIKE ANY (...))
+    left = _text(context, node, left, name, padded=True)
+    patterns = operators.implicit(context, node.right, patterns, array_of(TEXT), f"argument of {name.upper()}")
+    names = (("quantified_array", quantified_array), (f"match_{name}", _MATCHERS[name]))
+    template = f"quantified_array({{0}}, {{1}}, match_{name}, {every})"
+    label = f"{name} {'ALL' if every else 'ANY'}"
+    matches = Call(BOOLEAN, True, label, template, (left, patterns), strict=False, names=names)
+    return Not(BOOLEAN, True, matches) if negated else matches
+
+
+def collate(binder: ExpressionBinder, node: syntax.Collate) -> Expr:
+    """``operand COLLATE name``."""
+    context, name = binder.context, node.name
+    if not is_collation(name):
+        raise context.unsupported(node, f'the collation "{name}"')
+    if name not in ("C", "POSIX", "ucs_basic", "default"):
+        refuse_under_old_rules(f'the collation "{name}"')
+    return with_collation(context, _text(context, node, binder.bind(node.operand), "COLLATE", padded=True), name)
+
+
+def _substring(binder: ExpressionBinder, node: syntax.Call) -> Expr:
+    """String constants after the first argument select the forms that take a pattern."""
+    has_pattern = all(isinstance(part, syntax.String) for part in node.args[1:])
+    args = [binder.typed(part) if i and has_pattern else binder.bind(part) for i, part in enumerate(node.args)]
+    return binder.call(node, "substring", args)
+
+
+def _position(binder: ExpressionBinder, node: syntax.Call) -> Expr:
+    return binder.call(node, "strpos", [binder.bind(part) for part in node.args])
+
+
+def _concat(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     """``concat`` and ``concat_ws``, which take anything."""
-    binder.context.only(node, ("expressions",), "CONCAT")
-    if variadic.is_variadic(node):
+    if node.is_variadic:
         return variadic.concatenated(binder, node)
     args = []
-    for part in node.expressions:
+    for part in node.args:
         bound = binder.bind(part)
         if bound.type == BOOLEAN:
             bound = Call(TEXT, bound.nullable, "cast", "('t' if {0} else 'f')", (bound,))
@@ -91,7 +113,7 @@ def concat(binder: ExpressionBinder, node: exp.Concat | exp.ConcatWs) -> Expr:
             bound = Call(TEXT, bound.nullable, "cast", "str({0})", (bound,))
         is_text = bound.type is not None and bound.type.is_text  # a char(n) keeps its trailing spaces
         args.append(bound if is_text and not uses_old_rules() else operators.coerced(binder.context, part, bound, TEXT))
-    name = "concat_ws" if isinstance(node, exp.ConcatWs) else "concat"
+    name = node.name
     if len(args) <= (name == "concat_ws"):
         raise binder.context.error(node, f"function {name} needs more arguments", sqlstate.UNDEFINED_FUNCTION)
     slots = ", ".join(f"{{{i}}}" for i in range(len(args)))
@@ -99,16 +121,4 @@ def concat(binder: ExpressionBinder, node: exp.Concat | exp.ConcatWs) -> Expr:
     return Call(TEXT, nullable, name, f"{name}({slots})", tuple(args), strict=False)
 
 
-METHODS: Final[dict[type[exp.Expr], Callable[[Any, Any], Expr]]] = {
-    exp.Like: like,
-    exp.ILike: like,
-    exp.RegexpLike: like,
-    exp.RegexpILike: like,
-    exp.SimilarTo: like,
-    exp.Escape: escape,
-    exp.Trim: trim,
-    exp.Pad: pad,
-    exp.Initcap: initcap,
-    exp.Concat: concat,
-    exp.ConcatWs: concat,
-}
+FORMS: Final = {"concat": _concat, "concat_ws": _concat, "position": _position, "substring": _substring}

@@ -5,14 +5,13 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from sqlglot import exp
-
 from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.functions.signatures import resolve
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.library.array_values import elements_of
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
+from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, TEXT, array_of
 
 if TYPE_CHECKING:
@@ -21,14 +20,9 @@ if TYPE_CHECKING:
 _NAMES = (("elements_of", elements_of),)
 
 
-def is_variadic(node: exp.Expr) -> bool:
-    """Whether a call's last argument is VARIADIC."""
-    return bool(node.expressions) and isinstance(node.expressions[-1], exp.Variadic)
-
-
-def call(binder: ExpressionBinder, node: exp.Expr, name: str) -> Expr:
+def call(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     """The call of a variadic function of the table."""
-    *fixed, last = node.expressions
+    name, (*fixed, last) = node.name, node.args
     args = [binder.bind(a) for a in fixed]
     items = _array(binder, last)
     element = items.known_type.element
@@ -53,14 +47,14 @@ def call(binder: ExpressionBinder, node: exp.Expr, name: str) -> Expr:
     return replace(made, template=template, args=(*made.args[:-1], items), nullable=True, names=(*made.names, *_NAMES))
 
 
-def concatenated(binder: ExpressionBinder, node: exp.Concat | exp.ConcatWs) -> Expr:
+def concatenated(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     """``concat(VARIADIC array)`` and ``concat_ws(separator, VARIADIC array)``."""
-    *fixed, last = node.expressions
+    *fixed, last = node.args
     items = _array(binder, last)
     if items.known_type.element == BOOLEAN:
         raise binder.context.unsupported(node, "VARIADIC of an array of booleans")
     args = [operators.coerced(binder.context, part, binder.bind(part), TEXT) for part in fixed]
-    name = "concat_ws" if isinstance(node, exp.ConcatWs) else "concat"
+    name = node.name
     slots = "".join(f"{{{i}}}, " for i in range(len(args)))
     template = f"{name}({slots}*elements_of({{{len(args)}}}))"
     whole = (*args, convert(items, array_of(TEXT)))
@@ -68,17 +62,17 @@ def concatenated(binder: ExpressionBinder, node: exp.Concat | exp.ConcatWs) -> E
     return Call(TEXT, True, name, guard, whole, strict=False, names=_NAMES)
 
 
-def count_of_nulls(binder: ExpressionBinder, node: exp.Anonymous, name: str) -> Expr:
+def count_of_nulls(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     """``num_nulls(VARIADIC array)`` and ``num_nonnulls(VARIADIC array)``."""
-    items = _array(binder, node.expressions[-1])
+    name, items = node.name, _array(binder, node.args[-1])
+    if len(node.args) > 1:
+        raise operators.no_function(binder.context, node, name, [binder.bind(a) for a in node.args])
     test = "is None" if name == "num_nulls" else "is not None"
     return Call(INTEGER, True, name, f"sum(1 for e in elements_of({{0}}) if e {test})", (items,), names=_NAMES)
 
 
-def _array(binder: ExpressionBinder, node: exp.Expr) -> Expr:
-    items = binder.bind(node.this)
-    if items.type is None:
-        items = operators.resolved(binder.context, node, items, array_of(TEXT))
+def _array(binder: ExpressionBinder, node: syntax.Expression) -> Expr:
+    items = binder.typed(node, array_of(TEXT))
     if items.known_type.element is None:
-        raise binder.context.error(node.this, "VARIADIC argument must be an array", sqlstate.DATATYPE_MISMATCH)
+        raise binder.context.error(node, "VARIADIC argument must be an array", sqlstate.DATATYPE_MISMATCH)
     return items

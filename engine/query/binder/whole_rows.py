@@ -8,78 +8,52 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from sqlglot import exp
-
+from exdbsql.engine.query.catalog.catalog_types import NUMBERED_ELEMENT
 from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.functions.reals import for_output
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.library.json_values import RawJson, Record, RowJson, json_text, to_jsonb
-from exdbsql.engine.query.parser.tokens import MARK
-from exdbsql.engine.query.semantics import operators
-from exdbsql.engine.query.semantics.context import name_of
 from exdbsql.engine.query.semantics.scope import Source
 from exdbsql.schema import sqlstate
-from exdbsql.schema.types.sql_types import JSON, JSONB, TEXT
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.sql_types import INTEGER, JSON, JSONB
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.expressions import ExpressionBinder
 
 
-def source_of(binder: ExpressionBinder, node: exp.Expr) -> Source | None:
+def source_of(binder: ExpressionBinder, node: syntax.Expression) -> Source | None:
     """The relation whose whole row a node names (``t``, ``t.*``); None where it names something else."""
-    while isinstance(node, exp.Paren):
-        node = node.this
-    if not isinstance(node, exp.Column):
-        return None
-    if isinstance(node.this, exp.Star):
-        return binder.scope.source(name_of(node.args["table"])) if node.args.get("table") is not None else None
-    if node.args.get("table") is not None:
-        return None
-    wanted = name_of(node.this)
-    if binder.scope.sees(wanted):
-        return None
-    return binder.scope.source(wanted)
+    if isinstance(node, syntax.Star) and node.parts:
+        return binder.scope.source(node.parts[-1], *node.parts[-2:-1])
+    if isinstance(node, syntax.ColumnRef) and len(node.parts) == 1 and not binder.scope.sees(node.parts[0]):
+        return binder.scope.source(node.parts[0])
+    return None
 
 
-def taken_apart(binder: ExpressionBinder, node: exp.Expr) -> exp.Expr:
-    """A row of the columns, for the name of a whole row; any other node as it is."""
-    source = source_of(binder, node)
-    if source is None:
-        return node
-    columns = [
-        exp.Column(this=exp.to_identifier(name, quoted=True), table=exp.to_identifier(source.alias, quoted=True))
-        for name in source.names
-    ]
-    return exp.Tuple(expressions=columns)
+def field(binder: ExpressionBinder, node: syntax.Field) -> Expr:
+    """``(row).name``, for a table's row or a result of ``_pg_expandarray``."""
+    source = source_of(binder, node.operand)
+    if source is not None and node.name is not None:
+        return binder.scope.resolve(syntax.ColumnRef(node.start, (source.alias, node.name), node.start))
+    if node.name in ("x", "n") and (record := binder.bind(node.operand)).type is NUMBERED_ELEMENT:
+        return Call(INTEGER, True, node.name, "{0}[0]" if node.name == "x" else "{0}[1]", (record,))
+    raise binder.context.unsupported(node, "a field of a row other than (table).column")
 
 
-def field(binder: ExpressionBinder, node: exp.Dot) -> Expr:
-    """``(t).column``."""
-    source = source_of(binder, node.this) if isinstance(node.this, exp.Paren) else None
-    if source is None or not isinstance(node.expression, exp.Identifier):
-        raise binder.context.unsupported(node, "a field of a row other than (table).column")
-    table = exp.to_identifier(source.alias, quoted=True)
-    return binder.scope.resolve(exp.Column(this=node.expression, table=table))
-
-
-def counted(binder: ExpressionBinder, node: exp.Expr) -> exp.Expr | None:
-    """What ``count(t)`` counts: all rows, or those that an outer join found; None where the argument is no whole row."""
-    source = source_of(binder, node)
-    if source is None:
-        return None
+def counted(binder: ExpressionBinder, node: syntax.Expression, source: Source) -> list[Expr]:
+    """The arguments of ``count(t)``: none for all rows, or a column that is NULL if an outer join found no row."""
     if not source.optional:
-        return exp.Star()
+        return []
     table = source.table
-    for column in table.columns if table is not None else ():
+    for i, column in enumerate(table.columns if table is not None else ()):
         in_key = table is not None and table.primary_key is not None and column.name in table.primary_key.columns
         if column.not_null or in_key:
-            return exp.Column(
-                this=exp.to_identifier(column.name, quoted=True), table=exp.to_identifier(source.alias, quoted=True)
-            )
+            return [source.column(i)]
     raise binder.context.unsupported(node, "count() of a row on the nullable side of an outer join")
 
 
-def document(binder: ExpressionBinder, node: exp.Expr, name: str) -> Expr | None:
+def document(binder: ExpressionBinder, node: syntax.Expression, name: str) -> Expr | None:
     """A whole row as an argument of the function `name` of documents; None where the node is something else."""
     if "json" not in name:
         return None
@@ -107,15 +81,15 @@ def _as_json(expr: Expr) -> Expr:
     return Call(JSON, expr.nullable, "json", "RawJson({0})", (expr,), names=(("RawJson", RawJson),))
 
 
-def to_document(binder: ExpressionBinder, node: exp.Anonymous) -> Expr:
+def to_document(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     """``to_json``, ``to_jsonb``, ``row_to_json``."""
-    name = name_of(node.this)
-    if len(node.expressions) == 1:
-        found = document(binder, node.expressions[0], name)
+    name = node.name
+    if len(node.args) == 1:
+        found = document(binder, node.args[0], name)
         if found is not None:
             return found
-        if isinstance(node.expressions[0], exp.Anonymous) and name_of(node.expressions[0].this) == "row":
-            return _unnamed_row(binder, node.expressions[0], name)
+        if isinstance(node.args[0], syntax.Row):
+            return _unnamed_row(binder, node.args[0], name)
     if name == "row_to_json":
         raise binder.context.error(
             node,
@@ -123,13 +97,12 @@ def to_document(binder: ExpressionBinder, node: exp.Anonymous) -> Expr:
             sqlstate.UNDEFINED_FUNCTION,
             "pass the name of a table in FROM, or ROW(...)",
         )
-    return binder.call(node, name, [binder.bind(a) for a in node.expressions])
+    return binder.call(node, name, [binder.bind(a) for a in node.args])
 
 
-def _unnamed_row(binder: ExpressionBinder, node: exp.Anonymous, name: str) -> Expr:
+def _unnamed_row(binder: ExpressionBinder, node: syntax.Row, name: str) -> Expr:
     """``ROW(...)``, whose columns are f1, f2 and so on."""
-    parts = [binder.bind(p) for p in node.expressions]
-    parts = [operators.resolved(binder.context, node, p, TEXT) if p.type is None else p for p in parts]
+    parts = [binder.typed(part) for part in node.fields]
     names = tuple(f"f{i + 1}" for i in range(len(parts)))
     slots = "".join(f"{{{i}}}, " for i in range(len(parts)))
     args = tuple(_as_json(p) if p.type == JSON else for_output(p) for p in parts)
@@ -138,12 +111,9 @@ def _unnamed_row(binder: ExpressionBinder, node: exp.Anonymous, name: str) -> Ex
     return convert(text, JSONB) if name == "to_jsonb" else text
 
 
-def table_columns(binder: ExpressionBinder, node: exp.Expr) -> tuple[tuple[str, ...], tuple[Any, ...]] | None:
+def table_columns(binder: ExpressionBinder, node: syntax.Expression) -> tuple[tuple[str, ...], tuple[Any, ...]] | None:
     """Names and types of the columns of ``NULL::t``, the row type of a table; None where the node is something else."""
-    while isinstance(node, exp.Paren):
-        node = node.this
-    if not isinstance(node, exp.Cast) or not isinstance(node.this, exp.Null):
+    if not isinstance(node, syntax.Cast) or not isinstance(node.operand, syntax.Null) or node.type.is_array:
         return None
-    name = node.args["to"].sql("postgres").replace(MARK, "").strip('"').lower()
-    table = binder.context.dictionary.tables.get(name)
+    table = binder.context.dictionary.tables.get(binder.context.names.relation(node.type.parts))
     return None if table is None else (table.column_names, table.column_types)

@@ -5,14 +5,15 @@ Each call becomes a column of a new relation. Windows are evaluated after groupi
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, Final
+from typing import Final
 
-from sqlglot import exp
-
+from exdbsql.engine.query.binder import aggregates, calls
+from exdbsql.engine.query.binder.aggregates import sort_key
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
-from exdbsql.engine.query.binder.grouping import Grouping, sort_key
-from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, AGGREGATE_NODES, WINDOW_FUNCTIONS
+from exdbsql.engine.query.binder.grouping import Grouping
+from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
 from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.ir.expressions import Column, Const, Expr
 from exdbsql.engine.query.ir.plan import (
@@ -24,18 +25,12 @@ from exdbsql.engine.query.ir.plan import (
     used_rels,
 )
 from exdbsql.engine.query.semantics import operators
-from exdbsql.engine.query.semantics.context import StatementContext, name_of
+from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, DATE, DOUBLE, INTEGER, INTERVAL, TEXT, TIME, TIMESTAMP, SqlType
 
-_EXCLUDE: Final = {
-    "": "no others",
-    "NO OTHERS": "no others",
-    "CURRENT ROW": "current row",
-    "GROUP": "group",
-    "TIES": "ties",
-}
 _RANKS: Final = {
     "row_number": BIGINT,
     "rank": BIGINT,
@@ -52,23 +47,31 @@ class WindowCalls:
     context: StatementContext
     grouping: Grouping
     rel: int
-    named: dict[str, exp.Window] = field(default_factory=dict)
+    named: dict[str, syntax.Window] = field(default_factory=dict)
     calls: list[WindowCall] = field(default_factory=list)
+    used: set[str] = field(default_factory=set)
 
-    def define(self, windows: list[exp.Window]) -> None:
+    def define(self, windows: Sequence[syntax.NamedWindow]) -> None:
         """Register the definitions of the WINDOW clause."""
-        for window in windows:
-            name = name_of(window.this)
-            if name in self.named:
-                raise self.context.error(window, f'window "{name}" is already defined', sqlstate.WINDOWING_ERROR)
-            self.named[name] = window
+        for one in windows:
+            if one.name in self.named:
+                raise self.context.error(one, f'window "{one.name}" is already defined', sqlstate.WINDOWING_ERROR)
+            self.named[one.name] = one.window
 
-    def add(self, outer: ExpressionBinder, node: exp.Window) -> Expr:
+    def check(self, outer: ExpressionBinder) -> None:
+        """Bind the definitions that no call uses, to report their errors."""
+        for name, window in self.named.items():
+            if name not in self.used:
+                self._spec(self._inner(outer), window, (name,))
+
+    def _inner(self, outer: ExpressionBinder) -> ExpressionBinder:
+        return ExpressionBinder(self.context, outer.scope, outer.queries, "window function arguments", self.grouping)
+
+    def add(self, outer: ExpressionBinder, node: syntax.Call) -> Expr:
         """Register a call and return its result column."""
-        self.context.only(node, ("this", "partition_by", "order", "spec", "alias", "over"), "OVER")
-        inner = ExpressionBinder(self.context, outer.scope, outer.queries, "window function arguments", self.grouping)
-        spec = self._spec(inner, node, ())
-        call = self._call(inner, node.this, spec)
+        assert node.over is not None
+        inner = self._inner(outer)
+        call = self._call(inner, node, self._spec(inner, node.over, ()))
         if call not in self.calls:
             self.calls.append(call)
         nullable = call.name not in (*_RANKS, "count", "regr_count")
@@ -76,50 +79,34 @@ class WindowCalls:
 
     # the function
 
-    def _call(self, inner: ExpressionBinder, node: exp.Expr, spec: WindowSpec) -> WindowCall:
-        function = node.this if isinstance(node, exp.Filter) else node
-        if isinstance(function, (exp.IgnoreNulls, exp.RespectNulls)):
-            raise self.context.unsupported(function, "IGNORE NULLS and RESPECT NULLS")
-        if isinstance(function, exp.WithinGroup):
-            raise self.context.unsupported(function, "OVER for an ordered-set aggregate")
-        if isinstance(function, exp.Anonymous):
-            name = name_of(function.this)
-            if name in WINDOW_FUNCTIONS:
-                if function is not node:
-                    raise self.context.error(
-                        node,
-                        "FILTER is not implemented for non-aggregate window functions",
-                        sqlstate.FEATURE_NOT_SUPPORTED,
-                    )
-                return self._window_function(inner, function, name, spec)
-            if name not in AGGREGATE_NAMES and name not in self.context.aggregates:
-                raise self._no_window_function(function, name)
-        elif type(function) not in AGGREGATE_NODES:
-            raise self._no_window_function(function, type(function).__name__.lower())
-        filtering = ExpressionBinder(self.context, inner.scope, inner.queries, "FILTER", self.grouping)
-        aggregate = self.grouping.bound_call(inner, filtering, node)
-        if aggregate.distinct:
-            raise self.context.unsupported(node, "DISTINCT in a window function")
-        if aggregate.order:
-            raise self.context.unsupported(node, "ORDER BY in the arguments of a window function")
+    def _call(self, inner: ExpressionBinder, node: syntax.Call, spec: WindowSpec) -> WindowCall:
+        context, name = self.context, node.name
+        if node.is_within_group:
+            raise context.unsupported(node, "OVER for an ordered-set aggregate")
+        if name not in WINDOW_FUNCTIONS and not calls.is_aggregate(context, node):
+            message = f"OVER specified, but {name} is not a window function nor an aggregate function"
+            hint = did_you_mean(name, (*WINDOW_FUNCTIONS, *AGGREGATE_NAMES))
+            raise context.error(node, message, sqlstate.WRONG_OBJECT_TYPE, hint)
+        if node.is_distinct:
+            raise context.unsupported(node, "DISTINCT in a window function")
+        if node.order:
+            raise context.unsupported(node, "ORDER BY in the arguments of a window function")
+        if name in WINDOW_FUNCTIONS:
+            return self._window_function(inner, node, name, spec)
+        filtering = ExpressionBinder(context, inner.scope, inner.queries, "FILTER", self.grouping)
+        aggregate = aggregates.bound_call(inner, filtering, node)
         return WindowCall(aggregate.name, (), aggregate.type, spec, aggregate)
 
-    def _no_window_function(self, node: exp.Expr, name: str) -> Exception:
-        return self.context.error(
-            node,
-            f"OVER specified, but {name} is not a window function nor an aggregate function",
-            sqlstate.WRONG_OBJECT_TYPE,
-            did_you_mean(name, (*WINDOW_FUNCTIONS, *AGGREGATE_NAMES)),
-        )
-
-    def _window_function(self, inner: ExpressionBinder, node: exp.Anonymous, name: str, spec: WindowSpec) -> WindowCall:
-        args = [inner.bind(a) for a in node.expressions]
+    def _window_function(self, inner: ExpressionBinder, node: syntax.Call, name: str, spec: WindowSpec) -> WindowCall:
+        if node.filter is not None:
+            message = "FILTER is not implemented for non-aggregate window functions"
+            raise self.context.error(node, message, sqlstate.FEATURE_NOT_SUPPORTED)
+        args = [inner.bind(a) for a in node.args]
         least, most = {"ntile": (1, 1), "lag": (1, 3), "lead": (1, 3), "nth_value": (2, 2)}.get(
             name, (1, 1) if name.endswith("_value") else (0, 0)
         )
-        if not least <= len(args) <= most:
-            shown = ", ".join(operators.type_name(a.type) for a in args)
-            raise self.context.error(node, f"function {name}({shown}) does not exist", sqlstate.UNDEFINED_FUNCTION)
+        if not least <= len(args) <= most or node.is_variadic:
+            raise operators.no_function(self.context, node, name, args)
         if name in _RANKS:
             return WindowCall(name, (), _RANKS[name], spec)
         if name == "ntile":
@@ -133,79 +120,53 @@ class WindowCalls:
             result = target or result
         return WindowCall(name, (value, *rest), result, spec)
 
-    def _integer(self, node: exp.Expr, arg: Expr) -> Expr:
+    def _integer(self, node: syntax.Node, arg: Expr) -> Expr:
         return operators.implicit(self.context, node, arg, INTEGER, "argument")
 
     # the window
 
-    def _spec(self, inner: ExpressionBinder, node: exp.Window, seen: tuple[str, ...]) -> WindowSpec:
-        base: WindowSpec | None = None
-        alias = node.args.get("alias")
-        if alias is not None:
-            base = self._named(inner, alias, seen, copied=self._has_more(node))
-        partition = tuple(self._sortable(inner, p) for p in node.args.get("partition_by") or ())
-        order_node = node.args.get("order")
-        order = tuple(sort_key(inner, key) for key in order_node.expressions) if order_node is not None else ()
+    def _spec(self, inner: ExpressionBinder, node: syntax.Window, seen: tuple[str, ...]) -> WindowSpec:
+        base = None if node.base is None else self._base(inner, node, node.base, seen)
+        partition = tuple(operators.sortable(self.context, part, inner.typed(part)) for part in node.partition)
+        order = tuple(sort_key(inner, key) for key in node.order)
+        frame = None
         if base is not None:
-            if partition:
-                raise self._override(alias, "PARTITION BY")
-            if order and base.order:
-                raise self._override(alias, "ORDER BY")
-            partition, order = base.partition, order or base.order
-        frame_node = node.args.get("spec")
-        frame = base.frame if base is not None else None
-        if frame_node is not None:
-            order, frame = self._frame(inner, frame_node, order)
+            if partition or (order and base.order):
+                message = f'cannot override {"PARTITION" if partition else "ORDER"} BY clause of window "{node.base}"'
+                raise self.context.error(node, message, sqlstate.WINDOWING_ERROR)
+            partition, order, frame = base.partition, order or base.order, base.frame
+        if node.frame is not None:
+            order, frame = self._frame(inner, node.frame, order)
         return WindowSpec(partition, _significant(order, frame), frame)
 
-    def _has_more(self, node: exp.Window) -> bool:
-        return any(node.args.get(k) for k in ("partition_by", "order", "spec"))
-
-    def _override(self, alias: Any, what: str) -> Exception:
-        return self.context.error(
-            alias, f'cannot override {what} clause of window "{name_of(alias)}"', sqlstate.WINDOWING_ERROR
-        )
-
-    def _named(self, inner: ExpressionBinder, alias: exp.Expr, seen: tuple[str, ...], *, copied: bool) -> WindowSpec:
-        name = name_of(alias)
+    def _base(self, inner: ExpressionBinder, node: syntax.Window, name: str, seen: tuple[str, ...]) -> WindowSpec:
         window = self.named.get(name)
         if window is None or name in seen:
             raise self.context.error(
-                alias, f'window "{name}" does not exist', sqlstate.UNDEFINED_OBJECT, did_you_mean(name, self.named)
+                node, f'window "{name}" does not exist', sqlstate.UNDEFINED_OBJECT, did_you_mean(name, self.named)
             )
+        self.used.add(name)
         found = self._spec(inner, window, (*seen, name))
-        if copied and found.frame is not None:
+        # Unlike in PostgreSQL, OVER (name) without further clauses means OVER name.
+        if found.frame is not None and (node.partition or node.order or node.frame):
             raise self.context.error(
-                alias, f'cannot copy window "{name}" because it has a frame clause', sqlstate.WINDOWING_ERROR
+                node, f'cannot copy window "{name}" because it has a frame clause', sqlstate.WINDOWING_ERROR
             )
         return found
-
-    def _sortable(self, inner: ExpressionBinder, node: exp.Expr) -> Expr:
-        expr = inner.bind(node)
-        if expr.type is None:
-            expr = operators.resolved(self.context, node, expr, TEXT)
-        return operators.sortable(self.context, node, expr)
 
     # the frame
 
     def _frame(
-        self, inner: ExpressionBinder, node: exp.WindowSpec, order: tuple[SortKey, ...]
+        self, inner: ExpressionBinder, node: syntax.Frame, order: tuple[SortKey, ...]
     ) -> tuple[tuple[SortKey, ...], WindowFrame]:
-        mode = str(node.args.get("kind")).lower()
+        mode = node.unit
         if mode == "groups" and not order:
             raise self.context.error(node, "GROUPS mode requires an ORDER BY clause", sqlstate.WINDOWING_ERROR)
-        exclude = _EXCLUDE[str(node.args.get("exclude") or "").upper()]
         sides: list[tuple[str, bool, Expr | None]] = []
-        for which in ("start", "end"):
-            value = node.args.get(which)
-            side = str(node.args.get(f"{which}_side") or "").upper()
-            if value is None:
-                value = "CURRENT ROW"
-            if isinstance(value, str):
-                kind = "current" if value.upper() == "CURRENT ROW" else "unbounded"
-                sides.append((kind, side == "PRECEDING", None))
-            else:
-                sides.append(("offset", side == "PRECEDING", inner.bind(value)))
+        for bound in (node.first, node.last):
+            offset = None if bound.offset is None else inner.bind(bound.offset)
+            kind = "current" if bound.kind == "current row" else "unbounded" if offset is None else "offset"
+            sides.append((kind, bound.kind == "preceding", offset))
         self._check_bounds(node, sides)
         if mode == "range" and any(kind == "offset" for kind, _, _ in sides):
             order = self._range_order(node, order)
@@ -213,9 +174,9 @@ class WindowCalls:
             FrameBound(kind, before, self._offset(node, mode, offset, order) if offset is not None else None)
             for kind, before, offset in sides
         ]
-        return order, WindowFrame(mode, bounds[0], bounds[1], exclude)
+        return order, WindowFrame(mode, bounds[0], bounds[1], node.exclude or "no others")
 
-    def _check_bounds(self, node: exp.Expr, sides: list[tuple[str, bool, Expr | None]]) -> None:
+    def _check_bounds(self, node: syntax.Node, sides: list[tuple[str, bool, Expr | None]]) -> None:
         (start, start_before, _), (end, end_before, _) = sides
         problem = None
         if start == "unbounded" and not start_before:
@@ -229,7 +190,7 @@ class WindowCalls:
         if problem is not None:
             raise self.context.error(node, problem, sqlstate.WINDOWING_ERROR)
 
-    def _range_order(self, node: exp.Expr, order: tuple[SortKey, ...]) -> tuple[SortKey, ...]:
+    def _range_order(self, node: syntax.Node, order: tuple[SortKey, ...]) -> tuple[SortKey, ...]:
         if len(order) != 1:
             raise self.context.error(
                 node,
@@ -244,7 +205,7 @@ class WindowCalls:
             raise self.context.unsupported(node, f"RANGE with an offset for the type {kind}")
         return order
 
-    def _offset(self, node: exp.Expr, mode: str, offset: Expr, order: tuple[SortKey, ...]) -> Expr:
+    def _offset(self, node: syntax.Node, mode: str, offset: Expr, order: tuple[SortKey, ...]) -> Expr:
         if used_rels(offset):
             raise self.context.error(
                 node, f"argument of {mode.upper()} must not contain variables", sqlstate.INVALID_COLUMN_REFERENCE

@@ -1,172 +1,197 @@
 """Binds common table expressions (CTEs), including recursive, correlated and data-modifying ones.
 
 A CTE is computed once, with or without MATERIALIZED. An unreferenced CTE is computed only if it modifies data. SEARCH,
-CYCLE, mutual recursion and a WITH clause of a data-modifying CTE are not supported.
+CYCLE and mutual recursion are not supported.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import dataclass, field, replace
-from typing import Any
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from graphlib import CycleError, TopologicalSorter
+from typing import TYPE_CHECKING
 
-from sqlglot import exp
-
-from exdbsql.engine.query.binder.locking_clauses import InheritedClause
-from exdbsql.engine.query.binder.query import CommonTable, QueryBinder, renamed, settle
+from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES
 from exdbsql.engine.query.ir.expressions import Const
 from exdbsql.engine.query.ir.plan import CteScan, OutputColumn, Plan, Recursive, With, output_columns, used_rels, walk
+from exdbsql.engine.query.ir.statements import Change
 from exdbsql.engine.query.semantics import operators
-from exdbsql.engine.query.semantics.context import StatementContext, name_of
-from exdbsql.engine.query.semantics.outputs import convert_outputs
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.outputs import convert_outputs, settle
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax import tree
 
-_QUERIES = (exp.Select, exp.SetOperation, exp.Subquery, exp.Values)
-CHANGES = (exp.Insert, exp.Update, exp.Delete, exp.Merge)
+if TYPE_CHECKING:
+    from exdbsql.engine.query.binder.query import QueryBinder
+
+
+@dataclass(frozen=True, slots=True)
+class CommonTable:
+    """A common table expression that is in scope. `columns` is None for a change without RETURNING."""
+
+    number: int
+    columns: tuple[OutputColumn, ...] | None
+    table_rel: int | None = None
+
+    def readable_columns(self, context: StatementContext, node: syntax.TableRef) -> tuple[OutputColumn, ...]:
+        """The columns for a reference in FROM."""
+        if self.columns is None:
+            message = f'WITH query "{node.parts[0]}" does not have a RETURNING clause'
+            raise context.error(node, message, sqlstate.FEATURE_NOT_SUPPORTED)
+        return self.columns
+
+    def scan(self, rel: int, alias: str) -> Plan:
+        """The plan node for a reference in FROM."""
+        return CteScan(rel, self.number, alias, len(self.columns or ()), self.table_rel)
 
 
 @dataclass(slots=True)
 class BoundTable:
-    """One common table: its plan, or the statement that changes a table (`change`, with the columns of RETURNING)."""
+    """One common table: its plan, or the statement that changes a table."""
 
     number: int
     name: str
-    plan: Plan | None
-    table_rel: int | None
-    change: Any = None
+    part: Plan | Change
+    table_rel: int | None = None
 
 
 @dataclass(slots=True)
 class CommonTables:
-    """Binds a WITH clause for `outer`. `changes` binds data-modifying statements if they are allowed."""
+    """Binds WITH clauses. `made` lists each table after those that it reads."""
 
-    outer: QueryBinder
-    bind_change: Callable[[exp.Expr, QueryBinder], Any] | None = None
+    context: StatementContext
     made: list[BoundTable] = field(default_factory=list)
 
-    @property
-    def context(self) -> StatementContext:
-        """The statement's context."""
-        return self.outer.context
+    def define(
+        self,
+        node: syntax.With | None,
+        outer: QueryBinder,
+        parent: Scope | None,
+        bind_change: Callable[[syntax.Change, QueryBinder], Change] | None = None,
+    ) -> QueryBinder:
+        """Bind the tables of a clause, and return a query binder that has them in scope.
 
-    def bind(self, node: exp.Expr, with_: exp.With, parent: Scope | None, inherited: InheritedClause | None) -> Plan:
-        """The plan of a query with its WITH. An inherited locking clause applies only to the query."""
-        inner = self.tables(with_, parent)
-        body_node = node.copy()
-        body_node.set("with_", None)
-        body = inner.bind(body_node, parent, inherited)
-        used = self._used(body)
-        kept = [t for t in self.made if t.number in used and t.plan is not None]
-        if not kept:
-            return body
-        return With(
-            tuple((t.number, t.name, t.plan) for t in kept if t.plan is not None),
-            body,
-            tuple(t.table_rel for t in kept),
-        )
-
-    def tables(self, with_: exp.With, parent: Scope | None) -> QueryBinder:
-        """Bind the common table expressions into `made`, and return a query binder that has them in scope."""
-        order = with_.args.get("search")
-        if order is not None:
-            kind = str(order.args["kind"])  # CYCLE; of SEARCH the order, DEPTH or BREADTH
-            raise self.context.unsupported(with_, f"{kind if kind == 'CYCLE' else f'SEARCH {kind} FIRST'} in WITH")
-        self.context.only(with_, ("expressions", "recursive"), "WITH")
-        inner = QueryBinder(self.context, self.outer.ctes)
-        for cte in with_.expressions:
-            self.context.only(cte, ("this", "alias", "materialized"), "WITH")
-            name = name_of(cte.args["alias"].this)
-            if any(t.name == name for t in self.made):
-                raise self.context.error(
-                    cte, f'WITH query name "{name}" specified more than once', sqlstate.DUPLICATE_ALIAS
-                )
-            self._table(cte, name, inner, parent, recursive=bool(with_.args.get("recursive")))
+        `bind_change` binds a data-modifying statement. Only the outermost clause of a statement has it.
+        """
+        if node is None:
+            return outer
+        inner = outer.nested()
+        for cte in self._in_order(node):
+            number = self.context.new_cte()
+            if isinstance(cte.statement, syntax.Query):
+                inner.ctes[cte.name] = self._query(cte, cte.statement, number, inner, parent, node.is_recursive)
+                continue
+            assert isinstance(cte.statement, syntax.Change)
+            if bind_change is None:
+                message = "WITH clause containing a data-modifying statement must be at the top level"
+                raise self.context.error(cte, message, sqlstate.FEATURE_NOT_SUPPORTED)
+            if node.is_recursive and cte.name in _free_names(cte.statement):
+                message = f'recursive query "{cte.name}" must not contain data-modifying statements'
+                raise self.context.error(cte, message, sqlstate.INVALID_RECURSION)
+            change = bind_change(cte.statement, self.define(cte.statement.with_, inner, parent))
+            self.made.append(BoundTable(number, cte.name, change))
+            columns = change.returning and self._columns(cte, change.returning.columns, nullable=True)
+            inner.ctes[cte.name] = CommonTable(number, columns)
         return inner
 
-    def _table(self, cte: exp.CTE, name: str, inner: QueryBinder, parent: Scope | None, *, recursive: bool) -> None:
-        number = self.context.new_cte()
-        if isinstance(cte.this, CHANGES):
-            self._change(cte, number, name, inner)
-            return
-        if not isinstance(cte.this, _QUERIES):
-            raise self.context.unsupported(cte, f"{type(cte.this).__name__.upper()} in WITH")
-        if recursive and _mentions(cte.this, name):
-            plan: Plan = self._recursive(cte, name, number, inner, parent)
+    def around(self, body: Plan) -> Plan:
+        """`body` with the tables that it needs, directly or through others."""
+        used, kept = _scanned(body), []
+        for table in reversed(self.made):
+            if table.number in used and isinstance(table.part, Plan):
+                used |= _scanned(table.part)
+                kept.append(((table.number, table.name, table.part), table.table_rel))
+        if not kept:
+            return body
+        ctes, table_rels = zip(*reversed(kept), strict=True)
+        return With(ctes, body, table_rels)
+
+    def _in_order(self, node: syntax.With) -> Sequence[syntax.CommonTable]:
+        """The tables in the order in which they can be bound. With RECURSIVE, a table may read a later one."""
+        named: dict[str, syntax.CommonTable] = {}
+        for cte in node.tables:
+            if named.setdefault(cte.name, cte) is not cte:
+                message = f'WITH query name "{cte.name}" specified more than once'
+                raise self.context.error(cte, message, sqlstate.DUPLICATE_ALIAS)
+        if not node.is_recursive or len(named) == 1:
+            return node.tables
+        needs = {
+            name: [other for other in _free_names(cte.statement) if other != name and other in named]
+            for name, cte in named.items()
+        }
+        try:
+            return [named[name] for name in TopologicalSorter(needs).static_order()]
+        except CycleError:
+            raise self.context.unsupported(node, "mutual recursion between WITH items") from None
+
+    def _query(
+        self,
+        cte: syntax.CommonTable,
+        query: syntax.Query,
+        number: int,
+        queries: QueryBinder,
+        parent: Scope | None,
+        may_recurse: bool,
+    ) -> CommonTable:
+        if may_recurse and cte.name in _free_names(query):
+            plan = self._recursive(cte, query, number, queries, parent)
         else:
-            plan = settle(self.context, inner.bind(cte.this, parent))
-        columns = renamed(self.context, plan, cte.args["alias"])
+            plan = settle(self.context, queries.bind(query, parent))
         table_rel = self.context.new_rel() if used_rels(plan) else None
-        self.made.append(BoundTable(number, name, plan, table_rel))
-        inner.ctes[name] = CommonTable(number, columns, table_rel)
+        self.made.append(BoundTable(number, cte.name, plan, table_rel))
+        return CommonTable(number, self._columns(cte, output_columns(plan)), table_rel)
 
-    def _change(self, cte: exp.CTE, number: int, name: str, inner: QueryBinder) -> None:
-        if self.bind_change is None:
-            raise self.context.error(
-                cte.this,
-                "WITH clause containing a data-modifying statement must be at the top level",
-                sqlstate.FEATURE_NOT_SUPPORTED,
+    def _columns(
+        self, cte: syntax.CommonTable, columns: Sequence[OutputColumn], *, nullable: bool = False
+    ) -> tuple[OutputColumn, ...]:
+        if len(cte.columns) > len(columns):
+            message = (
+                f'WITH query "{cte.name}" has {len(columns)} columns available but {len(cte.columns)} columns specified'
             )
-        if (nested := cte.this.args.get("with_")) is not None:
-            raise self.context.unsupported(nested, "WITH inside a data-modifying common table expression")
-        change = self.bind_change(cte.this, inner)
-        columns: tuple[OutputColumn, ...] = change.returning.columns if change.returning is not None else ()
-        names = cte.args["alias"].args.get("columns") or ()
-        columns = tuple(
-            replace(c, name=name_of(names[i]) if i < len(names) else c.name, nullable=True)
-            for i, c in enumerate(columns)
-        )
-        self.made.append(BoundTable(number, name, None, None, change))
-        if change.returning is not None:
-            inner.ctes[name] = CommonTable(number, columns)
+            raise self.context.error(cte, message, sqlstate.INVALID_COLUMN_REFERENCE)
+        names = *cte.columns, *(column.name for column in columns[len(cte.columns) :])
+        return tuple(OutputColumn(name, c.type, c.nullable or nullable) for name, c in zip(names, columns, strict=True))
 
-    def _recursive(self, cte: exp.CTE, name: str, number: int, inner: QueryBinder, parent: Scope | None) -> Plan:
-        union = cte.this
-        while isinstance(union, exp.Subquery):
-            union = union.this
-        if not isinstance(union, exp.Union) or _mentions(union.this, name):
-            raise self.context.error(
-                cte.this,
-                f'recursive query "{name}" does not have the form non-recursive-term UNION [ALL] recursive-term',
-                sqlstate.INVALID_RECURSION,
-            )
-        for clause in ("order", "limit", "offset"):
-            if union.args.get(clause) is not None:
-                raise self.context.unsupported(union.args[clause], f"{clause.upper()} in a recursive query")
-        self.context.only(union, ("this", "expression", "distinct", "with_"), "UNION")
-        self._check_reference(union.expression, name)
-        outer = inner
-        if union.args.get("with_") is not None:
-            raise self.context.unsupported(union.args["with_"], "WITH inside a recursive query")
-        base = settle(self.context, outer.bind(union.this, parent))
-        columns = tuple(replace(c, nullable=True) for c in renamed(self.context, base, cte.args["alias"]))
+    def _recursive(
+        self, cte: syntax.CommonTable, query: syntax.Query, number: int, outer: QueryBinder, parent: Scope | None
+    ) -> Plan:
+        union = self._checked_union(cte.name, query)
+        queries = self.define(union.with_, outer, parent).nested()
+        base = settle(self.context, queries.bind(union.left, parent))
+        columns = self._columns(cte, output_columns(base), nullable=True)
         table_rel = self.context.new_rel()
-        step_binder = QueryBinder(self.context, {**inner.ctes, name: CommonTable(number, columns, table_rel)})
-        step = step_binder.bind(union.expression, parent)
-        step = self._matching(union, name, columns, step)
-        return Recursive(number, table_rel, base, step, union.args.get("distinct") is not False, columns)
+        queries.ctes[cte.name] = CommonTable(number, columns, table_rel)
+        step = self._matching(union, cte.name, columns, queries.bind(union.right, parent))
+        return Recursive(number, table_rel, base, step, not union.is_all, columns)
 
-    def _check_reference(self, node: exp.Expr, name: str) -> None:
-        if sum(1 for t in node.find_all(exp.Table) if _is_table(t, name)) > 1:
-            raise self.context.error(
-                node,
-                f'recursive reference to query "{name}" must not appear more than once',
-                sqlstate.INVALID_RECURSION,
-            )
-        if isinstance(node, exp.Select) and (
-            node.args.get("group") is not None or any(True for _ in _own_aggregates(node))
-        ):
-            raise self.context.error(
-                node,
-                "aggregate functions are not allowed in a recursive query's recursive term",
-                sqlstate.INVALID_RECURSION,
-            )
+    def _checked_union(self, name: str, query: syntax.Query) -> syntax.SetOperation:
+        def invalid(node: syntax.Node, message: str) -> Exception:
+            return self.context.error(node, message, sqlstate.INVALID_RECURSION)
 
-    def _matching(self, node: exp.Expr, name: str, columns: tuple[OutputColumn, ...], step: Plan) -> Plan:
+        if not isinstance(query, syntax.SetOperation) or query.op != "UNION":
+            form = "non-recursive-term UNION [ALL] recursive-term"
+            raise invalid(query, f'recursive query "{name}" does not have the form {form}')
+        clauses = {"ORDER BY": query.order, "OFFSET": query.offset, "LIMIT": query.limit, "FOR UPDATE": query.locks}
+        for clause in (clause for clause, content in clauses.items() if content):
+            raise self.context.unsupported(query, f"{clause} in a recursive query")
+        reference = f'recursive reference to query "{name}" must not appear'
+        if name in _free_names(query.left):
+            raise invalid(query.left, f"{reference} within its non-recursive term")
+        if query.with_ is not None and name in _free_names(query.with_):
+            raise invalid(query.with_, f"{reference} within a subquery")
+        if list(_free_names(query.right)).count(name) > 1:
+            raise invalid(query.right, f"{reference} more than once")
+        if isinstance(query.right, syntax.Select) and _has_aggregates(query.right):
+            raise invalid(query.right, "aggregate functions are not allowed in a recursive query's recursive term")
+        return query
+
+    def _matching(self, node: syntax.SetOperation, name: str, columns: tuple[OutputColumn, ...], step: Plan) -> Plan:
         found = output_columns(step)
         if len(found) != len(columns):
             raise self.context.error(
-                node.expression, "each UNION query must have the same number of columns", sqlstate.SYNTAX_ERROR
+                node.right, "each UNION query must have the same number of columns", sqlstate.SYNTAX_ERROR
             )
         for i, (a, b) in enumerate(zip(columns, found, strict=True)):
             stand_ins = [Const(a.type, True, None), Const(b.type, True, None)]
@@ -182,32 +207,32 @@ class CommonTables:
                 )
         return convert_outputs(self.context, step, [c.type for c in columns])
 
-    def _used(self, body: Plan) -> set[int]:
-        """The numbers of the tables that the body needs, directly or through others."""
-        used = _scanned(body)
-        for table in reversed(self.made):
-            if table.plan is not None and table.number in used:
-                used |= _scanned(table.plan)
-        return used
-
 
 def _scanned(plan: Plan) -> set[int]:
     return {item.cte for item in walk(plan) if isinstance(item, CteScan)}
 
 
-def _is_table(node: exp.Table, name: str) -> bool:
-    return isinstance(node.this, exp.Identifier) and node.args.get("db") is None and name_of(node.this) == name
+def _free_names(root: syntax.Node) -> Iterator[str]:
+    """The unqualified table names that a tree reads and that none of its WITH clauses defines, once for each use."""
+    todo: list[tuple[syntax.Node, frozenset[str]]] = [(root, frozenset())]
+    while todo:
+        node, defined = todo.pop()
+        if isinstance(node, syntax.TableRef):
+            if len(node.parts) == 1 and node.parts[0] not in defined:
+                yield node.parts[0]
+        elif isinstance(node, syntax.With):
+            names = [cte.name for cte in node.tables]
+            todo += [
+                (cte, defined.union(names if node.is_recursive else names[:i])) for i, cte in enumerate(node.tables)
+            ]
+        elif not isinstance(node, syntax.LockingClause):
+            with_ = node.with_ if isinstance(node, syntax.Statement) else None
+            inside = defined if with_ is None else defined.union(cte.name for cte in with_.tables)
+            target = node.table if isinstance(node, syntax.Change) else None
+            todo += [(part, defined if part is with_ else inside) for part in tree.children(node) if part is not target]
 
 
-def _mentions(node: exp.Expr, name: str) -> bool:
-    return any(_is_table(t, name) for t in node.find_all(exp.Table))
-
-
-def _own_aggregates(node: exp.Select) -> list[exp.Expr]:
-    """Aggregates of the select list, outside of subqueries and windows."""
-    found = []
-    for item in node.expressions:
-        for part in item.find_all(exp.AggFunc):
-            if part.find_ancestor(exp.Select) is node and part.find_ancestor(exp.Window) is None:
-                found.append(part)
-    return found
+def _has_aggregates(select: syntax.Select) -> bool:
+    """Whether a query has aggregates outside of its subqueries."""
+    parts = tree.walk(select, lambda node: node is select or not isinstance(node, syntax.Statement))
+    return any(isinstance(node, syntax.Call) and node.name in AGGREGATE_NAMES and not node.over for node in parts)

@@ -1,18 +1,13 @@
 """Moves the declared column names of a view into its query, where pg_dump expects them."""
 
 from collections.abc import Sequence
-from typing import Final
-
-from sqlglot import exp
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name, quote_names
-from exdbsql.schema.base.tokens import Token, tokenize
 from exdbsql.schema.errors import OperationalError
-from exdbsql.schema.model.expressions import identifier_name
-from exdbsql.schema.model.queries import parse_query
-
-_AFTER_SELECT_LIST: Final = ("from", "where", "union", "intersect", "except", "order", "limit", "offset", "fetch")
+from exdbsql.schema.syntax import nodes
+from exdbsql.schema.syntax.parse import parse_query
+from exdbsql.schema.syntax.tree import find_all
 
 
 def with_column_names(query: str, own: Sequence[str], declared: Sequence[str]) -> str:
@@ -21,14 +16,12 @@ def with_column_names(query: str, own: Sequence[str], declared: Sequence[str]) -
         return query
     if len(own) != len(declared):
         return f"SELECT {quote_names(declared)} FROM ({query}) AS widened"
-    root, items = parse_query(query), _select_list(query)
-    changed = [i for i, name in enumerate(declared) if own[i] != name]
-    if not isinstance(root, exp.Select) or root.is_star or len(items) != len(own) or _uses_labels(root, own, declared):
+    root = parse_query(query)
+    if not isinstance(root, nodes.Select) or not _can_relabel(root, own, declared):
         return f"SELECT * FROM ({query}) AS renamed ({quote_names(declared)})"
-    for i in reversed(changed):
-        item = items[i]
-        label = 1 + item[-2].is_word("as") if isinstance(root.expressions[i], exp.Alias) else 0
-        query = f"{query[: item[-1 - label].end]} AS {quote_name(declared[i])}{query[item[-1].end :]}"
+    for target, old, new in reversed(list(zip(root.targets, own, declared, strict=True))):
+        if old != new:
+            query = f"{query[: target.value_end]} AS {quote_name(new)}{query[target.end :]}"
     return query
 
 
@@ -45,26 +38,14 @@ def column_positions(own: Sequence[str], declared: Sequence[str]) -> Sequence[in
     return [own.index(name) for name in declared]
 
 
-def _uses_labels(root: exp.Select, own: Sequence[str], declared: Sequence[str]) -> bool:
-    """Whether new labels could change the meaning of ORDER BY, GROUP BY or DISTINCT ON."""
-    changed = [(old, new, item) for old, new, item in zip(own, declared, root.expressions, strict=False) if old != new]
-    labels = {new for _, new, _ in changed}
-    labels |= {old for old, _, item in changed if not isinstance(item, exp.Column) or item.table}
-    clauses = filter(None, map(root.args.get, ("order", "group", "distinct")))
-    return any(not c.table and identifier_name(c.this) in labels for one in clauses for c in one.find_all(exp.Column))
-
-
-def _select_list(query: str) -> list[list[Token]]:
-    """The tokens of each item of the outermost select list."""
-    items: list[list[Token]] = []
-    depth, previous = 0, ""
-    for token in tokenize(query):
-        if depth == 0 and token.is_word(*_AFTER_SELECT_LIST) and previous not in ("distinct", "as", "."):
-            break
-        if depth == 0 and (token.is_symbol(",") if items else token.is_word("select")):
-            items.append([])
-        elif items:
-            items[-1].append(token)
-        previous = query[token.start : token.end].lower()
-        depth += (previous in ("(", "[")) - (previous in (")", "]"))
-    return items
+def _can_relabel(root: nodes.Select, own: Sequence[str], declared: Sequence[str]) -> bool:
+    """Whether each column is one item, and new labels keep the meaning of ORDER BY, GROUP BY and DISTINCT ON."""
+    if len(root.targets) != len(own) or any(isinstance(target.value, nodes.Star) for target in root.targets):
+        return False
+    changed = [(old, new, item) for old, new, item in zip(own, declared, root.targets, strict=True) if old != new]
+    labels = {(new,) for _, new, _ in changed}
+    labels |= {
+        (old,) for old, _, item in changed if not isinstance(item.value, nodes.ColumnRef) or item.value.parts != (old,)
+    }
+    keys = (*root.order, *root.group, *root.distinct_on)
+    return not any(column.parts in labels for key in keys for column in find_all(key, nodes.ColumnRef))

@@ -25,10 +25,10 @@ from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.expressions import Expr, Param
 from exdbsql.engine.query.ir.plan import Values, walk
 from exdbsql.engine.query.ir.statements import Change, Insert
-from exdbsql.engine.query.parser.parse import Placeholders
 from exdbsql.engine.query.semantics.context import ASSIGN, Slot
 from exdbsql.engine.query.semantics.parameters import adapted, converter
 from exdbsql.engine.txn.transaction import Transaction
+from exdbsql.schema.syntax.parse import Placeholders
 
 BulkRows = Callable[[tuple[Any, ...], Sequence[Any]], Sequence[tuple[Any, ...]] | None]
 

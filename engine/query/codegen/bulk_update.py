@@ -26,11 +26,11 @@ from exdbsql.engine.query.codegen.rows import RowsCompiler
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import PointAccess, Scan
 from exdbsql.engine.query.ir.statements import Update
-from exdbsql.engine.query.parser.parse import Placeholders
 from exdbsql.engine.query.semantics.context import ASSIGN, Slot
 from exdbsql.engine.query.semantics.parameters import adapted, converter
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.syntax.parse import Placeholders
 
 Find = Callable[[list[Key]], list[Row | None]]
 ChangesOf = Callable[[tuple[Any, ...], Sequence[Any], Find], dict[Key, Row] | None]

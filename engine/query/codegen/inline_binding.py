@@ -11,12 +11,12 @@ from typing import Any, Final, Protocol
 from exdbsql.engine.query.codegen.brief_expressions import SMALL
 from exdbsql.engine.query.codegen.function import with_exact_numerics
 from exdbsql.engine.query.codegen.module import Module, indented
-from exdbsql.engine.query.parser.parse import Placeholders
 from exdbsql.engine.query.semantics.context import ASSIGN, COMPARE, OPERAND, Slot
 from exdbsql.engine.query.semantics.parameter_types import NeedsTypedPlan, keeps_own_type, rejects_floats
 from exdbsql.engine.query.semantics.parameters import Converter
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.syntax.parse import Placeholders
 from exdbsql.schema.types.sql_types import DOUBLE, GUARD_NAMES, INTEGER, NUMERIC
 from exdbsql.schema.values import date_style
 

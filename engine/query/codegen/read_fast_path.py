@@ -32,9 +32,9 @@ from exdbsql.engine.query.ir.plan import (
     SeekAccess,
     walk,
 )
-from exdbsql.engine.query.parser.parse import Placeholders
 from exdbsql.engine.query.runtime.scans import ROW_ERRORS
 from exdbsql.engine.query.semantics.context import COMPARE, Slot
+from exdbsql.schema.syntax.parse import Placeholders
 
 _ACCEPTED: Final = (*HARMLESS, Case, Coalesce, Exists, ScalarSubquery)
 

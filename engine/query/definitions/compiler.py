@@ -3,6 +3,7 @@
 from typing import Final
 
 from exdbsql.engine.mvcc.definition_compiler import DefinitionCompiler
+from exdbsql.engine.query.binder.definitions import check_view
 from exdbsql.engine.query.definitions.expression_checks import (
     change_is_volatile,
     check_definitions,
@@ -17,7 +18,7 @@ from exdbsql.engine.query.definitions.row_functions import (
     default_function,
     row_functions,
 )
-from exdbsql.engine.query.definitions.view_checks import check_temporary_view, check_views
+from exdbsql.engine.query.definitions.view_checks import check_views
 
 COMPILER: Final = DefinitionCompiler(
     row_functions=row_functions,
@@ -31,5 +32,5 @@ COMPILER: Final = DefinitionCompiler(
     default_is_clock_alone=default_is_clock_alone,
     check_definitions=check_definitions,
     check_views=check_views,
-    check_view=check_temporary_view,
+    check_view=check_view,
 )

@@ -1,25 +1,9 @@
 """Checks that views still bind after CREATE VIEW or a change to the objects that they use."""
 
-from sqlglot import exp
-
 from exdbsql.engine.query.binder.definitions import check_view
-from exdbsql.engine.query.binder.from_clause import refuse_nested_join
 from exdbsql.schema.base.coercion_rules import bind_stored
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.queries import parse_query
-from exdbsql.schema.model.table import Table, View
-
-
-def check_new_view(view: View) -> None:
-    """Refuse what no query could use, but what stored and logged views may contain. Only a statement's origin calls it."""
-    for join in parse_query(view.query).find_all(exp.Join):
-        refuse_nested_join(join, None)
-
-
-def check_temporary_view(view: View, dictionary: Dictionary) -> list[str]:
-    """Like `check_view`, for a view that is never stored or logged."""
-    check_new_view(view)
-    return check_view(view, dictionary)
+from exdbsql.schema.model.table import Table
 
 
 def check_views(before: Dictionary, made: Dictionary) -> None:

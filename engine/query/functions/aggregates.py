@@ -9,8 +9,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from sqlglot import exp
-
 from exdbsql.engine.query.library import array_values as arrays
 from exdbsql.engine.query.library import json_values as json
 from exdbsql.engine.query.library import number_values as numbers
@@ -52,30 +50,15 @@ GENERAL_AGGREGATES: Final = {
 }
 """Aggregates that resolve to a `GeneralAggregate`."""
 
-AGGREGATE_NODES: Final[dict[type[exp.Expr], str]] = {
-    exp.Count: "count",
-    exp.Sum: "sum",
-    exp.Avg: "avg",
-    exp.Min: "min",
-    exp.Max: "max",
-    exp.GroupConcat: "string_agg",
-    exp.LogicalAnd: "bool_and",
-    exp.LogicalOr: "bool_or",
-    exp.Stddev: "stddev_samp",
-    exp.StddevSamp: "stddev_samp",
-    exp.StddevPop: "stddev_pop",
-    exp.Variance: "var_samp",
-    exp.VariancePop: "var_pop",
-}
-"""Aggregates for which sqlglot has a node of its own."""
-
 AGGREGATE_NAMES: Final = {
+    **{name: name for name in ("count", "sum", "avg", "min", "max", "string_agg", "bool_and", "bool_or")},
+    **{name: name for name in ("stddev_samp", "stddev_pop", "var_samp", "var_pop")},
     "every": "bool_and",
+    "stddev": "stddev_samp",
     "variance": "var_samp",
-    "var_samp": "var_samp",
     **GENERAL_AGGREGATES,
 }
-"""Aggregates that sqlglot reads as functions it does not know, or is kept from knowing."""
+"""The built-in aggregates, each with the name of its implementation."""
 
 WINDOW_FUNCTIONS: Final = frozenset(
     [

@@ -8,8 +8,6 @@ entries are preferred.
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from sqlglot import exp
-
 from exdbsql.engine.query.functions import (
     array_functions,
     catalog_functions,
@@ -172,54 +170,6 @@ def _operators_by_name() -> dict[str, list[Function]]:
 FUNCTIONS: Final = _by_name()
 OPERATOR_FUNCTIONS: Final = _operators_by_name()
 """Operators beside those of numbers, texts and comparison, by their signs."""
-
-_WITH_OWN_SYNTAX: Final = frozenset({"substring", "overlay", "trim", "extract", "normalize", "overlaps"})
-CALLED_PLAINLY: Final = frozenset(FUNCTIONS) - _WITH_OWN_SYNTAX
-"""Functions whose calls hold nothing but arguments: the parser need not know them."""
-
-NODE_FUNCTIONS: Final[dict[type[exp.Expr], tuple[str, tuple[str, ...]]]] = {
-    exp.CurrentVersion: ("version", ()),
-    exp.CurrentDatabase: ("current_database", ()),
-    exp.CurrentCatalog: ("current_database", ()),
-    exp.CurrentSchema: ("current_schema", ()),
-    exp.Abs: ("abs", ("this",)),
-    exp.Round: ("round", ("this", "decimals")),
-    exp.Floor: ("floor", ("this",)),
-    exp.Ceil: ("ceil", ("this",)),
-    exp.Trunc: ("trunc", ("this", "decimals")),
-    exp.Sign: ("sign", ("this",)),
-    exp.Normalize: ("normalize", ("this",)),
-    exp.Cbrt: ("cbrt", ("this",)),
-    exp.Pow: ("power", ("this", "expression")),
-    exp.Exp: ("exp", ("this",)),
-    exp.Ln: ("ln", ("this",)),
-    exp.Log: ("log", ("this", "expression")),
-    exp.Pi: ("pi", ()),
-    exp.Sin: ("sin", ("this",)),
-    exp.Cos: ("cos", ("this",)),
-    exp.Tan: ("tan", ("this",)),
-    exp.Atan: ("atan", ("this",)),
-    exp.Degrees: ("degrees", ("this",)),
-    exp.Radians: ("radians", ("this",)),
-    exp.Length: ("length", ("this",)),
-    exp.Upper: ("upper", ("this",)),
-    exp.Lower: ("lower", ("this",)),
-    exp.Reverse: ("reverse", ("this",)),
-    exp.Repeat: ("repeat", ("this", "times")),
-    exp.Replace: ("replace", ("this", "expression", "replacement")),
-    exp.Translate: ("translate", ("this", "from_", "to")),
-    exp.SplitPart: ("split_part", ("this", "delimiter", "part_index")),
-    exp.Left: ("left", ("this", "expression")),
-    exp.Right: ("right", ("this", "expression")),
-    exp.Substring: ("substring", ("this", "start", "length")),
-    exp.StrPosition: ("strpos", ("this", "substr")),
-    exp.StartsWith: ("starts_with", ("this", "expression")),
-    exp.Overlay: ("overlay", ("this", "expression", "from_", "for_")),
-    exp.Ascii: ("ascii", ("this",)),
-    exp.Chr: ("chr", ("expressions",)),
-    exp.MD5: ("md5", ("this",)),
-}
-"""Functions for which sqlglot has a node of its own: their name, and the node's arguments in order."""
 
 
 def find_overload(candidates: Sequence[Function], types: Sequence[SqlType | None]) -> Resolved | None:

@@ -4,9 +4,8 @@ The *shape* of a statement is the text between its literals and the kind of each
 cache. On a cache miss the original text is parsed, so error positions stay correct. A literal is found in the syntax
 tree by its offset.
 
-One regular expression splits ordinary text. A slower one handles quoted identifiers, comments, dollar quotes and
-prefixed strings such as ``E'..'``. Anything that may not be a plain literal stays in the key, which is always correct
-and only reduces sharing.
+One regular expression splits text that has only words, numbers and plain strings. The lexer reads all other text.
+Anything that is not a plain literal stays in the key, which is always correct and only reduces sharing.
 """
 
 import re
@@ -15,22 +14,14 @@ from typing import Any, Final, NamedTuple
 
 from exdbsql.engine.query.functions.relative_dates import RELATIVE_DATES
 from exdbsql.schema.base.coercion_rules import uses_old_rules
-from exdbsql.schema.base.tokens import STRING_CONTINUATION
+from exdbsql.schema.base.tokens import TokenKind, scan
 from exdbsql.schema.types.number_types import read_numeric
 from exdbsql.schema.types.sql_types import BIGINT, INTEGER, NUMERIC, SqlType
 
-_RELATIVE = f"'(?i:{'|'.join(RELATIVE_DATES)})'(?!')"
 _STRING = r"'[^']*(?:''[^']*)*'"
-_ESCAPED = r"'(?:[^'\\]|\\.|'')*'"
 _NUMBER = r"(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?"
 _PLAIN: Final = re.compile(rf"(?=['\d.])({_STRING}|(?<![\w$.\x80-\U0010ffff]){_NUMBER}(?![\w$.]))")
-_CAREFUL: Final = re.compile(
-    r"(\"(?:[^\"]|\"\")*\"|--[^\r\n]*|/\*.*?\*/|\$((?:[A-Za-z_]\w*)?)\$.*?\$\2\$|\$\d+"
-    rf"|[eE]{_ESCAPED}(?:{STRING_CONTINUATION}{_ESCAPED})*|[bBxX]{_STRING}"
-    rf"|[uU]&{_STRING}(?:{STRING_CONTINUATION}{_STRING})*|(?i:uescape)(?:\s|--[^\r\n]*+|(?>/\*.*?\*/))*+{_STRING}|[^\W\d][\w$]*"
-    rf"|(?:(?P<relative>{_RELATIVE})|{_STRING})(?P<continued>{STRING_CONTINUATION}{_STRING})*|{_NUMBER}(?![\w$.]))",
-    re.DOTALL,
-)
+_LITERAL: Final = re.compile(rf"{_STRING}|{_NUMBER}")
 _NEEDS_CARE: Final = re.compile(r"[\"$\\]|--|/\*|[A-Za-z_&]'|'\s+'")
 
 _new: Final = tuple.__new__
@@ -89,17 +80,16 @@ def _has_mark(text: str) -> bool:
 
 
 def _lift_carefully(text: str) -> LiftedText:
-    if text.count("/*") != text.count("*/") or "/*" in text.replace("/*", "", 1):
-        return LiftedText((text,), ())  # block comments nest; such texts are not worth a scanner
     parts: list[str] = []
     literals: list[Literal] = []
     last = 0
-    for match in _CAREFUL.finditer(text):
-        found = match.group()
-        if (found[0] == "'" and not (match["continued"] or match["relative"])) or found[0].isdigit() or found[0] == ".":
-            parts.append(text[last : match.start()])
-            literals.append(read_literal(found, match.start()))
-            last = match.end()
+    for kind, value, start, end in scan(text):
+        if kind is TokenKind.STRING or kind is TokenKind.NUMBER:
+            start += text[start] in "nN"
+            if _LITERAL.fullmatch(text, start, end) and value.lower() not in RELATIVE_DATES:
+                parts.append(text[last:start])
+                literals.append(read_literal(text[start:end], start))
+                last = end
     parts.append(text[last:])
     return _shape(parts, literals)
 

@@ -4,18 +4,14 @@ The parameter tuple holds the lifted literals in text order, followed by the use
 plan depends on its value, as in ORDER BY 1, numeric(10,2) or a LIKE range. Pinned literals are part of the cache key.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, NoReturn
-
-from sqlglot import exp
 
 from exdbsql.engine.query.functions.relative_dates import relative_date
 from exdbsql.engine.query.ir.expressions import Const, Expr, Param
 from exdbsql.engine.query.parser.lexical import Literal, read_literal
 from exdbsql.engine.query.parser.literal_lists import Runs
-from exdbsql.engine.query.parser.parse import ParsedStatement, Placeholders
-from exdbsql.engine.query.parser.tokens import MARK
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA
@@ -25,6 +21,8 @@ from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.table import Table, View
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.parse import ParsedStatement, Placeholders
 from exdbsql.schema.types.sql_types import SqlType
 
 if TYPE_CHECKING:
@@ -34,10 +32,6 @@ STRICT: Final = "strict"
 COMPARE: Final = "compare"
 OPERAND: Final = "operand"
 ASSIGN: Final = "assign"
-
-_HARMLESS_ARGUMENTS: Final = frozenset(
-    {"nested", "_type", "big_int", "safe", "typed", "coalesce", "ignore_nulls", "null_separator_is_empty"}
-)
 
 
 @dataclass(slots=True)
@@ -77,6 +71,7 @@ class StatementContext:
     dictionary: Dictionary
     placeholders: Placeholders
     literals: Sequence[Literal]
+    tree: syntax.Node | None = None
     slots: list[Slot] = field(default_factory=list)
     slot_of_offset: dict[int, int] = field(default_factory=dict)
     tables: dict[str, Table] = field(default_factory=dict)
@@ -88,7 +83,6 @@ class StatementContext:
     pin_literals: bool = False
     only_checks: bool = False
     runs: Runs = field(default_factory=Runs)
-    overriding: str | None = None
     made: dict[str, Any] = field(default_factory=dict)
     names: Names = field(init=False)
 
@@ -101,7 +95,7 @@ class StatementContext:
     @classmethod
     def of(cls, parsed: ParsedStatement, dictionary: Dictionary, literals: Sequence[Literal]) -> "StatementContext":
         """The context for a parsed statement."""
-        return cls(parsed.text, dictionary, parsed.placeholders, literals, overriding=parsed.overriding)
+        return cls(parsed.text, dictionary, parsed.placeholders, literals, parsed.tree)
 
     def new_rel(self) -> int:
         """A relation number not used yet."""
@@ -115,10 +109,9 @@ class StatementContext:
 
     # literals and parameters
 
-    def literal(self, node: exp.Literal, *, negative: bool = False) -> Expr:
+    def literal(self, node: syntax.String | syntax.Number) -> Expr:
         """The expression for a literal of the text: a parameter where it was lifted, else a constant."""
-        start = node.meta.get("start")
-        slot = self.slot_of_offset.get(start) if start is not None else None
+        slot = self.slot_of_offset.get(node.start)
         if slot is not None and not self.pin_literals and not self.slots[slot].pinned:
             return Param(self.slots[slot].type, False, slot)
         literal = self._value_of(node, slot)
@@ -126,14 +119,14 @@ class StatementContext:
             self.slots[slot].pinned = True
         return Const(literal.type, False, literal.value)
 
-    def _value_of(self, node: exp.Literal, slot: int | None) -> Literal:
+    def _value_of(self, node: syntax.String | syntax.Number, slot: int | None) -> Literal:
         if slot is not None:
             return self.literals[slot]
-        return Literal(0, node.this, None) if node.is_string else read_literal(node.this, 0)
+        return Literal(0, node.value, None) if isinstance(node, syntax.String) else read_literal(node.text, 0)
 
-    def literal_value(self, node: exp.Literal) -> Any:
+    def literal_value(self, node: syntax.String | syntax.Number) -> Any:
         """The value of a literal that the plan depends on."""
-        slot = self.slot_of_offset.get(node.meta.get("start", -1))
+        slot = self.slot_of_offset.get(node.start)
         if slot is not None:
             self.slots[slot].pinned = True
         return self._value_of(node, slot).value
@@ -194,41 +187,41 @@ class StatementContext:
 
     # names and errors
 
-    def relation_name(self, node: exp.Table) -> str:
+    def relation_name(self, node: syntax.TableRef) -> str:
         """The stored name of a relation, which need not exist."""
-        parts = [name_of(part) for part in node.parts] if node.args.get("db") else [name_of(node.this)]
+        parts = list(node.parts)
         try:
             name = self.names.relation(parts)
         except DatabaseError as error:
             self.located(error, node)
         if parts[-2:-1] == [PUBLIC_SCHEMA] and self.names.is_temporary(name):
             if name not in self.dictionary.hidden:
-                raise self.error(node.this, f'relation "public.{name}" does not exist', sqlstate.UNDEFINED_TABLE)
+                raise self.error(node, f'relation "public.{name}" does not exist', sqlstate.UNDEFINED_TABLE)
             kind = self.dictionary.kind_of_relation(name).lower()
-            raise self.unsupported(node.this, f'"public.{name}" while a temporary {kind} hides it')
+            raise self.unsupported(node, f'"public.{name}" while a temporary {kind} hides it')
         return name
 
-    def view(self, node: exp.Table) -> View | None:
+    def view(self, node: syntax.TableRef) -> View | None:
         """Resolve a view name, or return None."""
         view = self.dictionary.views.get(self.relation_name(node))
         if view is not None and self.dictionary.hidden:
             hidden = read_relations(view.query) & self.dictionary.hidden
             if hidden:
                 what = f'the view "{view.name}" while a temporary table hides its table "{min(hidden)}"'
-                raise self.unsupported(node.this, what)
+                raise self.unsupported(node, what)
         return view
 
-    def table(self, node: exp.Table, privilege: str | None = "SELECT") -> Table:
+    def table(self, node: syntax.TableRef, privilege: str | None = "SELECT") -> Table:
         """Resolve a table name, and require a privilege on the table."""
         name = self.relation_name(node)
         table = self.dictionary.tables.get(name)
         view = None if table is not None else self.dictionary.views.get(name)
         if view is not None:
-            raise self.unsupported(node.this, f'changing the view "{name}"')
+            raise self.unsupported(node, f'changing the view "{name}"')
         if table is None:
             raise self.error(
-                node.this,
-                f'relation "{".".join(map(name_of, node.parts))}" does not exist',
+                node,
+                f'relation "{".".join(node.parts)}" does not exist',
                 sqlstate.UNDEFINED_TABLE,
                 did_you_mean(name, self.dictionary.tables),
             )
@@ -237,53 +230,20 @@ class StatementContext:
             self.require(table, privilege)
         return table
 
-    def error(self, node: exp.Expr | None, message: str, state: str, hint: str | None = None) -> ProgrammingError:
+    def error(self, node: syntax.Node | None, message: str, state: str, hint: str | None = None) -> ProgrammingError:
         """A ProgrammingError at a node's position."""
-        return ProgrammingError(message, sqlstate=state, position=position_of(node), statement=self.text, hint=hint)
+        return ProgrammingError(message, sqlstate=state, position=_position_of(node), statement=self.text, hint=hint)
 
-    def unsupported(self, node: exp.Expr | None, what: str) -> NotSupportedError:
+    def unsupported(self, node: syntax.Node | None, what: str) -> NotSupportedError:
         """A NotSupportedError at a node's position."""
-        return NotSupportedError(f"{what} is not supported", position=position_of(node), statement=self.text)
+        return NotSupportedError(f"{what} is not supported", position=_position_of(node), statement=self.text)
 
-    def located(self, error: DatabaseError, node: exp.Expr | None) -> NoReturn:
+    def located(self, error: DatabaseError, node: syntax.Node | None) -> NoReturn:
         """Raise `error`, adding the node's position if it has none."""
         if error.position is None:
-            error.position, error.statement = position_of(node), self.text
+            error.position, error.statement = _position_of(node), self.text
         raise error
 
-    def only(self, node: exp.Expr, handled: Iterable[str], what: str | None = None) -> None:
-        """Reject the node arguments that the binder does not handle, so that no clause is ignored."""
-        for name, value in node.args.items():
-            if value and name not in handled and name not in _HARMLESS_ARGUMENTS:
-                place = value[0] if isinstance(value, list) else value
-                label = name.strip("_").replace("_", " ")
-                found = position_of(place if isinstance(place, exp.Expr) else node)
-                raise NotSupportedError(
-                    f"{label} in {what or type(node).__name__.upper()} is not supported",
-                    position=found,
-                    statement=self.text,
-                )
 
-
-def name_of(node: exp.Expr | str) -> str:
-    """A name as the dictionary has it: folded to lower case unless quoted."""
-    if isinstance(node, exp.Identifier):
-        return str(node.this) if node.args.get("quoted") else str(node.this).lower().removeprefix(MARK)
-    if isinstance(node, exp.Expr):
-        if not isinstance(node.this, (exp.Expr, str)):
-            raise ProgrammingError(
-                f"a name is expected, not {node.sql('postgres').replace(MARK, '')}",
-                sqlstate=sqlstate.SYNTAX_ERROR,
-                position=position_of(node),
-                hint="use double quotes for a name that is a keyword",
-            )
-        return name_of(node.this)
-    return node.lower().removeprefix(MARK)
-
-
-def position_of(node: exp.Expr | None) -> int | None:
-    """Offset of the leftmost thing in a node that has one."""
-    if node is None:
-        return None
-    starts = [n.meta["start"] for n in node.walk() if n._meta and "start" in n._meta]
-    return min(starts, default=None)
+def _position_of(node: syntax.Node | None) -> int | None:
+    return None if node is None else node.start

@@ -3,38 +3,35 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from itertools import combinations
 from itertools import product as cartesian
 from typing import Any, Final
-
-from sqlglot import exp
 
 from exdbsql.engine.query.ir.expressions import Call, Case, Compare, Expr, InList, Logical, Not
 from exdbsql.engine.query.ir.plan import CHILD_FIELDS
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.syntax import nodes as syntax
 
 MAX_SETS: Final = 4096
 Places = tuple[int, ...]
 
 
-def is_grouping_set(item: exp.Expr) -> bool:
+def is_grouping_set(item: syntax.Expression) -> bool:
     """Whether an item of GROUP BY asks for several groupings, or for none."""
-    return isinstance(item, (exp.Rollup, exp.Cube, exp.GroupingSets)) or (
-        isinstance(item, exp.Tuple) and not item.expressions
-    )
+    return isinstance(item, syntax.GroupingSet) or (isinstance(item, syntax.Row) and not item.fields)
 
 
 @dataclass(slots=True)
 class SetsOfKeys:
-    """The distinct keys of a GROUP BY, and its grouping sets as key positions."""
+    """Expands the items of a GROUP BY to sets of key positions. `place` binds a key and returns its position."""
 
     context: StatementContext
-    bind: Callable[[exp.Expr], Expr]
-    keys: list[Expr] = field(default_factory=list)
+    place: Callable[[syntax.Expression], int]
 
-    def product(self, items: Sequence[exp.Expr]) -> list[Places]:
+    def product(self, items: Sequence[syntax.Expression]) -> list[Places]:
         """The cross product of the grouping sets of all items."""
         alternatives = [self._sets(item) for item in items]
         count = 1
@@ -44,28 +41,24 @@ class SetsOfKeys:
             raise self.context.error(items[0], f"too many grouping sets present (maximum {MAX_SETS})", "54001")
         return [_joined(choice) for choice in cartesian(*alternatives)]
 
-    def _sets(self, item: exp.Expr) -> list[Places]:
-        if isinstance(item, exp.GroupingSets):
-            return [places for inner in item.expressions for places in self._sets(inner)]
-        if isinstance(item, exp.Rollup):
-            parts = [self._composite(e) for e in item.expressions]
+    @recursive
+    def _sets(self, item: syntax.Expression) -> list[Places]:
+        if not isinstance(item, syntax.GroupingSet):
+            return [self._composite(item)]
+        if item.kind == "sets":
+            return [places for inner in item.items for places in self._sets(inner)]
+        parts = [self._composite(e) for e in item.items]
+        if item.kind == "rollup":
             return [_joined(parts[:n]) for n in range(len(parts), -1, -1)]
-        if isinstance(item, exp.Cube):
-            parts = [self._composite(e) for e in item.expressions]
-            if len(parts) > 12:
-                raise self.context.error(item, "CUBE is limited to 12 elements", sqlstate.STATEMENT_TOO_COMPLEX)
-            return [_joined(c) for n in range(len(parts), -1, -1) for c in combinations(parts, n)]
-        return [self._composite(item)]
+        if len(parts) > 12:
+            raise self.context.error(item, "CUBE is limited to 12 elements", sqlstate.STATEMENT_TOO_COMPLEX)
+        return [_joined(c) for n in range(len(parts), -1, -1) for c in combinations(parts, n)]
 
-    def _composite(self, item: exp.Expr) -> Places:
-        if isinstance(item, exp.Tuple):
-            return _joined([self._composite(e) for e in item.expressions])
-        if isinstance(item, exp.Paren):
-            return self._composite(item.this)
-        key = self.bind(item)
-        if key not in self.keys:
-            self.keys.append(key)
-        return (self.keys.index(key),)
+    @recursive
+    def _composite(self, item: syntax.Expression) -> Places:
+        if isinstance(item, syntax.Row) and not item.is_explicit:
+            return _joined([self._composite(e) for e in item.fields])
+        return (self.place(item),)
 
 
 def _joined(parts: Sequence[Places]) -> Places:

@@ -5,22 +5,21 @@ which the literal matches no value. This applies only to literals. Columns and e
 errors.
 """
 
-from sqlglot import exp
-
 from exdbsql.engine.query.ir.expressions import Const, Expr
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BYTEA, TEXT, SqlType
 
 
-def stranger(context: StatementContext, node: exp.Expr, column: SqlType) -> Expr | None:
+def stranger(context: StatementContext, node: syntax.Expression, column: SqlType) -> Expr | None:
     """The literal as a value that equals none of the type of `column`; None where it is no such literal.
 
     Its value decides that, so it stays part of the statement's shape.
     """
-    if isinstance(node, exp.HexString) and column.name != "bytea":
-        return Const(BYTEA, False, str(node.this))
-    if not (isinstance(node, exp.Literal) and node.is_string) or column.is_text:
+    if isinstance(node, syntax.BitString) and node.text.startswith("x") and column.name != "bytea":
+        return Const(BYTEA, False, node.text[1:])
+    if not isinstance(node, syntax.String) or column.is_text:
         return None
     value = context.literal_value(node)
     try:

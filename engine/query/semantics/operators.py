@@ -2,9 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import Any, Final
-
-from sqlglot import exp
+from typing import Final
 
 from exdbsql.engine.query.catalog.catalog_types import CatalogType, cast_result, is_vector
 from exdbsql.engine.query.functions.array_functions import FOR_VECTORS, from_zero
@@ -34,6 +32,8 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base import decimal_context
 from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.errors import DatabaseError
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.tree import leftmost
 from exdbsql.schema.types.sql_types import (
     BOOLEAN,
     BYTEA,
@@ -49,26 +49,8 @@ from exdbsql.schema.types.sql_types import (
     SqlType,
 )
 
-ARITHMETIC: Final[dict[Any, str]] = {
-    exp.Add: "+",
-    exp.Sub: "-",
-    exp.Mul: "*",
-    exp.Div: "/",
-    exp.Mod: "%",
-}
-COMPARISONS: Final[dict[Any, str]] = {
-    exp.EQ: "==",
-    exp.NEQ: "!=",
-    exp.LT: "<",
-    exp.LTE: "<=",
-    exp.GT: ">",
-    exp.GTE: ">=",
-}
-BITWISE: Final[dict[Any, tuple[str, str]]] = {
-    exp.BitwiseAnd: ("&", "({0} & {1})"),
-    exp.BitwiseOr: ("|", "({0} | {1})"),
-    exp.BitwiseXor: ("#", "({0} ^ {1})"),
-}
+COMPARISONS: Final = {"=": "==", "<>": "!=", "<": "<", "<=": "<=", ">": ">", ">=": ">="}
+"""The comparison operators of SQL, and their names in `Compare`."""
 _COMPARE_ELEMENTS: Final = frozenset(
     {"@>", "<@", "&&", "array_position", "array_positions", "array_remove", "array_replace"}
 )
@@ -81,7 +63,7 @@ def type_name(t: SqlType | None) -> str:
     return "unknown" if t is None else t.name
 
 
-def no_operator(context: StatementContext, node: exp.Expr, op: str, operands: Sequence[Expr]) -> DatabaseError:
+def no_operator(context: StatementContext, node: syntax.Node, op: str, operands: Sequence[Expr]) -> DatabaseError:
     """The error for an operator that its operands do not have."""
     shown = f" {op} ".join(type_name(e.type) for e in operands)
     if len(operands) == 1:
@@ -94,13 +76,21 @@ def no_operator(context: StatementContext, node: exp.Expr, op: str, operands: Se
     )
 
 
-def ambiguous(context: StatementContext, node: exp.Expr, op: str, operands: int = 2) -> DatabaseError:
+def no_function(
+    context: StatementContext, node: syntax.Node, name: str, args: Sequence[Expr], hint: str | None = None
+) -> DatabaseError:
+    """The error for a function that has no overload for these arguments."""
+    shown = ", ".join(type_name(a.type) for a in args)
+    return context.error(node, f"function {name}({shown}) does not exist", sqlstate.UNDEFINED_FUNCTION, hint)
+
+
+def ambiguous(context: StatementContext, node: syntax.Node, op: str, operands: int = 2) -> DatabaseError:
     """The error for an operator whose operands say nothing about their types."""
     shown = f"unknown {op} unknown" if operands == 2 else f"{op} unknown"
     return context.error(node, f"operator is not unique: {shown}", "42725", "cast an operand, e.g. CAST(? AS integer)")
 
 
-def arithmetic(context: StatementContext, node: exp.Expr, op: str, left: Expr, right: Expr) -> Expr:
+def arithmetic(context: StatementContext, node: syntax.Node, op: str, left: Expr, right: Expr) -> Expr:
     """``left op right`` with op one of ``+ - * / %``."""
     if left.type is None and right.type is None:
         raise ambiguous(context, node, op)
@@ -125,7 +115,7 @@ def arithmetic(context: StatementContext, node: exp.Expr, op: str, left: Expr, r
     raise no_operator(context, node, op, (left, right))
 
 
-def find_operator(context: StatementContext, node: exp.Expr, op: str, left: Expr, right: Expr) -> Expr | None:
+def find_operator(context: StatementContext, node: syntax.Node, op: str, left: Expr, right: Expr) -> Expr | None:
     """``left op right`` from the table of operators; None where it has none for these types.
 
     An operand of unknown type is taken for one of the other's type if there is an operator for it, as in PostgreSQL.
@@ -149,7 +139,7 @@ def find_operator(context: StatementContext, node: exp.Expr, op: str, left: Expr
     return None if found is None else call_of(context, node, found, (left, right))
 
 
-def call_of(context: StatementContext, node: exp.Expr, found: Resolved, args: Sequence[Expr]) -> Call:
+def call_of(context: StatementContext, node: syntax.Node, found: Resolved, args: Sequence[Expr]) -> Call:
     """The call of an overload with its arguments converted."""
     function = old_version(found.function) if uses_old_rules() else found.function
     converted = []
@@ -196,7 +186,7 @@ def _for_json(function: Function, arg: Expr, target: SqlType | None) -> Expr:
     return arg
 
 
-def sortable(context: StatementContext, node: exp.Expr | None, expr: Expr) -> Expr:
+def sortable(context: StatementContext, node: syntax.Node | None, expr: Expr) -> Expr:
     """`expr`, which must be of a type that has equality and order."""
     if expr.type is not None and not expr.type.has_order:
         raise context.error(
@@ -214,7 +204,7 @@ def _operand_like(context: StatementContext, unknown: Expr, other: SqlType, op: 
     return context.resolve(unknown, other, OPERAND)
 
 
-def _number_operation(context: StatementContext, node: exp.Expr, op: str, left: Expr, right: Expr) -> Expr:
+def _number_operation(context: StatementContext, node: syntax.Node, op: str, left: Expr, right: Expr) -> Expr:
     result = promoted(left.known_type, right.known_type)
     nullable = left.nullable or right.nullable
     args = (left, right)
@@ -240,7 +230,7 @@ def _as_float(expr: Expr) -> Expr:
     return convert(expr, DOUBLE) if expr.known_type.name == NUMERIC.name else expr
 
 
-def negation(context: StatementContext, node: exp.Expr, arg: Expr) -> Expr:
+def negation(context: StatementContext, node: syntax.Node, arg: Expr) -> Expr:
     """``- arg``."""
     if arg.type is None:
         raise ambiguous(context, node, "-", 1)
@@ -253,7 +243,7 @@ def negation(context: StatementContext, node: exp.Expr, arg: Expr) -> Expr:
 
 
 def unify(
-    context: StatementContext, node: exp.Expr, exprs: Sequence[Expr], what: str, mode: str = STRICT
+    context: StatementContext, node: syntax.Node, exprs: Sequence[Expr], what: str, mode: str = STRICT
 ) -> tuple[list[Expr], SqlType | None]:
     """The expressions as values of one type, and the type; None where all are unknown."""
     try:
@@ -274,14 +264,18 @@ def null_of(t: SqlType) -> Const:
     return Const(t, True, None)
 
 
-def coerced(context: StatementContext, node: exp.Expr | None, expr: Expr, target: SqlType, mode: str = STRICT) -> Expr:
+def coerced(
+    context: StatementContext, node: syntax.Node | None, expr: Expr, target: SqlType, mode: str = STRICT
+) -> Expr:
     """`expr` converted implicitly to `target`; the types are known to allow it."""
     if expr.type is None:
         return resolved(context, node, expr, target, mode)
     return convert(expr, target)
 
 
-def resolved(context: StatementContext, node: exp.Expr | None, expr: Expr, target: SqlType, mode: str = STRICT) -> Expr:
+def resolved(
+    context: StatementContext, node: syntax.Node | None, expr: Expr, target: SqlType, mode: str = STRICT
+) -> Expr:
     """An unknown literal or parameter as `target`; bad text is an error at its place."""
     try:
         return context.resolve(expr, target, mode)
@@ -289,7 +283,7 @@ def resolved(context: StatementContext, node: exp.Expr | None, expr: Expr, targe
         context.located(error, node)
 
 
-def comparable(context: StatementContext, node: exp.Expr, op: str, left: Expr, right: Expr) -> tuple[Expr, Expr]:
+def comparable(context: StatementContext, node: syntax.Node, op: str, left: Expr, right: Expr) -> tuple[Expr, Expr]:
     """Both sides of a comparison as values that Python compares as SQL does."""
     if left.type is None and right.type is None:
         left, right = resolved(context, node, left, TEXT), resolved(context, node, right, TEXT)
@@ -303,7 +297,7 @@ def comparable(context: StatementContext, node: exp.Expr, op: str, left: Expr, r
 
 
 def operand_types(
-    context: StatementContext, node: exp.Expr, op: str, left: Expr, right: Expr
+    context: StatementContext, node: syntax.Node, op: str, left: Expr, right: Expr
 ) -> tuple[SqlType, SqlType]:
     """`comparison_types` of two expressions of known type; error 42883 if they cannot be compared."""
     try:
@@ -312,13 +306,13 @@ def operand_types(
         raise no_operator(context, node, SQL_NAMES.get(op, op), (left, right)) from None
 
 
-def comparison(context: StatementContext, node: exp.Expr, op: str, left: Expr, right: Expr) -> Expr:
+def comparison(context: StatementContext, node: syntax.Node, op: str, left: Expr, right: Expr) -> Expr:
     """``left op right``."""
     left, right = comparable(context, node, op, left, right)
     return Compare(BOOLEAN, left.nullable or right.nullable, op, left, right)
 
 
-def concatenation(context: StatementContext, node: exp.Expr, left: Expr, right: Expr) -> Expr:
+def concatenation(context: StatementContext, node: syntax.Node, left: Expr, right: Expr) -> Expr:
     """``left || right``: arrays, jsonb, texts, or a text and anything that has a text form."""
     special = None if _text_and_other(left, right) else find_operator(context, node, "||", left, right)
     if special is not None:
@@ -344,7 +338,7 @@ def _text_and_other(left: Expr, right: Expr) -> bool:
     return not any(t is not None and t.is_array for t in types)
 
 
-def cast(context: StatementContext, node: exp.Expr, arg: Expr, target: SqlType) -> Expr:
+def cast(context: StatementContext, node: syntax.Node, arg: Expr, target: SqlType) -> Expr:
     """``CAST(arg AS target)``."""
     if arg.type is None:
         arg = _read(context, node, arg, target)
@@ -358,7 +352,7 @@ def cast(context: StatementContext, node: exp.Expr, arg: Expr, target: SqlType) 
     return apply_modifiers(arg, target, explicit=True)
 
 
-def _read(context: StatementContext, node: exp.Expr | None, arg: Expr, target: SqlType) -> Expr:
+def _read(context: StatementContext, node: syntax.Node | None, arg: Expr, target: SqlType) -> Expr:
     """A literal, or a parameter, as a value for `target`; the fields of an interval say what the numbers in a literal are."""
     is_parameter = isinstance(arg, Param) and arg.slot >= len(context.literals)
     if target.fields is None or is_parameter:
@@ -366,7 +360,7 @@ def _read(context: StatementContext, node: exp.Expr | None, arg: Expr, target: S
     return with_fields(resolved(context, node, arg, TEXT), target)
 
 
-def assigned(context: StatementContext, node: exp.Expr | None, arg: Expr, target: SqlType, column: str) -> Expr:
+def assigned(context: StatementContext, node: syntax.Node | None, arg: Expr, target: SqlType, column: str) -> Expr:
     """`arg` as INSERT or UPDATE puts it into a column."""
     if arg.type is None:
         if isinstance(arg, Param) and arg.slot >= len(context.literals):
@@ -391,45 +385,23 @@ def assigned(context: StatementContext, node: exp.Expr | None, arg: Expr, target
     return apply_modifiers(arg, target, explicit=False)
 
 
-def boolean(context: StatementContext, node: exp.Expr, arg: Expr, clause: str) -> Expr:
+def boolean(context: StatementContext, node: syntax.Node, arg: Expr, clause: str) -> Expr:
     """`arg`, which must be a boolean."""
     if arg.type is None:
         return resolved(context, node, arg, BOOLEAN)
     if arg.type != BOOLEAN:
         raise context.error(
-            node,
+            syntax.Node(leftmost(node)),
             f"argument of {clause} must be type boolean, not type {arg.type}",
             sqlstate.DATATYPE_MISMATCH,
         )
     return arg
 
 
-def implicit(context: StatementContext, node: exp.Expr, arg: Expr, target: SqlType, what: str) -> Expr:
+def implicit(context: StatementContext, node: syntax.Node, arg: Expr, target: SqlType, what: str) -> Expr:
     """`arg` as `target`, by implicit conversion only."""
     if arg.type is None:
         return resolved(context, node, arg, target)
     if not can_convert_implicitly(arg.type, target):
         raise context.error(node, f"{what} must be type {target}, not type {arg.type}", sqlstate.DATATYPE_MISMATCH)
     return convert(arg, target)
-
-
-__all__ = [
-    "ARITHMETIC",
-    "BITWISE",
-    "COMPARISONS",
-    "arithmetic",
-    "assigned",
-    "boolean",
-    "cast",
-    "coerced",
-    "comparable",
-    "comparison",
-    "concatenation",
-    "implicit",
-    "negation",
-    "no_operator",
-    "resolved",
-    "retyped",
-    "type_name",
-    "unify",
-]

@@ -1,14 +1,10 @@
-"""Output columns: their names, and their conversion to the types that a context asks for."""
+"""Output columns, and their conversion to the types that a context asks for."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass, replace
-from typing import Final
 
-from sqlglot import exp
-
-from exdbsql.engine.query.functions.scalar import NODE_FUNCTIONS
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.ir.plan import (
     Cut,
@@ -25,11 +21,9 @@ from exdbsql.engine.query.ir.plan import (
     With,
     output_columns,
 )
-from exdbsql.engine.query.parser.tokens import MARK
 from exdbsql.engine.query.semantics import operators
-from exdbsql.engine.query.semantics.context import StatementContext, name_of
-from exdbsql.schema.base.recursion import recursive
-from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import TEXT, SqlType
 
 
@@ -39,116 +33,13 @@ class Output:
 
     name: str
     expr: Expr
-    node: exp.Expr
+    node: syntax.Node
     hidden: bool = False
 
 
-_NAMES: dict[type[exp.Expr], str] = {
-    exp.CurrentUser: "current_user",
-    exp.SessionUser: "session_user",
-    exp.Count: "count",
-    exp.Sum: "sum",
-    exp.Avg: "avg",
-    exp.Min: "min",
-    exp.Max: "max",
-    exp.GroupConcat: "string_agg",
-    exp.LogicalAnd: "bool_and",
-    exp.LogicalOr: "bool_or",
-    exp.Coalesce: "coalesce",
-    exp.Nullif: "nullif",
-    exp.Greatest: "greatest",
-    exp.Least: "least",
-    exp.Exists: "exists",
-    exp.Concat: "concat",
-    exp.ConcatWs: "concat_ws",
-    exp.Extract: "extract",
-    exp.CurrentTimestamp: "now",
-    exp.CurrentDate: "current_date",
-    exp.Stddev: "stddev",
-    exp.StddevSamp: "stddev_samp",
-    exp.Variance: "variance",
-    exp.Initcap: "initcap",
-    exp.TimestampTrunc: "date_trunc",
-    exp.Uuid: "gen_random_uuid",
-    exp.Rand: "random",
-    exp.Array: "array",
-    exp.AtTimeZone: "timezone",
-    exp.Overlaps: "overlaps",
-    exp.Grouping: "grouping",
-    exp.StddevPop: "stddev_pop",
-    exp.VariancePop: "var_pop",
-}
-
-
-_OPERATORS: Final = (exp.Pow, exp.Cbrt, exp.Sqrt)
-"""Nodes that only operators become: their functions are called by name."""
-
-
-def output_name(node: exp.Expr) -> str:
-    """The name that PostgreSQL gives an output column."""
-    return bare_name(_named(node)[0])
-
-
-@recursive
-def _named(node: exp.Expr) -> tuple[str, bool]:
-    """The name, and whether it stands against a cast around it: one of a column or function does, one of a type does not."""
-    if isinstance(node, exp.Alias):
-        return name_of(node.args["alias"]), True
-    if isinstance(node, exp.Paren) and node.meta.get("operator"):
-        return "?column?", False
-    if isinstance(node, (exp.Paren, exp.Filter, exp.Window, exp.WithinGroup, exp.Bracket, exp.Collate)):
-        return _named(node.this)
-    if isinstance(node, exp.Cast):
-        inner, stands = _named(node.this)
-        return (inner, True) if stands else (_type_label(node), False)
-    if isinstance(node, exp.Case):
-        default = node.args.get("default")
-        inner, stands = ("", False) if default is None else _named(default)
-        return (inner, True) if stands else ("case", False)
-    if isinstance(node, exp.Subquery):
-        first = next(iter(node.this.expressions), None) if isinstance(node.this, exp.Select) else None
-        return (output_name(first), True) if first is not None else ("?column?", False)
-    found = _own_name(node)
-    return found, found not in ("?column?", "interval")
-
-
-def _own_name(node: exp.Expr) -> str:
-    if isinstance(node, (exp.Identifier, exp.Star)):
-        return name_of(node)
-    if isinstance(node, (exp.Column, exp.Anonymous)):
-        return name_of(node.this)
-    if isinstance(node, exp.Dot):
-        return name_of(node.expression)
-    if isinstance(node, exp.Pad):
-        return "lpad" if node.args.get("is_left") else "rpad"
-    if isinstance(node, exp.Trim):
-        return {"LEADING": "ltrim", "TRAILING": "rtrim"}.get(str(node.args.get("position") or ""), "btrim")
-    if isinstance(node, _OPERATORS):
-        return "?column?"
-    if isinstance(node, exp.StrPosition):
-        return "position"  # strpos() is a call by name
-    if type(node) in NODE_FUNCTIONS:
-        return NODE_FUNCTIONS[type(node)][0]
-    return _NAMES.get(type(node), "?column?")
-
-
-def _type_label(node: exp.Cast) -> str:
-    text = str(node.args["to"].sql("postgres")).replace(MARK, "").split("[")[0].split("(")[0].strip()
-    name = text.lower().strip('"')
-    return _SHORT_TYPE_NAMES.get(text, "interval" if name.startswith("interval ") else name)
-
-
-_SHORT_TYPE_NAMES: Final = {
-    "INT": "int4",
-    "INTEGER": "int4",
-    "BIGINT": "int8",
-    "SMALLINT": "int2",
-    "DOUBLE PRECISION": "float8",
-    "REAL": "float4",
-    "BOOLEAN": "bool",
-    "DECIMAL": "numeric",
-    "CHAR": "bpchar",
-}
+def settle(context: StatementContext, plan: Plan) -> Plan:
+    """The plan with outputs of unknown type made text."""
+    return convert_outputs(context, plan, [c.type or TEXT for c in output_columns(plan)])
 
 
 def convert_outputs(context: StatementContext, plan: Plan, types: Sequence[SqlType | None]) -> Plan:
@@ -191,7 +82,7 @@ def _wrapped(context: StatementContext, plan: Plan, types: Sequence[SqlType | No
 
 def projected(context: StatementContext, plan: Plan, change: Callable[[list[Expr]], list[Expr]]) -> Plan:
     """`plan` with `change` applied to its output columns; `plan` itself if that changes nothing."""
-    columns = visible_columns(plan)
+    columns = output_columns(plan)
     if isinstance(plan, Project) and plan.visible == len(plan.exprs):
         exprs = change(list(plan.exprs))
         return replace(plan, exprs=tuple(exprs), columns=_retyped(columns, exprs))
@@ -204,7 +95,7 @@ def projected(context: StatementContext, plan: Plan, change: Callable[[list[Expr
 
 
 def comparable_with_query(
-    context: StatementContext, node: exp.Expr, op: str, args: Sequence[Expr], plan: Plan, skip: Container[int] = ()
+    context: StatementContext, node: syntax.Node, op: str, args: Sequence[Expr], plan: Plan, skip: Container[int] = ()
 ) -> tuple[tuple[Expr, ...], Plan]:
     """Convert values and the columns of the subquery that they are compared with, except at the positions in `skip`."""
     converted = list(args)
@@ -221,11 +112,6 @@ def comparable_with_query(
     types = [c.type or default for c, default in zip(output_columns(plan), defaults, strict=True)]
     plan = projected(context, convert_outputs(context, plan, types), change)
     return tuple(converted), plan
-
-
-def visible_columns(plan: Plan) -> tuple[OutputColumn, ...]:
-    """The columns of a result, without those that only sort."""
-    return output_columns(plan)
 
 
 def _converted(context: StatementContext, expr: Expr, target: SqlType | None) -> Expr:

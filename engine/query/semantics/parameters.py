@@ -7,10 +7,10 @@ from collections.abc import Callable, Mapping, Sequence
 from decimal import Decimal
 from typing import Any, TypeAlias
 
-from exdbsql.engine.query.parser.parse import Placeholders
 from exdbsql.engine.query.semantics.context import ASSIGN, COMPARE, Slot
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, Error, ProgrammingError
+from exdbsql.schema.syntax.parse import Placeholders
 from exdbsql.schema.types.sql_types import DOUBLE, NUMERIC, SqlType
 from exdbsql.schema.values.adaptation import adapt_all
 from exdbsql.schema.values.special_numbers import special

@@ -6,24 +6,29 @@ enclosing scope, which makes the subquery correlated.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 
-from sqlglot import exp
-
 from exdbsql.engine.query.ir.expressions import Column, Expr
-from exdbsql.engine.query.semantics.context import StatementContext, name_of
+from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name, split_name
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
 from exdbsql.schema.model.table import Table, View
+from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import SqlType
 
 
 @dataclass(slots=True)
 class Source:
-    """A named relation in a query. An outer join makes it `optional`, which makes all its columns nullable."""
+    """A named relation in a query.
+
+    Attributes:
+        optional: an outer join may find no row of it, which makes all its columns nullable.
+        is_scalar: it is a function of single values. Its alias then stands for the value instead of a row.
+        joined: the columns, if it is the alias of a join. No plan node provides its `rel` then.
+    """
 
     alias: str
     rel: int
@@ -34,13 +39,17 @@ class Source:
     optional: bool = False
     schemas: tuple[str, ...] = ("public", TEMPORARY_SCHEMA)
     on_read: Callable[[], None] | None = None
+    is_scalar: bool = False
+    joined: Sequence[Visible] | None = None
 
     def __post_init__(self) -> None:
         if self.table is not None:
             self.schemas = schemas_of(self.table)
 
-    def column(self, index: int) -> Column:
+    def column(self, index: int) -> Expr:
         """The expression for a column that the statement refers to."""
+        if self.joined is not None:
+            return self.joined[index].expr()
         if self.on_read is not None:
             self.on_read()
         return self.implicit_column(index)
@@ -81,77 +90,108 @@ class Visible:
 
 @dataclass(slots=True)
 class Scope:
-    """The relations of one FROM clause, and the scope around it."""
+    """The relations of one FROM clause, and the scope around it.
+
+    Attributes:
+        relations: the relations whose rows the query reads.
+        sources: what a qualified name can refer to. The alias of a join replaces the relations of that join.
+        visible: what an unqualified name can refer to.
+        out_of_reach: sources of the same statement that this clause must not use, for error messages.
+    """
 
     context: StatementContext
     parent: Scope | None = None
+    relations: list[Source] = field(default_factory=list)
     sources: list[Source] = field(default_factory=list)
     visible: list[Visible] = field(default_factory=list)
+    out_of_reach: Sequence[Source] = ()
 
-    def add(self, source: Source, node: exp.Expr | None) -> None:
-        """Add a relation; its name must be new."""
-        if any(_conflict(other, source) for other in self.sources):
-            raise self.context.error(
-                node, f'table name "{source.alias}" specified more than once', sqlstate.DUPLICATE_ALIAS
-            )
+    def copy(self) -> Scope:
+        """A scope that later additions to this one do not change."""
+        return Scope(self.context, self.parent, [*self.relations], [*self.sources], [*self.visible])
+
+    def add(self, source: Source) -> None:
+        """Add a relation."""
+        self.relations.append(source)
         self.sources.append(source)
         self.visible += [Visible(name, source, i) for i, name in enumerate(source.names)]
 
+    def check_names(self, first: int, middle: int, node: syntax.Node) -> None:
+        """Reject a source from position `middle` on that has the name of one between `first` and `middle`."""
+        for source in self.sources[middle:]:
+            if any(_conflict(other, source) for other in self.sources[first:middle]):
+                message = f'table name "{source.alias}" specified more than once'
+                raise self.context.error(node, message, sqlstate.DUPLICATE_ALIAS)
+
     def make_nullable(self) -> None:
         """Mark all columns as nullable."""
-        for source in self.sources:
+        for source in self.relations:
             source.nullable = [True] * len(source.nullable)
 
     def rels(self) -> frozenset[int]:
         """The relation numbers of this scope alone."""
-        return frozenset(source.rel for source in self.sources)
+        return frozenset(source.rel for source in self.relations)
 
-    def source(self, alias: str, schema: exp.Expr | None = None) -> Source | None:
-        """Find a relation by name in this scope or an enclosing one."""
+    def outwards(self) -> Iterator[Scope]:
+        """This scope and the enclosing ones."""
         scope: Scope | None = self
         while scope is not None:
-            found = [s for s in scope.sources if s.alias == alias and (schema is None or name_of(schema) in s.schemas)]
+            yield scope
+            scope = scope.parent
+
+    def source(self, alias: str, schema: str | None = None) -> Source | None:
+        """Find a relation by name in this scope or an enclosing one."""
+        for scope in self.outwards():
+            found = [s for s in scope.sources if s.alias == alias and (schema is None or schema in s.schemas)]
             if len(found) > 1:
                 raise self.context.error(None, f'table reference "{alias}" is ambiguous', "42P09")
             if found:
                 return found[0]
-            scope = scope.parent
         return None
 
-    def sees(self, name: str) -> bool:
-        """Whether an unqualified name is a column of this scope or an enclosing one."""
-        scope: Scope | None = self
-        while scope is not None:
-            if any(v.name == name for v in scope.visible):
-                return True
-            scope = scope.parent
-        return False
+    def qualifier(self, parts: Sequence[str], node: syntax.Node) -> Source:
+        """The relation that ``t`` or ``schema.t`` names before a column or a star."""
+        if len(parts) > 2:
+            raise self.context.unsupported(node, "a column name with a database")
+        alias = parts[-1]
+        source = self.source(alias, parts[0] if len(parts) > 1 else None)
+        if source is not None:
+            return source
+        known = [s for scope in self.outwards() for s in (*scope.relations, *scope.out_of_reach)]
+        if any(alias == s.alias or (s.table is not None and alias == bare_name(s.table.name)) for s in known):
+            message = f'invalid reference to FROM-clause entry for table "{alias}"'
+            hint: str | None = "an alias hides the table, or this part of the statement cannot use it"
+        else:
+            message = f'missing FROM-clause entry for table "{alias}"'
+            hint = did_you_mean(alias, {s.alias for s in self.sources})
+        raise self.context.error(node, message, sqlstate.UNDEFINED_TABLE, hint)
 
-    def resolve(self, node: exp.Column) -> Expr:
+    def has_column(self, name: str) -> bool:
+        """Whether an unqualified name is a column of this scope alone."""
+        return any(v.name == name for v in self.visible)
+
+    def sees(self, name: str) -> bool:
+        """Whether an unqualified name is a value of this scope or an enclosing one, and not a whole row."""
+        return any(scope.has_column(name) for scope in self.outwards()) or self._scalar(name) is not None
+
+    def resolve(self, node: syntax.ColumnRef) -> Expr:
         """Resolve a column reference."""
-        name = name_of(node.this)
-        self.context.only(node, ("this", "table", "db"), "a column name")
-        if node.args.get("table") is None:
+        *qualifier, name = node.parts
+        if not qualifier:
             return self._unqualified(name, node)
-        alias = name_of(node.args["table"])
-        source = self.source(alias, node.args.get("db"))
-        if source is None:
-            raise self._missing_table(alias, node)
+        source = self.qualifier(qualifier, node)
         matches = [i for i, other in enumerate(source.names) if other == name]
         if len(matches) > 1:
             raise self.context.error(node, f'column reference "{name}" is ambiguous', sqlstate.AMBIGUOUS_COLUMN)
-        if not matches:
-            raise self.context.error(
-                node.this,
-                f"column {alias}.{name} does not exist",
-                sqlstate.UNDEFINED_COLUMN,
-                did_you_mean(name, source.names),
-            )
-        return source.column(matches[0])
+        if matches:
+            return source.column(matches[0])
+        if source.is_scalar and name == source.alias:  # Earlier releases gave the column this name.
+            return source.column(0)
+        message = f"column {qualifier[-1]}.{name} does not exist"
+        raise self.context.error(node, message, sqlstate.UNDEFINED_COLUMN, did_you_mean(name, source.names))
 
-    def _unqualified(self, name: str, node: exp.Column) -> Expr:
-        scope: Scope | None = self
-        while scope is not None:
+    def _unqualified(self, name: str, node: syntax.ColumnRef) -> Expr:
+        for scope in self.outwards():
             matches = [v for v in scope.visible if v.name == name]
             if len(matches) > 1:
                 owners = " or ".join(sorted({v.source.alias for v in matches if v.source is not None}))
@@ -163,34 +203,41 @@ class Scope:
                 )
             if matches:
                 return matches[0].expr()
-            scope = scope.parent
-        raise self.context.error(
-            node,
-            f'column "{name}" does not exist',
-            sqlstate.UNDEFINED_COLUMN,
-            did_you_mean(name, self._all_names() | {"distinct"}) or self._string_hint(node),
-        )
+        value = self._scalar(name)
+        if value is not None:
+            return value
+        hint = did_you_mean(name, {"distinct", *(v.name for scope in self.outwards() for v in scope.visible)})
+        if hint is None and self.context.text.startswith('"', node.start):
+            hint = "use double quotes for names and single quotes for strings"
+        raise self.context.error(node, f'column "{name}" does not exist', sqlstate.UNDEFINED_COLUMN, hint)
 
-    def _all_names(self) -> set[str]:
-        names: set[str] = set()
-        scope: Scope | None = self
-        while scope is not None:
-            names |= {v.name for v in scope.visible}
-            scope = scope.parent
-        return names
+    def _scalar(self, alias: str) -> Expr | None:
+        source = self.source(alias)
+        return source.column(0) if source is not None and source.is_scalar else None
 
-    def _string_hint(self, node: exp.Column) -> str | None:
-        quoted = node.this.args.get("quoted")
-        return "use double quotes for names and single quotes for strings" if quoted else None
 
-    def _missing_table(self, alias: str, node: exp.Column) -> Exception:
-        known = {s.alias for s in self.sources}
-        return self.context.error(
-            node.args["table"],
-            f'missing FROM-clause entry for table "{alias}"',
-            sqlstate.UNDEFINED_TABLE,
-            did_you_mean(alias, known),
-        )
+def alias_of(node: syntax.TableRef) -> str:
+    """The name that a table has in its statement."""
+    return (node.alias and node.alias.name) or bare_name(node.parts[-1])
+
+
+def renamed(context: StatementContext, names: Sequence[str], alias: syntax.Alias | None) -> tuple[str, ...]:
+    """The names of a relation's columns, of which an alias may replace the first ones."""
+    if alias is None or not alias.columns:
+        return tuple(names)
+    if len(alias.columns) > len(names):
+        message = f'table "{alias.name}" has {len(names)} columns available but {len(alias.columns)} columns specified'
+        raise context.error(alias, message, sqlstate.INVALID_COLUMN_REFERENCE)
+    if any(column.type is not None for column in alias.columns):
+        message = "a column definition list is only allowed for functions returning record"
+        raise context.error(alias, message, sqlstate.SYNTAX_ERROR)
+    return *(column.name for column in alias.columns), *names[len(alias.columns) :]
+
+
+def joined_source(alias: str, rel: int, columns: Sequence[Visible], names: Sequence[str]) -> Source:
+    """The source that the alias of a join or of its USING clause names."""
+    types = tuple(column.expr().type for column in columns)
+    return Source(alias, rel, tuple(names), types, [True] * len(types), schemas=(), joined=columns)
 
 
 def table_source(table: Table, alias: str, rel: int) -> Source:
@@ -200,7 +247,7 @@ def table_source(table: Table, alias: str, rel: int) -> Source:
         alias,
         rel,
         table.column_names,
-        tuple(expression_type(t) for t in table.column_types),
+        table.column_types,
         [not (c.not_null or c.name in key) for c in table.columns],
         table,
     )
@@ -211,8 +258,3 @@ def target_source(context: StatementContext, table: Table, alias: str, rel: int)
     source = table_source(table, alias, rel)
     source.on_read = lambda: context.require(table, "SELECT")
     return source
-
-
-def expression_type(t: SqlType) -> SqlType:
-    """The type that a column of type `t` has in expressions: the same, for its length says what its values are."""
-    return t

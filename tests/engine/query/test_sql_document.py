@@ -7,10 +7,9 @@ import pytest
 
 import exdbsql
 from exdbsql.engine.database import Database
-from exdbsql.engine.query.binder.special_functions import FORMS
+from exdbsql.engine.query.binder.calls import FORMS
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
 from exdbsql.engine.query.functions.scalar import FUNCTIONS
-from exdbsql.engine.query.parser.tokens import SPECIAL_FORMS
 from exdbsql.engine.query.prepare import Planner
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
@@ -21,7 +20,7 @@ FUNCTION_PAGE = (DOCS / "functions.md").read_text(encoding="utf-8")
 LISTED = set(
     re.findall(r"`(\w+)`", FUNCTION_PAGE.partition("<!-- functions -->")[2].partition("<!-- end of functions -->")[0])
 )
-WRITTEN_OTHERWISE = {"interval", "row", "overlaps"}
+WRITTEN_OTHERWISE = {"overlaps", "coalesce", "nullif", "greatest", "least", "grouping", "position", "date"}
 """What has a syntax of its own, though the engine has it as a function."""
 
 
@@ -49,7 +48,3 @@ def test_each_section_has_an_example_that_runs() -> None:
             con.execute(block)
         if title not in ("Queries", "Statements", "Types and expressions", "Unsupported features"):
             assert blocks, f"the section {title} has no example"
-
-
-def test_the_forms_that_the_parser_is_kept_from_knowing_are_those_of_the_binder() -> None:
-    assert set(FORMS) == SPECIAL_FORMS

@@ -6,8 +6,8 @@ import pytest
 
 import exdbsql
 from exdbsql.commands.control import _READERS
-from exdbsql.engine.query.parser.parse import _VERBS
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.syntax.parse import _VERBS
 from exdbsql.shell.app import dispatcher_for
 from exdbsql.shell.commands.cluster import exchange_statement
 from exdbsql.shell.commands.registry import Invocation, parse

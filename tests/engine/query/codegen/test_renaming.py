@@ -111,8 +111,7 @@ def check(script, seeds, compiled):
             compiled.clear()
             text = renamed(sql, found, names) + values
             assert answer(session, text) == wanted, f"seed {seed}: {text}"
-            if "/*" not in text:  # literals are not lifted out of a text that may hold a nested comment
-                assert {source for source, _ in compiled} <= sources, f"seed {seed}: {text}"
+            assert {source for source, _ in compiled} <= sources, f"seed {seed}: {text}"
     return old
 
 

@@ -46,5 +46,5 @@ def test_shapes_differ_where_types_do() -> None:
     assert lift_literals("SELECT 1, 2").key != lift_literals("SELECT 1 , 2").key
 
 
-def test_nested_comments_are_left_alone() -> None:
-    assert values("SELECT /* a /* 1 */ 2 */ 3") == []
+def test_nested_comments_hide_their_literals() -> None:
+    assert values("SELECT /* a /* 1 */ 2 */ 3") == [3]

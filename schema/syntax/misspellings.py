@@ -8,26 +8,13 @@ from collections.abc import Sequence
 from difflib import SequenceMatcher
 from typing import Final
 
-from sqlglot.tokenizer_core import Token, TokenType
+from exdbsql.schema.base.tokens import Token
 
 _KEYWORDS: Final = (
     *("select", "from", "where", "group", "order", "by", "having", "limit", "offset", "fetch", "union", "intersect"),
     *("except", "join", "left", "right", "full", "inner", "outer", "cross", "natural", "using", "lateral", "values"),
-    *(
-        "insert",
-        "into",
-        "update",
-        "set",
-        "delete",
-        "returning",
-        "merge",
-        "matched",
-        "then",
-        "when",
-        "case",
-        "else",
-        "end",
-    ),
+    *("insert", "into", "update", "set", "delete", "returning", "merge", "matched"),
+    *("then", "when", "case", "else", "end"),
     *("with", "recursive", "distinct", "exists", "between", "like", "ilike", "similar", "and", "not", "null", "true"),
     *("false", "unknown", "asc", "desc", "nulls", "first", "last", "window", "partition", "over", "filter", "within"),
     *("rows", "range", "groups", "preceding", "following", "unbounded", "current", "conflict", "nothing", "default"),
@@ -44,8 +31,6 @@ def keyword_hint(text: str, tokens: Sequence[Token], at: int) -> str | None:
     before = _word(text, tokens, at - 1)
     if before is not None and before.lower() in _WITH_BY:
         return f"write {before.upper()} BY"
-    if 0 <= at < len(tokens) and tokens[at].token_type == TokenType.R_PAREN:
-        return 'there is no matching "("'
     best, likeness = None, _LIKENESS
     for place in _PLACES:
         word = _word(text, tokens, at + place)
@@ -67,5 +52,5 @@ def _word(text: str, tokens: Sequence[Token], at: int) -> str | None:
     """The word that a token is; None for signs, numbers, strings and quoted names."""
     if not 0 <= at < len(tokens):
         return None
-    word = text[tokens[at].start : tokens[at].end + 1]
+    word = text[tokens[at].start : tokens[at].end]
     return word if word.isalpha() else None

@@ -1,10 +1,11 @@
 """Strings with escapes: ``E'...'`` and ``U&'...'`` (PostgreSQL's manual, section 4.1.2)."""
 
 import re
+from contextlib import suppress
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.errors import DataError, ProgrammingError
 
 _ESCAPE: Final = re.compile(
     r"''|\\(?:(?P<octal>[0-7]{1,3})|x(?P<hex>[0-9A-Fa-f]{1,2})|u(?P<short>[0-9A-Fa-f]{4})|U(?P<long>[0-9A-Fa-f]{8})|(?P<c>.))",
@@ -13,8 +14,8 @@ _ESCAPE: Final = re.compile(
 _LETTERS: Final = {"b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t"}
 
 
-def decode_escapes(source: str, start: int, statement: str) -> str:
-    """The text that ``E'...'`` means; `source` is with prefix and quotes. Raises ProgrammingError (22P05, 22025)."""
+def decode_escapes(content: str, start: int, statement: str) -> str:
+    """The text that ``E'content'`` means. Raises ProgrammingError (42601), and DataError (22021) for invalid bytes."""
 
     def decoded(found: re.Match[str]) -> str:
         if found.group() == "''":
@@ -26,13 +27,18 @@ def decode_escapes(source: str, start: int, statement: str) -> str:
             return _LETTERS.get(character, character)
         base = 8 if found["octal"] else 16
         code = int(found["octal"] or found["hex"] or found["short"] or found["long"], base)
-        if (found["octal"] or found["hex"]) and code > 127:
-            raise _wrong("an escape of a byte beyond ASCII", start + found.start(), statement)
+        if found["octal"] or found["hex"]:
+            return chr(code & 0xFF | 0xDC00 if code & 0x80 else code & 0x7F)
         if code == 0 or code > 0x10FFFF or 0xD800 <= code < 0xE000:
             raise _wrong("invalid Unicode escape value", start + found.start(), statement)
         return chr(code)
 
-    return _ESCAPE.sub(decoded, source[2:-1])
+    with suppress(UnicodeError):
+        text = _ESCAPE.sub(decoded, content).encode("utf-8", "surrogateescape").decode()
+        if "\0" not in text:
+            return text
+    message = 'invalid byte sequence for encoding "UTF8"'
+    raise DataError(message, sqlstate=sqlstate.CHARACTER_NOT_IN_REPERTOIRE, position=start, statement=statement)
 
 
 def decode_unicode_escapes(content: str, escape: str, start: int, statement: str) -> str:

@@ -9,11 +9,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from sqlglot import exp
 
 import exdbsql
-from exdbsql.engine.query.parser.parse import parse_statement
 from exdbsql.schema.base.identifiers import RESERVED_WORDS, quote_name
+from exdbsql.schema.syntax.parse import parse_statement
 
 KEYWORDS = [line.split() for line in (Path(__file__).parent / "postgresql_keywords.txt").read_text().splitlines()]
 NAMES = [word for word, category, _ in KEYWORDS if category in "UC"]
@@ -74,13 +73,7 @@ def answers(script: list[str]) -> list[Any]:
 
 def tree(statement: str, word: str) -> str:
     """The tree of a statement without the word and without places."""
-    root = parse_statement(statement).tree
-    for node in root.walk():
-        node.pop_comments()
-        if isinstance(node, exp.Identifier):
-            name = node.this.lstrip("\ue000").lower()
-            node.set("this", PLAIN if name == word else name)
-    return repr(root)
+    return repr(parse_statement(statement).tree).replace(repr(word), repr(PLAIN))
 
 
 @pytest.mark.parametrize("part", range(PARTS))

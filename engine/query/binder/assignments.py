@@ -1,0 +1,208 @@
+"""Binds what a statement writes into a row: the column list and values of INSERT, and the SET clause."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from exdbsql.engine.query.binder import rows, structures
+from exdbsql.engine.query.binder.definitions import bound_default
+from exdbsql.engine.query.binder.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.jsonb_assignment import assign_member
+from exdbsql.engine.query.binder.select_list import expanded_star
+from exdbsql.engine.query.ir.expressions import Call, Expr, null
+from exdbsql.engine.query.library.array_values import assigned_element, assigned_slice
+from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.scope import Source
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.model.table import Identity, Table
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.sql_types import INTEGER, SqlType
+
+
+class Value(NamedTuple):
+    """A value to be written. `expr` is None for DEFAULT."""
+
+    node: syntax.Node
+    expr: Expr | None
+
+
+def values_of(binder: ExpressionBinder, nodes: Sequence[syntax.Expression]) -> list[Value]:
+    """The values of a row, in which ``t.*`` stands for several."""
+    values = []
+    for node in nodes:
+        columns = expanded_star(binder, node)
+        values += [_value(binder, node)] if columns is None else [Value(node, column.expr) for column in columns]
+    return values
+
+
+def _value(binder: ExpressionBinder, node: syntax.Expression) -> Value:
+    return Value(node, None if isinstance(node, syntax.Default) else binder.bind(node))
+
+
+class InsertedRows:
+    """Makes whole rows of the values that an INSERT gives for its columns.
+
+    Attributes:
+        positions: the position in the table of each column of the list, or of all columns if there is no list.
+    """
+
+    def __init__(
+        self, binder: ExpressionBinder, table: Table, columns: Sequence[syntax.TargetColumn], overriding: str | None
+    ) -> None:
+        self._binder = binder
+        self._table = table
+        self._columns = columns
+        self._overriding = overriding
+        self.positions = [_position(binder.context, table, c) for c in columns] or list(range(len(table.columns)))
+        first: dict[int, syntax.TargetColumn] = {}
+        for position, column in zip(self.positions, columns, strict=False):
+            other = first.setdefault(position, column)
+            if other is not column and not (other.path and column.path):
+                message = f'column "{column.name}" specified more than once'
+                raise binder.context.error(column, message, sqlstate.DUPLICATE_COLUMN)
+
+    def defaults(self) -> list[Expr]:
+        """The row of DEFAULT VALUES."""
+        dictionary = self._binder.context.dictionary
+        return [bound_default(dictionary, self._table, i) for i in range(len(self._table.columns))]
+
+    def types(self, node: syntax.Node, count: int) -> list[SqlType]:
+        """The types that `count` values are converted to."""
+        self._check_count(node, count)
+        types = [self._table.columns[position].type for position in self.positions[:count]]
+        for i, column in enumerate(self._columns):
+            if column.path and not _is_slice(column.path[0]):
+                types[i] = types[i].element or types[i]
+        return types
+
+    def row(self, node: syntax.Node, values: Sequence[Value]) -> list[Expr]:
+        """The new row. `node` is the source of the values."""
+        self._check_count(node, len(values))
+        context, table = self._binder.context, self._table
+        new = self.defaults()
+        for position in (p for p, column in zip(self.positions, self._columns, strict=False) if column.path):
+            new[position] = null(table.columns[position].type)
+        for i, (position, value) in enumerate(zip(self.positions, values, strict=False)):
+            column = table.columns[position]
+            path = self._columns[i].path if self._columns else ()
+            if value.expr is None and not path:
+                continue
+            expr = _assigned(self._binder, table, position, path, new[position], value)
+            if column.identity is None or self._overriding is None:
+                _require_writable(context, value.node, table, position, inserting=True)
+            if column.identity is None or self._overriding != "user":
+                new[position] = expr
+        return new
+
+    def _check_count(self, node: syntax.Node, count: int) -> None:
+        context = self._binder.context
+        if count > len(self.positions):
+            raise context.error(node, "INSERT has more expressions than target columns", sqlstate.SYNTAX_ERROR)
+        if count < len(self._columns):
+            raise context.error(node, "INSERT has more target columns than expressions", sqlstate.SYNTAX_ERROR)
+
+
+def updated_row(binder: ExpressionBinder, assignments: Sequence[syntax.Assignment], target: Source) -> tuple[Expr, ...]:
+    """The column values after SET.
+
+    The last assignment to a column wins, as the SQL logic tests expect. PostgreSQL rejects repeated assignments.
+    """
+    context, table = binder.context, target.table
+    assert table is not None
+    new: list[Expr] = [target.implicit_column(i) for i in range(len(table.columns))]
+    for assignment in assignments:
+        for column, value in zip(assignment.columns, _assigned_values(binder, assignment), strict=True):
+            if column.path and column.name == target.alias and not table.has_column(column.name):
+                message = "SET requires an unqualified column name"
+                raise context.error(column, message, sqlstate.UNDEFINED_COLUMN, "remove the table name")
+            position = _position(context, table, column)
+            if value.expr is None and not column.path:
+                new[position] = bound_default(context.dictionary, table, position)
+            else:
+                _require_writable(context, value.node, table, position, inserting=False)
+                new[position] = _assigned(binder, table, position, column.path, new[position], value)
+    return tuple(new)
+
+
+def _assigned_values(binder: ExpressionBinder, node: syntax.Assignment) -> list[Value]:
+    value, count = node.value, len(node.columns)
+    if node.is_list and isinstance(value, syntax.Row):
+        values = values_of(binder, value.fields)
+    elif count == 1:
+        values = [_value(binder, value)]
+    elif isinstance(value, syntax.Subquery):
+        values = [Value(value, expr) for expr in rows.values(binder, value, count)]
+    else:
+        message = "source for a multiple-column UPDATE item must be a sub-SELECT or ROW() expression"
+        raise binder.context.error(value, message, sqlstate.FEATURE_NOT_SUPPORTED)
+    if len(values) != count:
+        raise binder.context.error(node, "number of columns does not match number of values", sqlstate.SYNTAX_ERROR)
+    return values
+
+
+def _position(context: StatementContext, table: Table, node: syntax.TargetColumn) -> int:
+    if not table.has_column(node.name):
+        raise context.error(
+            node,
+            f'column "{node.name}" of relation "{table.name}" does not exist',
+            sqlstate.UNDEFINED_COLUMN,
+            did_you_mean(node.name, table.column_names),
+        )
+    return table.column_index(node.name)
+
+
+def _require_writable(
+    context: StatementContext, node: syntax.Node, table: Table, position: int, *, inserting: bool
+) -> None:
+    """Reject a value other than DEFAULT for a generated column or a GENERATED ALWAYS identity column."""
+    column = table.columns[position]
+    if column.generated is None and column.identity is not Identity.ALWAYS:
+        return
+    what = "a generated column" if column.generated is not None else "an identity column defined as GENERATED ALWAYS"
+    verb = f'insert a non-DEFAULT value into column "{column.name}"'
+    problem = context.error(
+        node,
+        f"cannot {verb}" if inserting else f'column "{column.name}" can only be updated to DEFAULT',
+        sqlstate.GENERATED_ALWAYS,
+        "use OVERRIDING SYSTEM VALUE to override" if inserting and column.generated is None else None,
+    )
+    problem.detail = f'Column "{column.name}" is {what}.'
+    raise problem
+
+
+def _is_slice(step: syntax.Index | str) -> bool:
+    return isinstance(step, syntax.Index) and step.is_slice
+
+
+def _assigned(
+    binder: ExpressionBinder, table: Table, position: int, path: Sequence[syntax.Index | str], old: Expr, value: Value
+) -> Expr:
+    """The value of a column after ``c = v``, ``c[i] = v``, ``c[i:j] = v`` or ``c[key]... = v``."""
+    context, column, node = binder.context, table.columns[position], value.node
+    indexes = [step for step in path if isinstance(step, syntax.Index)]
+    if len(indexes) < len(path):
+        message = f'cannot assign to a field of column "{column.name}" because its type is not a composite type'
+        raise context.error(node, message, sqlstate.DATATYPE_MISMATCH)
+    if value.expr is None:
+        raise context.error(node, "cannot set an array element to DEFAULT", sqlstate.FEATURE_NOT_SUPPORTED)
+    if not path or column.type.name == "jsonb":
+        new = operators.assigned(context, node, value.expr, column.type, column.name)
+        return assign_member(binder, old, indexes, new) if path else new
+    index = indexes[0]
+    if column.type.element is None:
+        message = f"cannot subscript type {column.type} because it does not support subscripting"
+        raise context.error(index, message, sqlstate.DATATYPE_MISMATCH)
+    if len(indexes) > 1:
+        raise context.unsupported(index, "SET of a part of an array other than one element or slice")
+    if index.is_slice:
+        new = operators.assigned(context, node, value.expr, column.type, column.name)
+        template, args = "assigned_slice({0}, {1}, {2}, {3})", (old, *structures.slice_bounds(binder, index), new)
+        return Call(column.type, True, "assignment", template, args, False, names=(("assigned_slice", assigned_slice),))
+    assert index.upper is not None
+    at = operators.assigned(context, index, binder.bind(index.upper), INTEGER, "array subscript")
+    new = operators.assigned(context, node, value.expr, column.type.element, column.name)
+    template, names = "assigned_element({0}, {1}, {2})", (("assigned_element", assigned_element),)
+    return Call(column.type, False, "assignment", template, (old, at, new), strict=False, names=names)

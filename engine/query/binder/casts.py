@@ -1,0 +1,76 @@
+"""Binds casts, typed literals and type names."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from exdbsql.engine.query.binder import catalog_functions, domain_casts
+from exdbsql.engine.query.functions.catalog_functions import TYPE_ALIASES
+from exdbsql.engine.query.ir.expressions import Const, Expr
+from exdbsql.engine.query.semantics import operators, other_dialects
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.schema.base.coercion_rules import uses_old_rules
+from exdbsql.schema.errors import DatabaseError
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.domain_types import base_and_domain
+from exdbsql.schema.types.sql_types import BPCHAR, INTERVAL, SqlType, array_of
+from exdbsql.schema.types.type_names import parse_declared_type
+from exdbsql.schema.values.array import Array
+
+if TYPE_CHECKING:
+    from exdbsql.engine.query.binder.expressions import ExpressionBinder
+
+_BUILT_IN: Final[dict[str, SqlType]] = {}
+"""A cache of the built-in types, by spelling."""
+
+
+def cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr:
+    """``operand::type``, or ``type 'text'``."""
+    context, operand = binder.context, node.operand
+    alias = catalog_functions.alias_cast(binder, node)
+    if alias is not None:
+        return alias
+    target, domain = base_and_domain(declared_type(context, node.type))
+    value: Expr
+    if isinstance(operand, syntax.Array) and not operand.elements and target.is_array:
+        value = Const(target, False, Array())
+    elif node.is_literal and target.fields is not None and isinstance(operand, syntax.String):
+        value = _interval_literal(context, operand, target)
+    else:
+        value = operators.cast(context, node, binder.bind(operand), target)
+    return value if domain is None else domain_casts.checked(context.dictionary, domain, value)
+
+
+def _interval_literal(context: StatementContext, node: syntax.String, target: SqlType) -> Expr:
+    try:
+        return Const(INTERVAL, False, target.parse(context.literal_value(node)))
+    except DatabaseError as error:
+        context.located(error, node)
+
+
+def declared_type(context: StatementContext, node: syntax.TypeName) -> SqlType:
+    """Resolve a type name, which may name a domain."""
+    for modifier in node.modifiers:
+        constant = modifier.operand if isinstance(modifier, syntax.Prefix) else modifier
+        if isinstance(constant, (syntax.Number, syntax.String)):
+            context.literal_value(constant)
+    text = node.text
+    known = None if uses_old_rules() else _BUILT_IN.get(text)
+    if known is not None:
+        return known
+    name = catalog_functions.system_type_name(node)
+    if name in ("bpchar", "bpchar[]"):
+        return array_of(BPCHAR) if node.is_array else BPCHAR
+    if name.upper() in TYPE_ALIASES:
+        return TYPE_ALIASES[name.upper()]
+    first = node.parts[0]
+    if first in other_dialects.TYPES and first not in context.names.types and "precision" not in text.lower():
+        text = other_dialects.TYPES[first] + text.lower().partition(first)[2].lstrip('"')
+    try:
+        found = parse_declared_type(text, context.names.types)
+    except DatabaseError as error:
+        error.position = error.statement = None
+        context.located(error, node)
+    if len(_BUILT_IN) < 256 and not context.dictionary.types:
+        _BUILT_IN[text] = found
+    return found

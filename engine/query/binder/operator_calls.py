@@ -1,0 +1,122 @@
+"""Binds the operators that are written with signs. Left-associative chains are bound without recursion."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from exdbsql.engine.query.binder import rows, texts
+from exdbsql.engine.query.functions.scalar import OPERATOR_FUNCTIONS
+from exdbsql.engine.query.functions.signatures import resolve
+from exdbsql.engine.query.ir.expressions import Accumulator, Call, Const, Expr, Fold
+from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.schema.base.coercion_rules import uses_old_rules
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.sql_types import BIGINT, CIDR, DOUBLE, INET, INTEGER, NUMERIC, TEXT
+
+if TYPE_CHECKING:
+    from exdbsql.engine.query.binder.expressions import ExpressionBinder
+
+_SHORT: Final = 16
+"""A long chain nests this many operators. The others are the steps of a `Fold`."""
+_ARITHMETIC: Final = frozenset("+-*/%")
+_BITWISE: Final = {"&": "({0} & {1})", "|": "({0} | {1})", "#": "({0} ^ {1})"}
+_FUNCTIONS: Final = {"^": "power", "^@": "starts_with"}
+
+
+def infix(binder: ExpressionBinder, node: syntax.Operator) -> Expr:
+    """``left op right``."""
+    comparison = operators.COMPARISONS.get(node.op)
+    if comparison is not None:
+        if rows.has_fields(binder, node.left) or rows.has_fields(binder, node.right):
+            return rows.comparison(binder, node, comparison)
+        return operators.comparison(binder.context, node, comparison, binder.bind(node.left), binder.bind(node.right))
+    chain = [node]
+    while isinstance(below := chain[-1].left, syntax.Operator) and below.op not in operators.COMPARISONS:
+        chain.append(below)
+    first = result = binder.bind(chain[-1].left)
+    steps: list[Expr] = []
+    for number, part in enumerate(reversed(chain)):
+        right = binder.bind(part.right)
+        if number < _SHORT or len(chain) < 2 * _SHORT:
+            first = result = _applied(binder, part, result, right)
+        else:
+            result = _applied(binder, part, Accumulator(result.type, result.nullable), right)
+            steps.append(result)
+    return Fold(result.type, result.nullable, first, tuple(steps)) if steps else result
+
+
+def _applied(binder: ExpressionBinder, node: syntax.Operator, left: Expr, right: Expr) -> Expr:
+    context, op = binder.context, node.op
+    if op in _ARITHMETIC:
+        return operators.arithmetic(context, node, op, left, right)
+    if op == "||":
+        return operators.concatenation(context, node, left, right)
+    if op in texts.MATCH_OPERATORS:
+        return texts.match_operator(context, node, left, right)
+    if op in _FUNCTIONS:
+        return binder.call(node, _FUNCTIONS[op], [left, right])
+    if op in _BITWISE:
+        return _bitwise(context, node, left, right)
+    if op in ("<<", ">>") and not {left.type, right.type} & {INET, CIDR}:
+        return _shift(context, node, left, right)
+    if op in ("@?", "@@") and right.type is None:
+        right = operators.coerced(context, node, right, TEXT)
+    found = operators.find_operator(context, node, op, left, right)
+    if found is None:
+        raise operators.no_operator(context, node, op, (left, right))
+    return found
+
+
+def _bitwise(context: StatementContext, node: syntax.Operator, left: Expr, right: Expr) -> Expr:
+    exprs, target = operators.unify(context, node, [left, right], node.op)
+    if target is None:
+        raise operators.ambiguous(context, node, node.op)
+    if not target.is_integer:
+        raise operators.no_operator(context, node, node.op, (left, right))
+    return Call(target, any(e.nullable for e in exprs), node.op, _BITWISE[node.op], tuple(exprs))
+
+
+def _shift(context: StatementContext, node: syntax.Operator, left: Expr, right: Expr) -> Expr:
+    if left.type is None:
+        if right.type != INTEGER:
+            raise operators.ambiguous(context, node, node.op)
+        left = operators.coerced(context, node, left, INTEGER)
+    found = resolve(OPERATOR_FUNCTIONS[node.op], (left.type, right.type)) if left.known_type.is_integer else None
+    if found is None:
+        raise operators.no_operator(context, node, node.op, (left, right))
+    return operators.call_of(context, node, found, (left, right))
+
+
+def prefix(binder: ExpressionBinder, node: syntax.Prefix) -> Expr:
+    """``op operand``."""
+    context, arg = binder.context, binder.bind(node.operand)
+    match node.op:
+        case "-":
+            return _lowest_integer(context, node.operand, arg) or operators.negation(context, node, arg)
+        case "+":
+            return arg
+        case "~" if arg.type is None:
+            raise operators.ambiguous(context, node, "~", 1)
+        case "~" if arg.known_type.is_integer:
+            return Call(arg.type, arg.nullable, "~", "(~{0})", (arg,))
+        case "@" if uses_old_rules():
+            raise context.unsupported(node, "the operator @")
+        case "@":
+            return binder.call(node, "abs", [arg])
+        case "|/":
+            return binder.call(node, "sqrt", [operators.implicit(context, node, arg, DOUBLE, "argument of |/")])
+        case "||/":
+            return binder.call(node, "cbrt", [arg])
+    raise operators.no_operator(context, node, node.op, (arg,))
+
+
+def _lowest_integer(context: StatementContext, node: syntax.Expression, bound: Expr) -> Expr | None:
+    """The minus belongs to the number: -2147483648 is an integer, though 2147483648 is none."""
+    if not isinstance(node, syntax.Number):
+        return None
+    if bound.type != BIGINT and not (bound.type == NUMERIC and node.text == str(2**63)):
+        return None
+    value = context.literal_value(node)
+    lowest = {2**31: INTEGER, 2**63: BIGINT}.get(value)
+    return None if lowest is None else Const(lowest, False, -int(value))

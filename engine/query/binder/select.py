@@ -1,0 +1,151 @@
+"""Binds SELECT.
+
+The plan has the logical order of the clauses: FROM, WHERE, GROUP BY and aggregates, HAVING, windows, set-returning
+functions, the select list, DISTINCT, ORDER BY, LIMIT and row locks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from exdbsql.engine.query.binder import locking_clauses
+from exdbsql.engine.query.binder.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.from_clause import FromBinder
+from exdbsql.engine.query.binder.group_by import GroupKeys
+from exdbsql.engine.query.binder.grouping import Grouping
+from exdbsql.engine.query.binder.limits import limited
+from exdbsql.engine.query.binder.locking_clauses import InheritedClause, Locking
+from exdbsql.engine.query.binder.order_by import OrderBinder
+from exdbsql.engine.query.binder.select_list import bind_targets
+from exdbsql.engine.query.binder.set_returning import SetCalls
+from exdbsql.engine.query.binder.windows import WindowCalls
+from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
+from exdbsql.engine.query.ir.expressions import Expr
+from exdbsql.engine.query.ir.plan import Cut, Distinct, Filter, OrderColumn, OutputColumn, Plan, Project, Sort, Window
+from exdbsql.engine.query.semantics.outputs import Output
+from exdbsql.engine.query.semantics.scope import Scope
+from exdbsql.schema import sqlstate
+from exdbsql.schema.syntax import nodes as syntax
+
+if TYPE_CHECKING:
+    from exdbsql.engine.query.binder.query import QueryBinder
+
+
+class SelectBinder:
+    """Binds one SELECT without its WITH clause."""
+
+    def __init__(
+        self, queries: QueryBinder, node: syntax.Select, parent: Scope | None, inherited: InheritedClause | None
+    ) -> None:
+        self._context = context = queries.context
+        self._queries = queries
+        self._node = node
+        self._scope = Scope(context, parent)
+        self._locking = Locking(node, self._scope, inherited) if inherited or node.locks else None
+
+    def bind(self) -> Plan:
+        """The plan of the query."""
+        context, node = self._context, self._node
+        if node.into is not None:
+            raise context.error(node.into, "SELECT ... INTO is not allowed here", sqlstate.SYNTAX_ERROR)
+        if not node.targets:
+            refuse_under_old_rules("a SELECT without columns")
+        plan = FromBinder(context, self._scope, self._queries, self._locking).bind(node.from_)
+        if node.where is not None:
+            plan = Filter(plan, (ExpressionBinder(context, self._scope, self._queries, "WHERE").condition(node.where),))
+        pinned = context.pin_literals
+        context.pin_literals = pinned or _compares_expressions(node)
+        try:
+            return self._result(plan)
+        finally:
+            context.pin_literals = pinned
+
+    def _result(self, plan: Plan) -> Plan:
+        context, node, scope, locking = self._context, self._node, self._scope, self._locking
+        grouping = Grouping(context, scope, context.new_rel())
+        sets = SetCalls(context, context.new_rel())
+        windows = WindowCalls(context, grouping, context.new_rel())
+        windows.define(node.windows)
+        binder = ExpressionBinder(context, scope, self._queries, "SELECT", grouping, sets, windows)
+        keys = GroupKeys(node, binder, grouping, sets, windows.rel)
+        if keys.has_sets:
+            grouping.nullable_keys = True
+            scope.make_nullable()  # A column that is no key of a set is NULL in its groups.
+        outputs = bind_targets(binder, node.targets)
+        having = None
+        if node.having is not None:
+            having = ExpressionBinder(context, scope, self._queries, "HAVING", grouping).condition(node.having)
+        ordering = OrderBinder(context)
+        order = ordering.over_outputs(node.order, binder, outputs)
+        distinct_on = [ordering.place(key, binder, outputs, "DISTINCT ON") for key in node.distinct_on]
+        windows.check(binder)
+        keys.bind(outputs)
+        if locking is not None:
+            locking.check(
+                has_aggregates=bool(grouping.calls), has_windows=bool(windows.calls), has_sets=bool(sets.calls)
+            )
+        if node.group or having is not None or grouping.calls or grouping.mask_used:
+            plan = self._grouped(plan, keys, outputs, having, windows)
+        if windows.calls:
+            plan = Window(windows.rel, plan, tuple(windows.calls))
+        if sets.calls:
+            plan, exprs = sets.expand(plan, [output.expr for output in outputs])
+            for output, expr in zip(outputs, exprs, strict=True):
+                output.expr = expr
+        locks = () if locking is None else locking.bind(plan, outputs)
+        if locks:
+            plan = locking_clauses.with_row_ids(plan, locks, context)
+        visible = sum(1 for o in outputs if not o.hidden)
+        columns = tuple(OutputColumn(o.name, o.expr.type, o.expr.nullable) for o in outputs)
+        project = Project(plan, tuple(o.expr for o in outputs), columns, visible)
+        plan = self._distinct_and_sorted(project, ordering.numbered(order, outputs), distinct_on)
+        plan = limited(self._queries, node, plan, scope.parent)
+        if locking is not None and locking.passes_up(plan, locks, len(outputs) - visible):
+            return plan
+        if locks:
+            plan = locking_clauses.with_locks(plan, locks)
+        return Cut(plan, visible) if len(outputs) > visible else plan
+
+    def _grouped(
+        self, plan: Plan, keys: GroupKeys, outputs: list[Output], having: Expr | None, windows: WindowCalls
+    ) -> Plan:
+        """Group the rows of `plan`, and restate all that is computed later in terms of keys and aggregates."""
+        node, grouping, sets = self._node, keys.grouping, keys.sets
+        exprs = [keys.of_output(at) or grouping.over_groups(o.node, o.expr) for at, o in enumerate(outputs)]
+        having = grouping.over_groups(node.having, having)
+        calls = grouping.over_groups(node, tuple(windows.calls))
+        later = {at: grouping.over_groups(node, sets.calls[at]) for at in sets.used_in(exprs)}
+        plan = keys.groups(plan)
+        for output, expr in zip(outputs, exprs, strict=True):
+            output.expr = grouping.numbered(expr)
+        windows.calls = list(grouping.numbered(calls))
+        for at, call in later.items():
+            sets.calls[at] = grouping.numbered(call)
+        return plan if having is None else Filter(plan, (grouping.numbered(having),))
+
+    def _distinct_and_sorted(self, project: Project, order: list[OrderColumn], distinct_on: Sequence[int]) -> Plan:
+        context, node = self._context, self._node
+        plan: Plan = project
+        if (node.is_distinct or distinct_on) and not project.visible:
+            raise context.error(node, "SELECT DISTINCT must have at least one column", sqlstate.SYNTAX_ERROR)
+        if node.is_distinct and not distinct_on:
+            if len(project.exprs) > project.visible:
+                message = "for SELECT DISTINCT, ORDER BY expressions must appear in select list"
+                raise context.error(node.order[0], message, sqlstate.INVALID_COLUMN_REFERENCE)
+            plan = Distinct(plan)
+        # PostgreSQL also sorts by the DISTINCT ON keys that ORDER BY omits, and applications rely on it.
+        implied = [i for i in dict.fromkeys(distinct_on) if all(key.index != i for key in order)]
+        if order or implied:
+            plan = Sort(plan, (*order, *(OrderColumn(i, False, False, True) for i in implied)))
+        if not distinct_on:
+            return plan
+        if any(key.index not in distinct_on for key in order[: len(set(distinct_on))]):
+            message = "SELECT DISTINCT ON expressions must match initial ORDER BY expressions"
+            raise context.error(node.distinct_on[0], message, sqlstate.INVALID_COLUMN_REFERENCE)
+        return Distinct(plan, tuple(distinct_on))
+
+
+def _compares_expressions(node: syntax.Select) -> bool:
+    """Whether literals decide which expressions are the same: then they stay part of the plan."""
+    return bool(node.is_distinct or node.distinct_on) or any(not isinstance(e, syntax.ColumnRef) for e in node.group)

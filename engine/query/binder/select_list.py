@@ -1,0 +1,37 @@
+"""Binds the items of a select list or of RETURNING, and expands their stars."""
+
+from collections.abc import Sequence
+
+from exdbsql.engine.query.binder import whole_rows
+from exdbsql.engine.query.binder.expressions import ExpressionBinder
+from exdbsql.engine.query.semantics.column_names import column_name
+from exdbsql.engine.query.semantics.outputs import Output
+from exdbsql.schema import sqlstate
+from exdbsql.schema.syntax import nodes as syntax
+
+
+def bind_targets(binder: ExpressionBinder, targets: Sequence[syntax.Target]) -> list[Output]:
+    """The output columns of a list."""
+    outputs: list[Output] = []
+    for target in targets:
+        columns = expanded_star(binder, target.value)
+        if columns is None:
+            expr = binder.bind(target.value)
+            columns = [Output(target.label or column_name(target.value, expr), expr, target.value)]
+        outputs += columns
+    return outputs
+
+
+def expanded_star(binder: ExpressionBinder, node: syntax.Expression) -> list[Output] | None:
+    """The columns of ``*``, ``t.*`` or ``(t).*``. None for any other expression."""
+    scope = binder.scope
+    if isinstance(node, syntax.Star) and not node.parts:
+        if not scope.sources:
+            raise binder.context.error(node, "SELECT * with no tables specified is not valid", sqlstate.SYNTAX_ERROR)
+        return [Output(column.name, column.expr(), node) for column in scope.visible]
+    source = None
+    if isinstance(node, syntax.Star):
+        source = scope.qualifier(node.parts, node)
+    elif isinstance(node, syntax.Field) and node.name is None:
+        source = whole_rows.source_of(binder, node.operand)
+    return None if source is None else [Output(name, source.column(i), node) for i, name in enumerate(source.names)]

@@ -1,0 +1,212 @@
+"""Reads an expression by the precedence of its operators (PostgreSQL's manual, section 4.1.6).
+
+Two cases that PostgreSQL rejects have a meaning here. Comparisons can be chained, and ``<`` then binds before ``=``.
+The pattern operators bind after ``||``, so ``a ~ b || c`` matches against the concatenation.
+"""
+
+from typing import Final
+
+from exdbsql.schema.base.coercion_rules import uses_old_rules
+from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.base.tokens import OPERATOR_CHARACTERS
+from exdbsql.schema.syntax import nodes, operands
+from exdbsql.schema.syntax.nodes import Expression
+from exdbsql.schema.syntax.reader import END, PARAMETER, STRING, Reader
+
+OR, AND, NOT, IS, EQUALITY, ORDERING, PREDICATE, MATCH, OTHER, SUM, PRODUCT, POWER, AT, COLLATE, SIGN = range(1, 16)
+
+_SYMBOLS: Final = {
+    **dict.fromkeys(("=", "==", "<>", "!=", "<=>"), EQUALITY),
+    **dict.fromkeys(("<", "<=", ">", ">="), ORDERING),
+    **dict.fromkeys(("~", "~*", "!~", "!~*", "~~", "~~*", "!~~", "!~~*"), MATCH),
+    **dict.fromkeys("+-", SUM),
+    **dict.fromkeys("*/%", PRODUCT),
+    "^": POWER,
+    "=>": 0,
+}
+_PREDICATES: Final = ("in", "between", "like", "ilike", "similar", "regexp", "rlike")
+_WORDS: Final = {
+    "or": OR,
+    "and": AND,
+    **dict.fromkeys(("is", "isnull", "notnull"), IS),
+    **dict.fromkeys((*_PREDICATES, "not"), PREDICATE),
+    "operator": OTHER,
+    "at": AT,
+    "collate": COLLATE,
+}
+_SPELLINGS: Final = {"==": "=", "!=": "<>"}
+_AFTER_A_LABEL: Final = frozenset(
+    [END, ",", ")", "from", "into", "where", "group", "order", "limit", "union", "intersect", "except"]
+)
+_QUANTIFIERS: Final = ("any", "some", "all")
+_TRUTH: Final = {"true": True, "false": False, "unknown": None}
+NORMAL_FORMS: Final = ("nfc", "nfd", "nfkc", "nfkd")
+
+
+@recursive
+def read_expression(reader: Reader, above: int = 0) -> Expression:
+    """Read an expression, up to the first operator whose precedence is not higher than `above`."""
+    left = _prefixed(reader)
+    while (level := _precedence(reader)) > above:
+        if level <= AND:
+            left = _chain(reader, left, level)
+        elif level == IS:
+            left = _test(reader, left)
+        elif level == PREDICATE:
+            left = _predicate(reader, left)
+        elif level == AT:
+            start = reader.start
+            reader.expect("at", "time", "zone")
+            left = nodes.Call(start, "timezone", [read_expression(reader, AT), left], is_sql_form=True)
+        elif level == COLLATE:
+            left = nodes.Collate(reader.take().start, left, _collation(reader))
+        else:
+            left = _binary(reader, left, level)
+    return left
+
+
+def _precedence(reader: Reader) -> int:
+    """The precedence of the operator that comes next, or 0. A keyword that ends a select item is its label."""
+    key = reader.key
+    level = _WORDS.get(key)
+    if level is None:
+        if key == PARAMETER:
+            return OTHER if reader.tokens[reader.at].value == "?" else 0
+        return _SYMBOLS.get(key, OTHER) if OPERATOR_CHARACTERS.issuperset(key) else 0
+    following = reader.peek()
+    if key == "not":
+        return level if following in (*_PREDICATES, "null", "~") else 0
+    if key in ("at", "similar", "operator"):
+        return level if following == {"at": "time", "similar": "to", "operator": "("}[key] else 0
+    return 0 if following in _AFTER_A_LABEL and key not in ("isnull", "notnull") else level
+
+
+def _prefixed(reader: Reader) -> Expression:
+    key, start = reader.key, reader.start
+    if key in ("not", "!"):
+        reader.take()
+        return nodes.Not(start, read_expression(reader, NOT))
+    if key in ("-", "+"):
+        reader.take()
+        return nodes.Prefix(start, key, read_expression(reader, SIGN))
+    is_operator = OPERATOR_CHARACTERS.issuperset(key) and key != "*" and _SYMBOLS.get(key, OTHER) in (MATCH, OTHER)
+    if is_operator or (key == "operator" and reader.peek() == "("):
+        op = _operator_name(reader) if key == "operator" else reader.take().value
+        return nodes.Prefix(start, op, read_expression(reader, SIGN if uses_old_rules() else OTHER))
+    return operands.read_operand(reader)
+
+
+def _chain(reader: Reader, first: Expression, level: int) -> Expression:
+    start, args = reader.start, [first]
+    while _precedence(reader) == level:
+        reader.take()
+        args.append(read_expression(reader, level))
+    return nodes.Logical(start, "and" if level == AND else "or", args)
+
+
+def _operator_name(reader: Reader) -> str:
+    """The lexer makes every ``?`` a placeholder. Where an operator stands, it is a part of that operator."""
+    if reader.accept("operator", "("):
+        if reader.is_name() and not reader.accept("pg_catalog", "."):
+            raise reader.unsupported("an operator outside pg_catalog")
+        if reader.key != PARAMETER and not OPERATOR_CHARACTERS.issuperset(reader.key):
+            raise reader.error(expected="an operator")
+        op = _operator_name(reader)
+        reader.expect(")")
+        return op
+    op = reader.take().value
+    if op in ("?", "@") and reader.is_adjacent() and op + reader.tokens[reader.at].value in ("?|", "?&", "@?"):
+        return op + reader.take().value
+    return _SPELLINGS.get(op, op)
+
+
+def _binary(reader: Reader, left: Expression, level: int) -> Expression:
+    start, op = reader.start, _operator_name(reader)
+    if reader.key in _QUANTIFIERS:
+        return _quantified(reader, start, op, left)
+    right = read_expression(reader, level)
+    return nodes.IsDistinct(start, left, right, True) if op == "<=>" else nodes.Operator(start, op, left, right)
+
+
+def _quantified(reader: Reader, start: int, op: str, left: Expression) -> Expression:
+    is_all = reader.take().value == "all"
+    if reader.key == "array":
+        return nodes.Quantified(start, op, left, operands.read_operand(reader), is_all)
+    reader.expect("(")
+    right = operands.read_query_or_expression(reader)
+    reader.expect(")")
+    return nodes.Quantified(start, op, left, right, is_all)
+
+
+def _collation(reader: Reader) -> str:
+    reader.accept("pg_catalog", ".")
+    return reader.take().value if reader.key in (STRING, "default") else ".".join(reader.dotted_name())
+
+
+def _test(reader: Reader, operand: Expression) -> Expression:
+    """Read what begins with IS."""
+    token = reader.take()
+    start = token.start
+    if token.value != "is":
+        return nodes.IsNull(start, operand, token.value == "notnull")
+    negated = reader.accept("not")
+    if reader.accept("null"):
+        return nodes.IsNull(start, operand, negated)
+    if reader.key in _TRUTH:
+        return nodes.IsTruth(start, operand, _TRUTH[reader.take().value], negated)
+    if reader.accept("distinct"):
+        reader.expect("from")
+        return nodes.IsDistinct(start, operand, read_expression(reader, IS), negated)
+    if reader.accept("json"):
+        kind = reader.accept_one_of("value", "scalar", "array", "object") or "value"
+        unique = reader.accept("with", "unique")
+        if unique or reader.accept("without", "unique"):
+            reader.accept("keys")
+        return nodes.IsJson(start, operand, kind, unique, negated)
+    args = [operand]
+    if reader.key in NORMAL_FORMS:
+        args.append(nodes.String(reader.start, reader.take().value.upper()))
+    if not reader.accept("normalized"):
+        raise reader.error(expected="NULL, TRUE, FALSE or DISTINCT FROM")
+    call = nodes.Call(start, "is_normalized", args, is_sql_form=True)
+    return nodes.Not(start, call) if negated else call
+
+
+def _predicate(reader: Reader, operand: Expression) -> Expression:
+    start, negated = reader.start, reader.accept("not")
+    word = reader.take().value
+    if word == "null":
+        return nodes.IsNull(start, operand, True)
+    if word == "in":
+        return _membership(reader, start, operand, negated)
+    if word == "between":
+        symmetric = reader.accept_one_of("symmetric", "asymmetric") == "symmetric"
+        low = read_expression(reader, NOT)
+        reader.expect("and")
+        return nodes.Between(start, operand, low, read_expression(reader, PREDICATE), symmetric, negated)
+    if word in ("regexp", "rlike", "~"):
+        return nodes.Operator(start, "!~" if negated else "~", operand, read_expression(reader, PREDICATE))
+    if word == "similar":
+        reader.expect("to")
+    if reader.key in _QUANTIFIERS:
+        op = {"like": "~~", "ilike": "~~*", "similar": "similar to"}[word]
+        return _quantified(reader, start, "!" * negated + op, operand)
+    pattern = read_expression(reader, PREDICATE)
+    has_escape = reader.peek() not in _AFTER_A_LABEL and reader.accept("escape")
+    escape = read_expression(reader, PREDICATE) if has_escape else None
+    kind: nodes.LikeKind = "like" if word == "like" else "ilike" if word == "ilike" else "similar"
+    return nodes.Like(start, kind, operand, pattern, escape, negated)
+
+
+def _membership(reader: Reader, start: int, operand: Expression, negated: bool) -> Expression:
+    if reader.key == "[":
+        return nodes.InList(start, operand, operands.read_array(reader, start).elements, negated)
+    reader.expect("(")
+    if reader.accept(")"):
+        return nodes.InList(start, operand, [], negated)
+    first = operands.read_query_or_expression(reader)
+    items = reader.list_of(read_expression) if reader.accept(",") else []
+    reader.expect(")")
+    if isinstance(first, nodes.Query):
+        return nodes.InQuery(start, operand, first, negated)
+    return nodes.InList(start, operand, [first, *items], negated)

@@ -1,0 +1,97 @@
+"""Parses a statement, a query or an expression. Each function consumes the whole text or raises an error.
+
+The errors are ProgrammingError (42601) with a position, NotSupportedError, and OperationalError (54001) for a text that
+is nested too deeply.
+"""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Final, TypeVar
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.recursion import MOST_NESTED, too_complex
+from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.syntax import nodes
+from exdbsql.schema.syntax.operators import read_expression
+from exdbsql.schema.syntax.queries import read_query, read_statement
+from exdbsql.schema.syntax.reader import END, Reader, syntax_error
+from exdbsql.schema.syntax.reader import Placeholders as Placeholders
+
+T = TypeVar("T")
+
+_MAX_TEXT_LENGTH: Final = 16 * 1024 * 1024
+_BEGINNINGS: Final = frozenset({"select", "with", "values", "table", "(", "insert", "update", "delete", "merge"})
+_OTHER_VERBS: Final = """
+    abort alter analyze begin call checkpoint close cluster comment commit copy create deallocate declare discard do
+    drop end execute explain fetch gather grant listen lock notify prepare refresh reindex release reset revoke rollback
+    savepoint scatter set show start truncate vacuum
+""".split()
+_DEPTH_CHANGES: Final = {"(": 1, "[": 1, "case": 1, ")": -1, "]": -1, "end": -1}
+_PREFIXES: Final = frozenset({"not", "-", "+", "~"})
+
+
+@dataclass(frozen=True, slots=True)
+class ParsedStatement:
+    """A statement's tree, its text and its placeholders."""
+
+    tree: nodes.Statement
+    text: str
+    placeholders: Placeholders
+
+
+def parse_statement(text: str) -> ParsedStatement:
+    """Parse a query or a data change."""
+    reader = _reader(text)
+    if reader.key not in _BEGINNINGS:
+        _refuse_beginning(reader)
+    return ParsedStatement(_whole(reader, read_statement), text, reader.placeholders)
+
+
+def parse_query(text: str) -> nodes.Query:
+    """Parse a query."""
+    return _whole(_reader(text), read_query)
+
+
+def parse_expression(text: str) -> nodes.Expression:
+    """Parse an expression."""
+    return _whole(_reader(text), read_expression)
+
+
+def _reader(text: str) -> Reader:
+    if len(text) > _MAX_TEXT_LENGTH:
+        raise OperationalError("the statement is longer than 16 MiB", sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED)
+    reader = Reader(text)
+    if len(reader.keys) > MOST_NESTED:
+        _check_depth(reader.keys)
+    return reader
+
+
+def _check_depth(keys: list[str]) -> None:
+    depth = prefixes = 0
+    for key in keys:
+        prefixes = prefixes + 1 if key in _PREFIXES else 0
+        depth += _DEPTH_CHANGES.get(key, 0)
+        if depth + prefixes > MOST_NESTED:
+            raise too_complex()
+
+
+def _whole(reader: Reader, read: Callable[[Reader], T]) -> T:
+    tree = read(reader)
+    if reader.key == ";":
+        raise syntax_error(reader.text, reader.start, "more than one statement", "execute each statement separately")
+    if reader.key != END:
+        raise reader.error()
+    return tree
+
+
+def _refuse_beginning(reader: Reader) -> None:
+    word = reader.key
+    if word == END:
+        raise syntax_error(reader.text, 0, "the statement is empty")
+    if word in _OTHER_VERBS:
+        raise reader.unsupported(word.upper())
+    if word in ("describe", "desc"):
+        raise reader.error("SHOW COLUMNS FROM t describes a table")
+    near = did_you_mean(word, {*_BEGINNINGS, *_OTHER_VERBS}) if word.isalpha() else None
+    raise reader.error(near or "a statement must begin with a keyword such as SELECT")

@@ -1,0 +1,226 @@
+"""The cursor that the readers of this package share, with the placeholders that it has passed."""
+
+import re
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Final, Literal, TypeVar
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.identifiers import NOT_A_NAME
+from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
+from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.syntax.misspellings import keyword_hint
+
+T = TypeVar("T")
+Style = Literal["qmark", "named", "numeric"]
+
+STRING: Final = "<string>"
+QUOTED: Final = "<quoted name>"
+NUMBER: Final = "<number>"
+PARAMETER: Final = "<parameter>"
+END: Final = "<end>"
+
+_KEYS: Final = {
+    TokenKind.STRING: STRING,
+    TokenKind.QUOTED_NAME: QUOTED,
+    TokenKind.NUMBER: NUMBER,
+    TokenKind.PARAMETER: PARAMETER,
+}
+_WORD: Final = TokenKind.WORD
+_SYMBOL: Final = TokenKind.SYMBOL
+_LOOKAHEAD: Final = 5
+_MAX_PARAMETERS: Final = 65535
+_FORMAT_PLACEHOLDER: Final = re.compile(r"%(?:\((\w+)\))?[sbdt]\b")
+
+
+@dataclass(slots=True)
+class Placeholders:
+    """The placeholders of one statement.
+
+    Attributes:
+        style: ``?``, ``:name`` or ``$1``, or None if there are none.
+        names: the names of the named style, in the order of their first use.
+        count: how many values the statement takes.
+    """
+
+    style: Style | None = None
+    names: list[str] = field(default_factory=list)
+    count: int = 0
+
+
+def syntax_error(text: str, position: int, message: str, hint: str | None = None) -> ProgrammingError:
+    """A syntax error at `position` of `text`."""
+    return ProgrammingError(message, sqlstate=sqlstate.SYNTAX_ERROR, position=position, statement=text, hint=hint)
+
+
+class Reader:
+    """A position in the tokens of a text.
+
+    Attributes:
+        keys: for each token, the word or the symbol, or else the constant of its kind. `END` follows the last token.
+        at: the index of the next token.
+        key: its key.
+    """
+
+    __slots__ = ("at", "key", "keys", "placeholders", "text", "tokens")
+
+    def __init__(self, text: str) -> None:
+        tokens = tokenize(text)
+        while tokens and tokens[-1].is_symbol(";"):
+            tokens.pop()
+        self.text = text
+        self.keys = [t.value if t.kind is _WORD or t.kind is _SYMBOL else _KEYS[t.kind] for t in tokens]
+        self.keys += [END] * _LOOKAHEAD
+        end = tokens[-1].end if tokens else 0
+        self.tokens = tokens + [Token(_SYMBOL, END, end, end)] * _LOOKAHEAD
+        self.placeholders = Placeholders()
+        self.at = 0
+        self.key = self.keys[0]
+
+    @property
+    def start(self) -> int:
+        """The offset of the next token."""
+        return self.tokens[self.at].start
+
+    @property
+    def end(self) -> int:
+        """The offset after the last consumed token."""
+        return self.tokens[self.at - 1].end
+
+    def peek(self, ahead: int = 1) -> str:
+        """The key of a token after the next one."""
+        return self.keys[self.at + ahead]
+
+    def move_to(self, at: int) -> None:
+        """Make the token with this index the next one."""
+        self.at = at
+        self.key = self.keys[at]
+
+    def take(self) -> Token:
+        """Consume the next token, which the caller has looked at."""
+        at = self.at
+        self.at = at + 1
+        self.key = self.keys[at + 1]
+        return self.tokens[at]
+
+    def accept(self, key: str, *more: str) -> bool:
+        """Consume these keys if they come next."""
+        if self.key != key or (more and tuple(self.keys[self.at + 1 : self.at + 1 + len(more)]) != more):
+            return False
+        self.move_to(self.at + 1 + len(more))
+        return True
+
+    def accept_one_of(self, *keys: str) -> str | None:
+        """Consume and return the next key if it is one of these."""
+        return self.take().value if self.key in keys else None
+
+    def expect(self, *keys: str) -> None:
+        """Consume these keys, or raise a syntax error."""
+        for key in keys:
+            if self.key != key:
+                raise self.error(expected=key.upper() if key.isalpha() else f'"{key}"')
+            self.take()
+
+    def expect_one_of(self, *keys: str) -> str:
+        """Consume and return one of these keywords, or raise a syntax error."""
+        if self.key not in keys:
+            raise self.error(expected=" or ".join(keys).upper())
+        return self.take().value
+
+    def is_adjacent(self) -> bool:
+        """Whether the next token touches the one before it."""
+        return self.key != END and self.start == self.end
+
+    def is_label(self) -> bool:
+        """Whether a quoted name or any word comes next."""
+        return self.key == QUOTED or self.tokens[self.at].kind is _WORD
+
+    def is_name(self) -> bool:
+        """Whether the next token can name a table or a column."""
+        return self.key not in NOT_A_NAME and self.is_label()
+
+    def label(self) -> str:
+        """Consume a name in a place where reserved words are allowed."""
+        if not self.is_label():
+            raise self.error(expected="a name")
+        if not self.tokens[self.at].value:
+            raise syntax_error(self.text, self.start, 'zero-length delimited identifier at or near """"')
+        return self.take().value
+
+    def name(self) -> str:
+        """Consume the name of a table or a column."""
+        if self.key in NOT_A_NAME:
+            raise self.error(expected="a name")
+        return self.label()
+
+    def dotted_name(self) -> tuple[str, ...]:
+        """Consume names that dots separate."""
+        parts = [self.name()]
+        while self.accept("."):
+            parts.append(self.label())
+        return tuple(parts)
+
+    def list_of(self, read: Callable[["Reader"], T]) -> list[T]:
+        """Consume one or more items that commas separate."""
+        items = [read(self)]
+        while self.key == ",":
+            self.take()
+            items.append(read(self))
+        return items
+
+    def in_parentheses(self, read: Callable[["Reader"], T]) -> list[T]:
+        """Consume a list in parentheses."""
+        self.expect("(")
+        items = self.list_of(read)
+        self.expect(")")
+        return items
+
+    def placeholder(self) -> int:
+        """Consume a placeholder and return its number, from 0."""
+        found, written = self.placeholders, self.tokens[self.at].value
+        style: Style = "qmark" if written == "?" else "named" if written[0] == ":" else "numeric"
+        if found.style not in (None, style):
+            message = f"placeholders of two styles ({found.style}, {style}) in one statement"
+            raise syntax_error(self.text, self.start, message, "use only ?, only :name, or only $1")
+        found.style = style
+        if style == "numeric":
+            number = int(written[1:]) if len(written) <= 10 else 0
+            if not 1 <= number <= _MAX_PARAMETERS:
+                raise self.error()
+        elif style == "named":
+            if written[1:] not in found.names:
+                found.names.append(written[1:])
+            number = found.names.index(written[1:]) + 1
+        else:
+            number = found.count + 1
+        found.count = max(found.count, number)
+        self.take()
+        return number - 1
+
+    def error(self, hint: str | None = None, *, expected: str | None = None) -> ProgrammingError:
+        """A syntax error at the next token."""
+        token = self.tokens[self.at]
+        near = "at end of input" if self.key == END else f'at or near "{self.text[token.start : token.end][:60]}"'
+        hint = hint or self._hint() or (expected and f"expected {expected} here")
+        return syntax_error(self.text, token.start, f"syntax error {near}", hint)
+
+    def _hint(self) -> str | None:
+        previous = self.keys[self.at - 1]
+        if found := _FORMAT_PLACEHOLDER.search(self.text, self.start, self.tokens[self.at + 4].end):
+            if found.start() < self.tokens[self.at].end:
+                return f"write the placeholder as {f':{found[1]}' if found[1] else '?'} instead of {found[0]}"
+        if self.key == ";":
+            return "execute each statement separately"
+        if self.key == "$":
+            return "a placeholder is ?, :name, or $1"
+        if previous == self.key == STRING:
+            return "join adjacent string constants with ||"
+        if previous == "," and self.key in (END, ")", ",", "from", "where", "group", "order", "limit", "returning"):
+            return "remove the comma before it"
+        if self.key == ")" and self.keys.count(")") > self.keys.count("("):
+            return 'there is no matching "("'
+        return keyword_hint(self.text, self.tokens, self.at)
+
+    def unsupported(self, what: str) -> NotSupportedError:
+        """The error for a valid construct that exdbsql lacks, at the next token."""
+        return NotSupportedError(f"{what} is not supported", position=self.start, statement=self.text)
