@@ -27,6 +27,7 @@ from exdbsql.engine.txn.catalogs import (
 )
 from exdbsql.schema.changes.object_changes import create_view
 from exdbsql.schema.changes.type_rules import dependents_of
+from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.ddl_statements import (
@@ -217,7 +218,8 @@ def _with_view(before: PrivateCatalog, statement: CreateView, below: Dictionary)
         )
     made = create_view(seen, statement)
     compiler().check_view(statement.view, made)
-    own = known.changed(views={**known.views, name: statement.view})
+    view = replace(statement.view, query=resolver().resolved_query(statement.view.query, made))
+    own = known.changed(views={**known.views, name: view})
     return replace(before, base=own, dictionary=own)
 
 

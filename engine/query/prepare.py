@@ -29,7 +29,7 @@ from exdbsql.engine.query.codegen.function import compile_statement
 from exdbsql.engine.query.codegen.inline_binding import Signature
 from exdbsql.engine.query.codegen.read_fast_path import ReadFastPath, compile_read
 from exdbsql.engine.query.codegen.write_fast_path import WriteFastPath, compile_write
-from exdbsql.engine.query.definitions.compiler import COMPILER
+from exdbsql.engine.query.definitions.compiler import COMPILER, VIEW_RESOLVER
 from exdbsql.engine.query.explain import plan_lines
 from exdbsql.engine.query.functions.reals import with_shortest_reals
 from exdbsql.engine.query.functions.user_functions import UserFunctions
@@ -49,6 +49,7 @@ from exdbsql.engine.query.short_statements import is_index_read, is_short, seque
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK, ROW_SHARE_LOCK, TableLocks
 from exdbsql.schema.base.stored_names import without_prefixes
+from exdbsql.schema.changes.view_dependencies import register_resolver
 from exdbsql.schema.errors import DataError, Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import Requirement
 from exdbsql.schema.model.dictionary import Dictionary
@@ -59,6 +60,7 @@ from exdbsql.schema.types.sql_types import JSON, TEXT, SqlType
 from exdbsql.schema.values import date_style
 
 register_compiler(COMPILER)
+register_resolver(VIEW_RESOLVER)
 
 T = TypeVar("T")
 

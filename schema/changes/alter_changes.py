@@ -15,7 +15,6 @@ from exdbsql.schema.changes import alter_constraints, alter_identity, alter_rena
 from exdbsql.schema.changes.alter_rules import (
     column_of,
     indexes_using,
-    refuse_while_viewed,
     release_indexes,
     require_missing_column,
     require_unreferenced,
@@ -23,6 +22,12 @@ from exdbsql.schema.changes.alter_rules import (
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys
 from exdbsql.schema.changes.table_changes import with_own_sequence
 from exdbsql.schema.changes.type_rules import require_types
+from exdbsql.schema.changes.view_dependencies import (
+    RelationChange,
+    require_no_view_uses,
+    with_adapted_views,
+    without_views_using,
+)
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.ddl_actions import (
     AddColumn,
@@ -101,7 +106,9 @@ def _add_column(dictionary: "Dictionary", table: Table, action: AddColumn) -> "D
             "sequences": {**dictionary.sequences, sequence.name: numbered},
             "next_table_id": dictionary.next_table_id + 1,
         }
-    changed = with_table(dictionary, made, **parts)
+    changed = with_adapted_views(
+        dictionary, with_table(dictionary, made, **parts), RelationChange(table.name, table.name)
+    )
     for constraint in action.constraints:
         changed = _add_constraint(changed, changed.table(table.name), constraint)
     return changed
@@ -142,7 +149,7 @@ def _drop_column(dictionary: "Dictionary", table: Table, action: DropColumn) -> 
     if action.if_exists and not table.has_column(name):
         return dictionary
     column_of(table, name)
-    refuse_while_viewed(dictionary, table, name, "drop")
+    dictionary = without_views_using(dictionary, table.name, name, cascade=action.cascade)
     for column in table.columns:
         if column.generated is not None and name in referenced_columns(column.generated) and column.name != name:
             if not action.cascade:
@@ -165,12 +172,13 @@ def _drop_column(dictionary: "Dictionary", table: Table, action: DropColumn) -> 
         checks=tuple(check for check in table.checks if name not in referenced_columns(check.expression)),
         foreign_keys=tuple(key for key in table.foreign_keys if name not in key.columns),
     )
-    return with_table(
+    changed = with_table(
         dictionary,
         made,
         indexes={n: index for n, index in dictionary.indexes.items() if n not in gone},
         sequences={n: s for n, s in dictionary.sequences.items() if s.owned_by != (table.name, name)},
     )
+    return with_adapted_views(dictionary, changed, RelationChange(table.name, table.name))
 
 
 def _require_constraint(table: Table, name: str) -> None:
@@ -232,7 +240,7 @@ def _with_column(table: Table, column: Column) -> Table:
 
 def _set_type(dictionary: "Dictionary", table: Table, action: SetType) -> "Dictionary":
     column = column_of(table, action.name)
-    refuse_while_viewed(dictionary, table, action.name, "alter the type of")
+    require_no_view_uses(dictionary, table.name, action.name)
     for other in table.columns:
         if other.generated is not None and action.name in referenced_columns(other.generated):
             raise NotSupportedError(

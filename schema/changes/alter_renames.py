@@ -6,8 +6,9 @@ from typing import TYPE_CHECKING, Any
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import check_name
-from exdbsql.schema.changes.alter_rules import column_of, refuse_while_viewed, require_missing_column
+from exdbsql.schema.changes.alter_rules import column_of, require_missing_column
 from exdbsql.schema.changes.type_rules import require_no_such_type
+from exdbsql.schema.changes.view_dependencies import RelationChange, with_adapted_views
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_actions import RenameColumn, RenameConstraint, RenameTable
 from exdbsql.schema.model.expressions import with_renamed_column
@@ -24,14 +25,13 @@ def rename_table(dictionary: "Dictionary", table: Table, action: RenameTable) ->
     check_name(new)
     require_new_relation(new, dictionary.relation_names())
     require_no_such_type(new, dictionary.types)
-    refuse_while_viewed(dictionary, table, None, "rename")
     renamed = replace(table, name=new)
     tables = {(new if name == old else name): (renamed if name == old else t) for name, t in dictionary.tables.items()}
 
     def follow(key: ForeignKey) -> ForeignKey:
         return replace(key, parent=new) if key.parent == old else key
 
-    return dictionary.changed(
+    made = dictionary.changed(
         tables={n: replace(t, foreign_keys=tuple(map(follow, t.foreign_keys))) for n, t in tables.items()},
         indexes={n: replace(i, table=new) if i.table == old else i for n, i in dictionary.indexes.items()},
         sequences={
@@ -40,6 +40,7 @@ def rename_table(dictionary: "Dictionary", table: Table, action: RenameTable) ->
         },
         comments={_of_table(key, old, new): text for key, text in dictionary.comments.items()},
     )
+    return with_adapted_views(dictionary, made, RelationChange(old, new))
 
 
 def _of_table(key: CommentKey, old: str, new: str) -> CommentKey:
@@ -53,10 +54,9 @@ def rename_column(dictionary: "Dictionary", table: Table, action: RenameColumn) 
     column_of(table, old)
     check_name(new)
     require_missing_column(table, new)
-    refuse_while_viewed(dictionary, table, old, "rename")
     tables = {name: _following(t, table.name, old, new) for name, t in dictionary.tables.items()}
     tables[table.name] = _renamed(tables[table.name], old, new)
-    return dictionary.changed(
+    made = dictionary.changed(
         tables=tables,
         indexes={
             name: _renamed_in_index(index, old, new) if index.table == table.name else index
@@ -71,6 +71,7 @@ def rename_column(dictionary: "Dictionary", table: Table, action: RenameColumn) 
             for key, text in dictionary.comments.items()
         },
     )
+    return with_adapted_views(dictionary, made, RelationChange(table.name, table.name, {old: new}))
 
 
 def _swapped(names: Iterable[str], old: str, new: str) -> tuple[str, ...]:

@@ -6,9 +6,8 @@ from typing import TYPE_CHECKING
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.changes.foreign_key_rules import referencing, without_foreign_keys
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.expressions import referenced_columns
-from exdbsql.schema.model.queries import mentioned_names, read_relations
 from exdbsql.schema.model.table import Column, IndexDef, Table, UniqueKey
 from exdbsql.schema.model.table_rules import has_unique_key, index_expressions
 
@@ -30,21 +29,6 @@ def require_missing_column(table: Table, name: str) -> None:
     if table.has_column(name):
         message = f'column "{name}" of relation "{table.name}" already exists'
         raise ProgrammingError(message, sqlstate=sqlstate.DUPLICATE_COLUMN)
-
-
-def refuse_while_viewed(dictionary: "Dictionary", table: Table, column: str | None, doing: str) -> None:
-    """No view that reads the table names the column, or could mean it by a star; None stands for the table as a whole.
-
-    A view is text here, so this is stricter than PostgreSQL: any use of the same name counts.
-    """
-    for view in sorted(dictionary.views.values(), key=lambda view: view.name):
-        if table.name not in read_relations(view.query):
-            continue
-        if column is None or column in mentioned_names(view.query) or "*" in view.query:
-            what = f"table {table.name}" if column is None else f"column {column} of table {table.name}"
-            raise NotSupportedError(
-                f"cannot {doing} {what} while view {view.name} reads it", hint="Drop the view first."
-            )
 
 
 def indexes_using(dictionary: "Dictionary", table: str, column: str) -> set[str]:

@@ -16,6 +16,7 @@ from exdbsql.schema.changes.type_rules import (
     require_unused,
     type_missing,
 )
+from exdbsql.schema.changes.view_dependencies import RelationChange, with_adapted_views
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import (
     AlterSequence,
@@ -134,6 +135,8 @@ def create_view(dictionary: "Dictionary", stmt: CreateView) -> "Dictionary":
         require_new_relation(name, dictionary.relation_names())
         require_no_such_type(name, dictionary.types)
     for relation in sorted(read_relations(stmt.view.query)):
+        if relation.startswith("pg_") and relation != name:  # The binder looks for it among the system catalogs.
+            continue
         if relation not in dictionary.tables and (relation not in dictionary.views or relation == name):
             message = f'relation "{relation}" does not exist'
             hint = did_you_mean(relation, (*dictionary.tables, *dictionary.views))
@@ -141,7 +144,8 @@ def create_view(dictionary: "Dictionary", stmt: CreateView) -> "Dictionary":
     if read_relations(stmt.view.query) & views_reading(dictionary, {name}):
         message = f"view {name} would read itself through another view"
         raise ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
-    return dictionary.changed(views={**dictionary.views, name: stmt.view})
+    made = dictionary.changed(views={**dictionary.views, name: stmt.view})
+    return with_adapted_views(dictionary, made, RelationChange(name, name)) if name in dictionary.views else made
 
 
 def drop_views(dictionary: "Dictionary", stmt: DropView) -> "Dictionary":

@@ -6,9 +6,9 @@ from typing import TYPE_CHECKING, Any
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import check_name, did_you_mean
 from exdbsql.schema.changes.alter_renames import rename_constraint
-from exdbsql.schema.changes.table_changes import views_reading
 from exdbsql.schema.changes.type_rules import require_no_such_type
-from exdbsql.schema.errors import NotSupportedError, ProgrammingError
+from exdbsql.schema.changes.view_dependencies import RelationChange, with_adapted_views
+from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_actions import RenameConstraint
 from exdbsql.schema.model.ddl_statements import AlterIndex, AlterSequence, AlterView
 from exdbsql.schema.model.expressions import with_renamed_sequence
@@ -28,13 +28,11 @@ def rename_index(dictionary: "Dictionary", stmt: AlterIndex) -> "Dictionary":
 
 
 def rename_view(dictionary: "Dictionary", stmt: AlterView) -> "Dictionary":
-    """The dictionary with the view called otherwise; no other view may read it, since their queries are text."""
-    readers = views_reading(dictionary, {stmt.name}) if stmt.name in dictionary.views else set()
-    if readers:
-        raise NotSupportedError(
-            f"cannot rename view {stmt.name} while view {min(readers)} reads it", hint="Drop that view first."
-        )
-    return _renamed(dictionary, stmt, "VIEW")
+    """The dictionary with the view renamed, also in the views that read it."""
+    made = _renamed(dictionary, stmt, "VIEW")
+    return (
+        made if made is dictionary else with_adapted_views(dictionary, made, RelationChange(stmt.name, stmt.new_name))
+    )
 
 
 def rename_sequence(dictionary: "Dictionary", stmt: AlterSequence) -> "Dictionary":

@@ -110,6 +110,12 @@ def shown_text(text: str, names: Names, *, query: bool = False) -> str:
     return _rewritten(text, shown, query=query)
 
 
+def with_renamed_string(text: str, name: str, new_name: str) -> str:
+    """A stored text in which the string constants that name a relation follow its new stored name."""
+    found = (one for one in expression_references(tokenize(text)) if one.kind == "string" and one.parts[-1:] == (name,))
+    return replaced(text, {(one.start, one.end): one.spelled(quote_name(new_name)) for one in found})
+
+
 def with_moved_names(
     text: str, names: Names, relations: Mapping[str, str], types: Mapping[str, str], *, query: bool = False
 ) -> str:

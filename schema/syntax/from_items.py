@@ -26,7 +26,7 @@ def read_from_item(reader: Reader) -> FromItem:
             join, is_cross, is_plain = _join(reader, item)
             item = _primary(reader)
             if join.is_natural or (is_cross and (open_joins or reader.key != "on")):
-                join.right, item = item, join
+                join.right, join.end, item = item, reader.end, join
             else:
                 open_joins.append((join, is_plain))
         elif open_joins and reader.key in ("on", "using") and not _is_conflict_clause(reader):

@@ -482,7 +482,10 @@ class FunctionTable(FromItem):
 
 @dataclass(slots=True, eq=False, repr=False)
 class Join(FromItem):
-    """A join. CROSS JOIN, and JOIN without a condition, are inner joins without `on`, `using` and `is_natural`."""
+    """A join. CROSS JOIN, and JOIN without a condition, are inner joins without `on`, `using` and `is_natural`.
+
+    Only a natural join has an `end`.
+    """
 
     kind: JoinKind
     left: FromItem
@@ -492,6 +495,7 @@ class Join(FromItem):
     using_alias: str | None = None
     is_natural: bool = False
     is_parenthesized: bool = False
+    end: int = 0
 
 
 # statements

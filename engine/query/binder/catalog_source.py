@@ -12,6 +12,7 @@ from exdbsql.engine.query.ir.plan import output_columns
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, table_source
 from exdbsql.schema.base.coercion_rules import bind_stored
+from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.references import shown_text
@@ -68,6 +69,6 @@ class BoundSource(CatalogSource):
         return bind_stored(binder.bind, nodes[0]).type or TEXT
 
     def query_sql(self, name: str) -> str:
-        query = shown_text(self.queries[name], self.names, query=True)
+        query = shown_text(resolver().resolved_query(self.queries[name], self.dictionary), self.names, query=True)
         own, declared = ([c.name for c in columns] for columns in (self._query_columns(name), self.columns(name)))
         return f" {with_column_names(query, own, declared)};"

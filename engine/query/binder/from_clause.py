@@ -80,8 +80,12 @@ class FromBinder:
         if system is not None:
             return system
         view = self.context.view(node)
-        if view is not None:
-            return self._view(view, alias, rel, node)
+        plan = self._stored_table(alias, rel, node) if view is None else self._view(view, alias, rel, node)
+        if self.context.name_log is not None:
+            self.context.name_log.relations[node] = self.context.relation_name(node), self.scope.relations[-1]
+        return plan
+
+    def _stored_table(self, alias: str, rel: int, node: syntax.TableRef) -> Plan:
         table = self.context.table(node)
         source = table_source(table, alias, rel)
         source.names = renamed(self.context, source.names, node.alias)

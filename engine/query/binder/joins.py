@@ -11,6 +11,7 @@ from exdbsql.engine.query.functions.conversions import common_type, convert
 from exdbsql.engine.query.ir.expressions import Coalesce, Expr, conjuncts
 from exdbsql.engine.query.ir.plan import Join, Plan, used_rels
 from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.name_log import referent
 from exdbsql.engine.query.semantics.scope import Scope, Source, Visible, joined_source, renamed
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
@@ -101,6 +102,9 @@ class JoinBinder:
         visible, first = self._scope.visible, self._first.visible
         left, right = visible[first : middle.visible], visible[middle.visible :]
         names = node.using or [v.name for v in left if any(v.name == other.name for other in right)]
+        log = self._context.name_log
+        if log is not None:
+            log.joins[node] = names
         conditions: list[Expr] = []
         merged: list[Visible] = []
         for name in names:
@@ -110,6 +114,8 @@ class JoinBinder:
             a, b = self._common_column(node, left, name, "left"), self._common_column(node, right, name, "right")
             conditions.append(operators.comparison(self._context, node, "==", a.expr(), b.expr()))
             merged.append(self._merged(node, a, b))
+            if log is not None:
+                log.merged += [referent(self._scope, side) for side in (a, b)]
             left = [v for v in left if v is not a]
             right = [v for v in right if v is not b]
         visible[first:] = [*merged, *left, *right]

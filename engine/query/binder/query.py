@@ -78,6 +78,7 @@ class QueryBinder:
         inner = StatementContext(query, self.context.dictionary, Placeholders(), (), tree)
         inner.next_rel, inner.next_cte = max(rel, self.context.next_rel), self.context.next_cte
         inner.only_checks = self.context.only_checks
+        inner.session_names = self.context.session_names or self.context.names
         return inner, settle(inner, QueryBinder(inner).bind(tree, None, inherited))
 
     def _set_operation(self, node: syntax.SetOperation, parent: Scope | None) -> Plan:

@@ -5,7 +5,9 @@ from collections.abc import Sequence
 from exdbsql.engine.query.binder import whole_rows
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.semantics.column_names import column_name
+from exdbsql.engine.query.semantics.name_log import referent
 from exdbsql.engine.query.semantics.outputs import Output
+from exdbsql.engine.query.semantics.scope import Scope, Visible
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
 
@@ -18,6 +20,8 @@ def bind_targets(binder: ExpressionBinder, targets: Sequence[syntax.Target]) -> 
         if columns is None:
             expr = binder.bind(target.value)
             columns = [Output(target.label or column_name(target.value, expr), expr, target.value)]
+            if binder.context.name_log is not None and target.label is None:
+                binder.context.name_log.labels[target] = columns[0].name
         outputs += columns
     return outputs
 
@@ -28,10 +32,18 @@ def expanded_star(binder: ExpressionBinder, node: syntax.Expression) -> list[Out
     if isinstance(node, syntax.Star) and not node.parts:
         if not scope.sources:
             raise binder.context.error(node, "SELECT * with no tables specified is not valid", sqlstate.SYNTAX_ERROR)
-        return [Output(column.name, column.expr(), node) for column in scope.visible]
+        return _star_outputs(scope, node, scope.visible)
     source = None
     if isinstance(node, syntax.Star):
         source = scope.qualifier(node.parts, node)
     elif isinstance(node, syntax.Field) and node.name is None:
         source = whole_rows.source_of(binder, node.operand)
-    return None if source is None else [Output(name, source.column(i), node) for i, name in enumerate(source.names)]
+    if source is None:
+        return None
+    return _star_outputs(scope, node, [Visible(name, source, i) for i, name in enumerate(source.names)])
+
+
+def _star_outputs(scope: Scope, node: syntax.Expression, columns: Sequence[Visible]) -> list[Output]:
+    if scope.context.name_log is not None:
+        scope.context.name_log.stars[node] = [referent(scope, column) for column in columns]
+    return [Output(column.name, column.expr(), node) for column in columns]

@@ -16,6 +16,7 @@ from exdbsql.engine.query.ir.plan import Derived, FunctionScan, OutputColumn, Pl
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, Source
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.access import ObjectKey, Requirement
 from exdbsql.schema.syntax import nodes as syntax
@@ -31,7 +32,7 @@ def catalog_source(context: StatementContext) -> CatalogSource:
     """The source that all parts of a statement share."""
     from exdbsql.engine.query.binder.catalog_source import BoundSource  # It imports the whole binder.
 
-    source: CatalogSource = context.made.get("catalog") or BoundSource(context.names)
+    source: CatalogSource = context.made.get("catalog") or BoundSource(context.session_names or context.names)
     context.made["catalog"] = source
     return source
 
@@ -53,7 +54,9 @@ def system_relation(binder: "FromBinder", node: syntax.TableRef, alias: str, rel
         oid, read = oids.class_oid(stored), _sequence_reader(context, stored)
         columns = [(column.name, column.type) for column in SEQUENCE_COLUMNS]
     elif (view := find_system_view(schema, parts[-1])) is not None:
-        oid, read = oids.CATALOGS.get(parts[-1], 0), _reader(view.rows(catalog_source(context)))
+        needs_level_2("a view of the system catalogs")
+        rows = [] if context.only_checks else view.rows(catalog_source(context))  # They describe the view too.
+        oid, read = oids.CATALOGS.get(parts[-1], 0), _reader(rows)
         columns = view.columns
     else:
         return None

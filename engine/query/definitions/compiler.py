@@ -1,4 +1,4 @@
-"""The `DefinitionCompiler` that storage uses. `prepare` registers it."""
+"""The functions that storage and the dictionary call. `prepare` registers them."""
 
 from typing import Final
 
@@ -19,6 +19,8 @@ from exdbsql.engine.query.definitions.row_functions import (
     row_functions,
 )
 from exdbsql.engine.query.definitions.view_checks import check_views
+from exdbsql.engine.query.definitions.view_resolution import adapted_query, resolved_query, used_columns
+from exdbsql.schema.changes.view_dependencies import ViewResolver
 
 COMPILER: Final = DefinitionCompiler(
     row_functions=row_functions,
@@ -34,3 +36,4 @@ COMPILER: Final = DefinitionCompiler(
     check_views=check_views,
     check_view=check_view,
 )
+VIEW_RESOLVER: Final = ViewResolver(resolved_query, used_columns, adapted_query)

@@ -12,6 +12,7 @@ from exdbsql.engine.query.functions.relative_dates import relative_date
 from exdbsql.engine.query.ir.expressions import Const, Expr, Param
 from exdbsql.engine.query.parser.lexical import Literal, read_literal
 from exdbsql.engine.query.parser.literal_lists import Runs
+from exdbsql.engine.query.semantics.name_log import NameLog
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA
@@ -65,6 +66,7 @@ class StatementContext:
 
     Attributes:
         only_checks: the plan of a stored view is made only to validate the view or to find its columns.
+        session_names: in the query of a view, the names of the session. The system catalogs show its database.
     """
 
     text: str
@@ -82,8 +84,10 @@ class StatementContext:
     next_cte: int = 0
     pin_literals: bool = False
     only_checks: bool = False
+    name_log: NameLog | None = None
     runs: Runs = field(default_factory=Runs)
     made: dict[str, Any] = field(default_factory=dict)
+    session_names: Names | None = None
     names: Names = field(init=False)
 
     def __post_init__(self) -> None:

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 
 from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.name_log import referent
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name, split_name
@@ -184,7 +185,7 @@ class Scope:
         if len(matches) > 1:
             raise self.context.error(node, f'column reference "{name}" is ambiguous', sqlstate.AMBIGUOUS_COLUMN)
         if matches:
-            return source.column(matches[0])
+            return self._column(node, Visible(name, source, matches[0]))
         if source.is_scalar and name == source.alias:  # Earlier releases gave the column this name.
             return source.column(0)
         message = f"column {qualifier[-1]}.{name} does not exist"
@@ -202,7 +203,7 @@ class Scope:
                     f"qualify the column name: {owners}" if owners else None,
                 )
             if matches:
-                return matches[0].expr()
+                return self._column(node, matches[0])
         value = self._scalar(name)
         if value is not None:
             return value
@@ -210,6 +211,11 @@ class Scope:
         if hint is None and self.context.text.startswith('"', node.start):
             hint = "use double quotes for names and single quotes for strings"
         raise self.context.error(node, f'column "{name}" does not exist', sqlstate.UNDEFINED_COLUMN, hint)
+
+    def _column(self, node: syntax.ColumnRef, column: Visible) -> Expr:
+        if self.context.name_log is not None:
+            self.context.name_log.columns[node] = referent(self, column)
+        return column.expr()
 
     def _scalar(self, alias: str) -> Expr | None:
         source = self.source(alias)

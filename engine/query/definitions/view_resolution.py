@@ -1,0 +1,214 @@
+"""Keeps the meaning of a view's query while the relations under it change.
+
+A query is *resolved* by rewriting its text: each ``*`` becomes its columns, each column gets its qualifier, and NATURAL
+becomes USING. The text then depends only on the columns that it names. A renamed relation or column is replaced in it.
+Where a name cannot be qualified, as in USING, an alias keeps the old name or hides a new column.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+
+from exdbsql.engine.query.binder.definitions import check_view
+from exdbsql.engine.query.binder.query import QueryBinder
+from exdbsql.engine.query.ir.plan import output_columns
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.name_log import NameLog, Referent
+from exdbsql.engine.query.semantics.scope import Source
+from exdbsql.schema.base.coercion_rules import bind_stored
+from exdbsql.schema.base.identifiers import combined_name, quote_name, quote_names
+from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.base.tokens import scan
+from exdbsql.schema.changes.view_dependencies import RelationChange
+from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.model.canonical import canonical_text
+from exdbsql.schema.model.dictionary import Dictionary
+from exdbsql.schema.model.queries import mentioned_names
+from exdbsql.schema.model.references import replaced
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax.parse import Placeholders, parse_query
+from exdbsql.schema.syntax.tree import find_all, walk
+from exdbsql.schema.values.session_zone import in_utc
+
+_Edits = dict[tuple[int, int], str]
+
+
+class _BoundQuery:
+    """A query with the record of its names."""
+
+    def __init__(self, text: str, dictionary: Dictionary) -> None:
+        self.text, self.tree, self.log = text, parse_query(text), NameLog()
+        context = StatementContext(text, dictionary, Placeholders(), (), only_checks=True, name_log=self.log)
+        self.outputs = [column.name for column in output_columns(QueryBinder(context).bind(self.tree, None))]
+
+    def referents(self) -> Iterator[Referent]:
+        """Every column that the query uses, in an order that renaming does not change."""
+        yield from self.log.columns.values()
+        yield from (one for columns in self.log.stars.values() for one in columns)
+        yield from self.log.merged
+
+    def used(self, relation: str) -> list[int]:
+        """For each use of a column of a relation, the position of that column."""
+        sources = {id(source) for name, source in self.log.relations.values() if name == relation}
+        return [one.position for one in self.referents() if id(one.source) in sources]
+
+
+def _bound(text: str, dictionary: Dictionary) -> _BoundQuery:
+    return in_utc(lambda: bind_stored(_BoundQuery, text, dictionary))
+
+
+def _stored(dictionary: Dictionary) -> Dictionary:
+    """DDL lists a materialized view among the views too. A query reads its table."""
+    return replace(dictionary, views={name: v for name, v in dictionary.views.items() if name not in dictionary.tables})
+
+
+def _column_names(relation: str, dictionary: Dictionary) -> Sequence[str]:
+    table = dictionary.tables.get(relation)
+    return bind_stored(check_view, dictionary.views[relation], dictionary) if table is None else table.column_names
+
+
+def _dotted(*parts: str) -> str:
+    return ".".join(map(quote_name, parts))
+
+
+def resolved_query(query: str, dictionary: Dictionary) -> str:
+    """The query in its resolved form."""
+    bound = _bound(query, _stored(dictionary))
+    edits: _Edits = {}
+    for node, one in bound.log.columns.items():
+        if one.qualifier and not (one.source is not None and one.source.is_scalar and len(node.parts) == 1):
+            if one.name == node.parts[-1]:
+                edits[node.start, node.end] = _dotted(*one.qualifier, one.name)
+    for target in find_all(bound.tree, syntax.Target):
+        columns = bound.log.stars.get(target.value, ())
+        names = [one.name for one in columns]
+        if not columns or any(not one.qualifier and names.count(one.name) > 1 for one in columns):
+            continue
+        listed = ", ".join(_dotted(*one.qualifier, one.name) for one in columns)
+        if target.end > target.start:
+            edits[target.start, target.end] = listed
+        elif (keyword := next(scan(query, target.start))).is_word("table"):
+            edits[keyword.start, keyword.end] = f"SELECT {listed} FROM"
+    for join, common in bound.log.joins.items():
+        if join.is_natural:
+            edits[join.start, join.start + len("natural")] = ""
+            edits[join.end, join.end] = edits.get((join.end, join.end), "") + (
+                f" USING ({quote_names(common)})" if common else " ON true"
+            )
+    return canonical_text(replaced(query, edits))
+
+
+def used_columns(query: str, dictionary: Dictionary, relation: str) -> set[str]:
+    """The columns of a relation that a query depends on."""
+    dictionary = _stored(dictionary)
+    names = _column_names(relation, dictionary)
+    return {names[position] for position in _bound(query, dictionary).used(relation)}
+
+
+def adapted_query(query: str, before: Dictionary, after: Dictionary, change: RelationChange) -> str:
+    """The text that means in `after` what `query` means in `before`. The query must not use a dropped column."""
+    before, after = _stored(before), _stored(after)
+    old, new = _column_names(change.name, before), _column_names(change.new_name, after)
+    if (change.name, old) == (change.new_name, new):
+        return query
+    positions = {change.renamed_columns.get(name, name): i for i, name in enumerate(old)}
+    origins = [positions.get(name) for name in new]
+    bound = _bound(resolved_query(query, before), before)
+    text = canonical_text(replaced(bound.text, _Adapter(bound, change, old, new, origins).edits()))
+    checked = _bound(text, after)
+    if checked.outputs != bound.outputs or [origins[i] for i in checked.used(change.new_name)] != bound.used(
+        change.name
+    ):
+        raise NotSupportedError("the change would alter the result of the query")
+    return text
+
+
+class _Adapter:
+    """Finds the edits for one change. `origins` has the old position of each new column, or None if it was added."""
+
+    def __init__(
+        self,
+        bound: _BoundQuery,
+        change: RelationChange,
+        old: Sequence[str],
+        new: Sequence[str],
+        origins: Sequence[int | None],
+    ) -> None:
+        self._bound, self._change, self._old, self._new, self._origins = bound, change, old, new, origins
+        self._mentioned = mentioned_names(bound.text)
+        self._unqualified = _unqualified_names(bound)
+        self._edits: _Edits = {}
+
+    def edits(self) -> _Edits:
+        """The replacements, by span."""
+        for node, (name, source) in self._bound.log.relations.items():
+            if name == self._change.name:
+                self._relation(node, source)
+        return self._edits
+
+    def _relation(self, node: syntax.TableRef, source: Source) -> None:
+        seen = self._seen_names(node, source)
+        listed = max((i + 1 for i, name in enumerate(self._new) if seen[i] != name), default=0)
+        alias, stored = source.alias, self._change.new_name
+        if node.alias is None and not self._needs_alias(alias):
+            alias = bare_name(stored)
+        text = _dotted(*(("public",) if stored != self._change.name and stored in self._mentioned else ()), stored)
+        if stored == self._change.name:
+            text = self._bound.text[node.start : node.end]
+        if node.alias is not None or listed or alias != bare_name(stored):
+            text += f" {quote_name(alias)}" + (f"({quote_names(seen[:listed])})" if listed else "")
+        self._edits[node.start, node.end if node.alias is None else node.alias.end] = text
+        self._references(source, alias, {origin: name for origin, name in zip(self._origins, seen, strict=True)})
+
+    def _needs_alias(self, alias: str) -> bool:
+        """Whether the relation must keep its name in the query, because that name is used alone or the new one is taken."""
+        tree = self._bound.tree
+        return (
+            bare_name(self._change.new_name) in self._mentioned
+            or alias in self._unqualified
+            or any(True for _ in find_all(tree, syntax.LockingClause))
+            or any(star.parts for star in find_all(tree, syntax.Star))
+            or any(
+                ref not in self._bound.log.columns and len(ref.parts) > 1 for ref in find_all(tree, syntax.ColumnRef)
+            )
+        )
+
+    def _seen_names(self, node: syntax.TableRef, source: Source) -> list[str]:
+        """The name that each column of the changed relation has inside the query."""
+        indirect = {one.position for one in self._bound.referents() if one.source is source and not one.is_direct}
+        indirect |= {one.position for one in self._bound.log.merged if one.source is source}
+        is_hidden = any(node in walk(join) for join in find_all(self._bound.tree, syntax.Join) if join.alias)
+        taken = self._mentioned if is_hidden else self._unqualified
+        seen: list[str] = []
+        for name, origin in zip(self._new, self._origins, strict=True):
+            others = {*source.names, *seen}
+            if origin is not None:
+                current = source.names[origin]
+                is_kept = current != self._old[origin] or origin in indirect or name in taken or name in others
+                seen.append(current if is_kept else name)
+            elif name in taken or name in others:
+                seen.append(combined_name(name, (), "new", {*others, *self._new, *self._mentioned}))
+            else:
+                seen.append(name)
+        return seen
+
+    def _references(self, source: Source, alias: str, seen: Mapping[int | None, str]) -> None:
+        """Rewrite the references to a source. A select item that takes its name from one keeps that name."""
+        renamed = []
+        for node, one in self._bound.log.columns.items():
+            if one.source is source and one.is_direct and len(node.parts) > 1:
+                keeps_schema = alias == source.alias and self._change.name == self._change.new_name
+                self._edits[node.start, node.end] = _dotted(
+                    *(node.parts[:-1] if keeps_schema else (alias,)), seen[one.position]
+                )
+                if seen[one.position] != one.name:
+                    renamed.append(node)
+        for target, label in self._bound.log.labels.items():
+            if any(target.start <= node.start < target.end and node.parts[-1] == label for node in renamed):
+                self._edits[target.end, target.end] = f" AS {quote_name(label)}"
+
+
+def _unqualified_names(bound: _BoundQuery) -> set[str]:
+    """The names that a new column could capture. ORDER BY prefers the name of an output to that of a column."""
+    keys = {key.value for query in find_all(bound.tree, syntax.Query) for key in query.order}
+    refs = (ref for ref in find_all(bound.tree, syntax.ColumnRef) if ref not in keys or ref in bound.log.columns)
+    return {ref.parts[0] for ref in refs if len(ref.parts) == 1}.union(*bound.log.joins.values())

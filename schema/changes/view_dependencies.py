@@ -1,0 +1,122 @@
+"""Keeps views valid, and their results the same, when a relation that they read is altered.
+
+Only the binder knows what the names in a query refer to, so the query layer registers a `ViewResolver`.
+"""
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
+from exdbsql.schema.changes.table_changes import views_reading
+from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
+from exdbsql.schema.model.queries import mentioned_names, read_relations
+from exdbsql.schema.model.references import with_renamed_string
+from exdbsql.schema.model.table import View
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+
+@dataclass(frozen=True, slots=True)
+class RelationChange:
+    """A change of a table or view. Columns that were added or dropped show in the dictionaries before and after it."""
+
+    name: str
+    new_name: str
+    renamed_columns: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class ViewResolver:
+    """The functions of `exdbsql.engine.query.definitions.view_resolution`."""
+
+    resolved_query: Callable[[str, "Dictionary"], str]
+    used_columns: Callable[[str, "Dictionary", str], set[str]]
+    adapted_query: Callable[[str, "Dictionary", "Dictionary", RelationChange], str]
+
+
+_resolver: ViewResolver | None = None
+
+
+def register_resolver(implementation: ViewResolver) -> None:
+    """Set the resolver for all dictionaries of this process."""
+    global _resolver
+    _resolver = implementation
+
+
+def resolver() -> ViewResolver:
+    """Return the registered resolver."""
+    assert _resolver is not None, "no view resolver is registered"
+    return _resolver
+
+
+def _readers(dictionary: "Dictionary", relation: str) -> list[View]:
+    return [view for _, view in sorted(dictionary.views.items()) if relation in read_relations(view.query)]
+
+
+def _refused_by_level_1(view: View, column: str) -> bool:
+    return column in mentioned_names(view.query) or "*" in view.query
+
+
+def views_using(dictionary: "Dictionary", table: str, column: str) -> list[str]:
+    """The views that depend on a column."""
+    found = []
+    for view in _readers(dictionary, table):
+        if _refused_by_level_1(view, column):
+            needs_level_2("changing a column under a view")
+        try:
+            is_used = column in resolver().used_columns(view.query, dictionary, table)
+        except Error:  # A temporary view can read relations that are not in its dictionary.
+            is_used = _refused_by_level_1(view, column)
+        if is_used and follows_level_2():
+            found.append(view.name)
+    return found
+
+
+def without_views_using(dictionary: "Dictionary", table: str, column: str, *, cascade: bool) -> "Dictionary":
+    """The dictionary without the views that depend on a column. Without `cascade`, such a view raises 2BP01."""
+    views = set(views_using(dictionary, table, column))
+    if not views:
+        return dictionary
+    if not cascade:
+        raise ProgrammingError(
+            f"cannot drop column {column} of table {table} because other objects depend on it",
+            sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
+            detail="\n".join(f"view {view} depends on column {column} of table {table}" for view in sorted(views)),
+            hint="Use DROP ... CASCADE to drop the dependent objects too.",
+        )
+    views |= views_reading(dictionary, views)
+    return dictionary.changed(views={name: view for name, view in dictionary.views.items() if name not in views})
+
+
+def require_no_view_uses(dictionary: "Dictionary", table: str, column: str) -> None:
+    """Raise 0A000 if a view depends on a column whose type is to change."""
+    for view in views_using(dictionary, table, column):
+        detail = f'view {view} depends on column "{column}"'
+        raise NotSupportedError("cannot alter type of a column used by a view or rule", detail=detail)
+
+
+def with_adapted_views(before: "Dictionary", after: "Dictionary", change: RelationChange) -> "Dictionary":
+    """`after`, in which the views that read the changed relation return what they did in `before`."""
+    adapted = {}
+    for view in _readers(before, change.name):
+        if change.name != change.new_name or any(_refused_by_level_1(view, old) for old in change.renamed_columns):
+            needs_level_2("renaming a relation or a column under a view")
+        if view.name in after.views and follows_level_2():
+            adapted[view.name] = replace(view, query=_adapted_query(view, before, after, change))
+    if not adapted:
+        return after
+    return replace(after.changed(views={**after.views, **adapted}), version=after.version)
+
+
+def _adapted_query(view: View, before: "Dictionary", after: "Dictionary", change: RelationChange) -> str:
+    try:
+        query = resolver().adapted_query(view.query, before, after, change)
+    except Error as error:
+        if view.is_temporary and change == RelationChange(change.name, change.name):
+            return view.query  # It was resolved when it was created.
+        message = f"cannot alter {change.name} while view {view.name} reads it"
+        raise NotSupportedError(message, detail=error.message, hint="Drop the view first.") from error
+    return query if change.name == change.new_name else with_renamed_string(query, change.name, change.new_name)
