@@ -16,7 +16,7 @@ from exdbsql.schema.changes.type_rules import (
     require_unused,
     type_missing,
 )
-from exdbsql.schema.changes.view_dependencies import RelationChange, with_adapted_views
+from exdbsql.schema.changes.view_dependencies import with_replaced_view
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import (
     AlterSequence,
@@ -145,7 +145,7 @@ def create_view(dictionary: "Dictionary", stmt: CreateView) -> "Dictionary":
         message = f"view {name} would read itself through another view"
         raise ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
     made = dictionary.changed(views={**dictionary.views, name: stmt.view})
-    return with_adapted_views(dictionary, made, RelationChange(name, name)) if name in dictionary.views else made
+    return with_replaced_view(dictionary, made, name) if name in dictionary.views else made
 
 
 def drop_views(dictionary: "Dictionary", stmt: DropView) -> "Dictionary":

@@ -106,17 +106,27 @@ def with_adapted_views(before: "Dictionary", after: "Dictionary", change: Relati
             needs_level_2("renaming a relation or a column under a view")
         if view.name in after.views and follows_level_2():
             adapted[view.name] = replace(view, query=_adapted_query(view, before, after, change))
+    for view in after.views.values() if change.name != change.new_name else ():
+        query = adapted.get(view.name, view).query
+        if (renamed := with_renamed_string(query, change.name, change.new_name)) != query and follows_level_2():
+            adapted[view.name] = replace(view, query=renamed)
     if not adapted:
         return after
     return replace(after.changed(views={**after.views, **adapted}), version=after.version)
 
 
+def with_replaced_view(before: "Dictionary", after: "Dictionary", name: str) -> "Dictionary":
+    """Like `with_adapted_views`, after CREATE OR REPLACE VIEW."""
+    if _readers(before, name):
+        resolver().resolved_query(after.views[name].query, after)  # An error in the new query comes first.
+    return with_adapted_views(before, after, RelationChange(name, name))
+
+
 def _adapted_query(view: View, before: "Dictionary", after: "Dictionary", change: RelationChange) -> str:
     try:
-        query = resolver().adapted_query(view.query, before, after, change)
+        return resolver().adapted_query(view.query, before, after, change)
     except Error as error:
         if view.is_temporary and change == RelationChange(change.name, change.name):
             return view.query  # It was resolved when it was created.
         message = f"cannot alter {change.name} while view {view.name} reads it"
         raise NotSupportedError(message, detail=error.message, hint="Drop the view first.") from error
-    return query if change.name == change.new_name else with_renamed_string(query, change.name, change.new_name)

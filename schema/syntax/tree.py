@@ -12,7 +12,9 @@ N = TypeVar("N", bound=Node)
 
 @cache
 def _content(kind: type[Node]) -> tuple[str, ...]:
-    return tuple(field.name for field in fields(kind) if field.name not in ("start", "end", "value_end"))
+    return tuple(
+        field.name for field in fields(kind) if field.name not in ("start", "end", "value_end", "is_parenthesized")
+    )
 
 
 def children(node: Node) -> list[Node]:

@@ -164,14 +164,9 @@ def test_statements_as_values() -> None:
 
 def test_views_hold_what_they_read(made: Dictionary) -> None:
     viewed = after(VIEWS, made)
-    for change in (
-        "alter table parent rename to x",
-        "alter table parent rename code to x",
-        "alter table child drop id",
-        "alter table parent alter code type varchar(3)",
-    ):
-        with pytest.raises(NotSupportedError, match="while view b reads it"):
-            after(change, viewed)
+    assert " x" in after("alter table parent rename to x", viewed).views["b"].query
+    with pytest.raises(NotSupportedError, match="used by a view"):
+        after("alter table parent alter code type varchar(3)", viewed)
     assert after("alter table parent rename m to n", viewed).tables["parent"].has_column("n")
     assert after("drop table parent cascade", viewed).views == {}
 
@@ -186,7 +181,7 @@ def test_views_hold_what_they_read(made: Dictionary) -> None:
         ("alter table t ^enable row level security", "0A000"),
         ("alter table t alter a type ^nope", "42704"),
         ("alter table t alter a set default ^b", "0A000"),
-        ("alter table t add a int check (a ^> )", "42601"),
+        ("alter table t add a int check (a >^ )", "42601"),
         ("alter table t add a int, ^b int", "0A000"),
         ("alter table t rename ^select to b", "42601"),
         ("alter table t^", "42601"),

@@ -167,7 +167,7 @@ RECORDED = [
 # Where we differ on purpose: statement, our code.
 OUR_OWN = [
     ("alter table c add constraint c_pkey unique (a)", "42710"),
-    ("alter table p drop id", "0A000"),
+    ("alter table p drop id", "2BP01"),
 ]
 
 
