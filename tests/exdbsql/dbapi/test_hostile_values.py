@@ -90,7 +90,7 @@ def test_errors_can_be_pickled(con: Connection) -> None:
 
 def test_the_parser_below_says_nothing_on_standard_error(con: Connection, caplog: pytest.LogCaptureFixture) -> None:
     with caplog.at_level(logging.WARNING), pytest.raises(Error):
-        con.execute("CALL something strange")
+        con.execute("UPDATE nothing SET a = 1 SET a = 2")
     assert not caplog.records
     logging.getLogger("sqlglot").warning("the program's own")
     assert [record.getMessage() for record in caplog.records] == ["the program's own"]
