@@ -7,7 +7,7 @@ An expression may fail (``1 / n``). `verify` raises the error at the end of a st
 must not fail, so `value_of` returns `OUTSIDE` instead. This affects only row versions older than the index.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -18,7 +18,7 @@ from exdbsql.engine.mvcc.expression_errors import with_known_errors
 from exdbsql.engine.mvcc.index import OUTSIDE, Index
 from exdbsql.engine.mvcc.keys import KeyPart, same
 from exdbsql.engine.mvcc.versions import Row
-from exdbsql.schema.base.coercion_rules import old_rules, under_old_rules
+from exdbsql.schema.base.coercion_rules import LEVEL_0_RULES, LEVEL_1_RULES, old_rules, rules, under_rules
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import IndexColumn, IndexDef, UniqueKey
@@ -45,7 +45,7 @@ class ComputedIndex(Index):
 
     Attributes:
         bound: its expressions as the planner compares them with those of statements; None before it has asked for them.
-        old_verify: `verify` under the old coercion rules (:mod:`exdbsql.engine.txn.old_index_rules`).
+        old_verify: `verify` under each earlier version of the rules (:mod:`exdbsql.engine.txn.old_index_rules`).
         old_values: the result of `build_old_values` while commits maintain it, otherwise None.
     """
 
@@ -53,7 +53,9 @@ class ComputedIndex(Index):
 
     is_computed: ClassVar[bool] = True
 
-    def __init__(self, store: "TableStore", definition: IndexDef, function: IndexFunction, old: IndexFunction) -> None:
+    def __init__(
+        self, store: "TableStore", definition: IndexDef, function: IndexFunction, old: Mapping[int, IndexFunction]
+    ) -> None:
         self._fill(
             store,
             definition.name,
@@ -64,24 +66,25 @@ class ComputedIndex(Index):
             function.parts,
             _without_errors(function.value_of),
         )
-        self.verify = with_known_errors(f"the expression of index {definition.name}", function.value_of)
+        subject = f"the expression of index {definition.name}"
+        self.verify = with_known_errors(subject, function.value_of)
         self.where = definition.where
         self.bound: Any = None
         self.finds_all = False
-        self.old_verify = with_known_errors(f"the expression of index {definition.name}", old.value_of)
+        self.old_verify = {version: with_known_errors(subject, earlier.value_of) for version, earlier in old.items()}
         self.old_values: ComputedIndex | None = None
         self._old = old
 
-    def build_old_values(self) -> "ComputedIndex":
-        """Index the rows whose value differs under the old rules, by their old value."""
-        old_value_of, value_of = self._old.value_of, self.value_of
+    def build_old_values(self, version: int) -> "ComputedIndex":
+        """Index the rows whose value differs under an earlier version of the rules, by that value."""
+        old_value_of, value_of = self._old[version].value_of, self.value_of
 
         def if_different(row: Row) -> Any:
             old = old_value_of(row)
             return OUTSIDE if same(old, value_of(row)) else old
 
-        function = IndexFunction(if_different, self._old.parts)
-        index = ComputedIndex(self.store, IndexDef(self.name, self.store.name, self.definition), function, function)
+        function = IndexFunction(if_different, self._old[version].parts)
+        index = ComputedIndex(self.store, IndexDef(self.name, self.store.name, self.definition), function, {})
         with old_rules(False):
             index.add_many(self.store.rows)
         return index
@@ -114,10 +117,12 @@ def make_index(store: "TableStore", definition: IndexDef, dictionary: Dictionary
     if definition.is_plain:
         nulls_equal = definition.nulls_not_distinct
         return Index(store, definition.name, definition.columns, definition.unique, nulls_equal=nulls_equal)
-    old = function = compiler().index_function(store.definition, definition, dictionary)
-    with old_rules(True), suppress(Error):  # no node of the old rules can have an index that they reject
-        old = compiler().index_function(store.definition, definition, dictionary)
-        old = IndexFunction(partial(under_old_rules, old.value_of), old.parts)
+    function = compiler().index_function(store.definition, definition, dictionary)
+    old = dict.fromkeys((LEVEL_0_RULES, LEVEL_1_RULES), function)
+    for version in old:
+        with rules(version), suppress(Error):  # no node of that version can have an index that its rules reject
+            earlier = compiler().index_function(store.definition, definition, dictionary)
+            old[version] = IndexFunction(partial(under_rules, version, earlier.value_of), earlier.parts)
     return ComputedIndex(store, definition, function, old)
 
 

@@ -280,7 +280,7 @@ def _install_history(database: "EngineState", memory: list[tuple[int, int, int, 
     """Make the certification history of this node that of the snapshot."""
     for store in database.tables.values():
         store.touched = {}
-    database.certification = CertificationHistory(has_old_rules=database.certification.has_old_rules)
+    database.certification = CertificationHistory(rules=database.certification.rules)
     for position, origin, table_id, keys in memory:
         store = database.tables_by_id[table_id]
         store.touched.update(dict.fromkeys(keys, (position, origin)))

@@ -34,6 +34,7 @@ from exdbsql.engine.txn.old_index_rules import old_violation
 from exdbsql.engine.txn.serialized_read_set import certify_reads
 from exdbsql.engine.txn.table_code import SchemaCode
 from exdbsql.engine.txn.write_set import WriteSet
+from exdbsql.schema.base.coercion_rules import LEVEL_2_RULES
 from exdbsql.schema.errors import ConflictError, Error, ProtocolError
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.sqlstate import SNAPSHOT_TOO_OLD
@@ -70,11 +71,11 @@ class CertificationHistory:
     changes.
     """
 
-    __slots__ = ("_held", "_kept", "_place", "entries", "has_old_rules")
+    __slots__ = ("_held", "_kept", "_place", "entries", "rules")
 
-    def __init__(self, *, has_old_rules: bool = False) -> None:
-        self.has_old_rules = has_old_rules
-        """Whether entries are certified by :mod:`exdbsql.engine.txn.old_index_rules` at this log position."""
+    def __init__(self, *, rules: int = LEVEL_2_RULES) -> None:
+        self.rules = rules
+        """The version of the rules for indexes at this log position (:mod:`exdbsql.engine.txn.old_index_rules`)."""
         self.entries: deque[Remembered] = deque()
         self._held = 0
         """Keys of large entries."""
@@ -187,8 +188,10 @@ def certify(database: CertifiedTables, position: int, write_set: WriteSet) -> Er
             conflict = _lost_against(store, table.rows, write_set.snapshot_position)
         if conflict is not None:
             return conflict
-        check = old_violation if database.certification.has_old_rules else constraints.newest_violation
-        violation = check(store, table.rows)
+        if database.certification.rules < LEVEL_2_RULES:
+            violation = old_violation(store, table.rows, database.certification.rules)
+        else:
+            violation = constraints.newest_violation(store, table.rows)
         if violation is not None:
             return violation
     if database.links:
@@ -212,7 +215,7 @@ def proven_changes(
         if _lost_against(store, table.rows, write_set.snapshot_position) is not None:
             return None
         for index in store.checked_indexes:
-            if index.is_computed and database.certification.has_old_rules:
+            if index.is_computed and database.certification.rules < LEVEL_2_RULES:
                 return None
         changes.append((store, table.rows))
     return changes if code.proves(changes) else None

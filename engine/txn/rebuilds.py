@@ -13,7 +13,7 @@ from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
 from exdbsql.engine.txn.constraints import index_value_text
-from exdbsql.schema.base.coercion_rules import old_rules, uses_old_rules
+from exdbsql.schema.base.coercion_rules import LEVEL_2_RULES, old_rules, rules_version
 from exdbsql.schema.errors import IntegrityError
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import IndexColumn, IndexDef, Table
@@ -49,7 +49,7 @@ def build_index(store: TableStore, definition: IndexDef, dictionary: Dictionary,
             table=store.name,
             constraint=definition.name,
         )
-    if index.is_computed and uses_old_rules():
+    if index.is_computed and rules_version() < LEVEL_2_RULES:
         with old_rules(False):  # the old rules decide whether the index exists; queries need its current values
             return store.build_index(definition, dictionary)
     return index

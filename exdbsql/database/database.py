@@ -265,7 +265,7 @@ class Database:
             use = with_room(partial(level_2_use, text, dictionary))
             if use.needed_by is not None:
                 self.require_level(LEVEL_2_DDL, use.needed_by)
-            elif use.differs:
+            elif use.differs or with_room(partial(evaluates_stored_rows, statement, dictionary)):
                 self.replication.prefer_level(LEVEL_2_DDL)
         if self.replication.ddl_rules() == LEVEL_2_RULES:
             return True

@@ -20,6 +20,7 @@ from exdbsql.engine.txn.write_set import write_set_of
 from exdbsql.replication import commit_ids
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import LEVEL_0_RULES
 from exdbsql.schema.ddl.access import restore_sql
 from exdbsql.schema.errors import NotSupportedError, OperationalError
 from exdbsql.schema.model.access import INITIAL_ACCESS
@@ -67,7 +68,7 @@ class ClusterSeed:
         definitions = DefinitionChange(fingerprint(dictionary), texts, self.data.sequences_by_id(engine), dictionary)
         changes = self.data.changes(engine, {TableKind.REPLICATED})
         with engine.commit_lock:
-            needs_level = has_access or any(old_violation(store, writes) for store, writes in changes)
+            needs_level = has_access or any(old_violation(store, writes, LEVEL_0_RULES) for store, writes in changes)
         rows = write_set_of(changes, 0)
         command = transaction_command(_TOKEN, PreparedCommit(rows, definitions=definitions))
         if len(command) > COMMAND_LIMIT:

@@ -321,9 +321,12 @@ class Replication:
         token = name or self._process + next(self._tokens).to_bytes(8, "big")
         try:
             self.require_quorum()
-            if self._engine.certification.has_old_rules and depends_on_rules(transaction):
+            certification = self._engine.certification
+            if certification.rules == LEVEL_0_RULES and depends_on_rules(transaction, LEVEL_0_RULES):
                 self.prefer_level(CURRENT_RULES)
             if transaction.catalog is not None and keeps_references_to_writes(transaction, transaction.catalog):
+                self.prefer_level(LEVEL_2_DDL)
+            if certification.rules == LEVEL_1_RULES and depends_on_rules(transaction, LEVEL_1_RULES):
                 self.prefer_level(LEVEL_2_DDL)
             prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
             if ahead is not None and prepared.definitions is None and ahead.arrived():

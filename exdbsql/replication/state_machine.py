@@ -23,7 +23,7 @@ from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.cluster.features import CURRENT_RULES
+from exdbsql.cluster.features import CURRENT_RULES, LEVEL_2_DDL
 from exdbsql.cluster.state_machine import Origin, Part
 from exdbsql.common.notifications import NotificationBroker, Sent
 from exdbsql.engine.database import Database as Engine
@@ -38,7 +38,7 @@ from exdbsql.replication.backup_marks import MARK, BackupMarks
 from exdbsql.replication.detachment import KeptTables
 from exdbsql.replication.node_local_writes import OWN_PART, LocalWriteTokens, command_in
 from exdbsql.replication.node_storage import NodeStorage
-from exdbsql.schema.base.coercion_rules import LEVEL_1_RULES, marked, under_rules_of
+from exdbsql.schema.base.coercion_rules import LEVEL_0_RULES, LEVEL_1_RULES, LEVEL_2_RULES, marked, under_rules_of
 from exdbsql.schema.ddl.features import new_definition
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import Error, NotSupportedError, ProtocolError
@@ -104,7 +104,9 @@ class ReplicatedStateMachine:
     def use_level(self, level: int) -> None:
         """Set the active feature level, which selects the rules for index expressions in certification."""
         with self._engine.commit_lock:
-            self._engine.certification.has_old_rules = level < CURRENT_RULES
+            self._engine.certification.rules = (
+                LEVEL_0_RULES if level < CURRENT_RULES else LEVEL_1_RULES if level < LEVEL_2_DDL else LEVEL_2_RULES
+            )
             for store in self._engine.tables.values():
                 drop_old_values(store)
 

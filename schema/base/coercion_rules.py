@@ -111,10 +111,10 @@ def old_rules(wanted: bool) -> AbstractContextManager[None]:
     return rules(LEVEL_0_RULES if wanted else LEVEL_2_RULES)
 
 
-def under_old_rules(function: Callable[[Any], T], row: Any) -> T:
-    """Call a compiled expression under version 1. Some functions select their version at run time."""
+def under_rules(version: int, function: Callable[[Any], T], row: Any) -> T:
+    """Call a compiled expression under a version. Some functions select their version at run time."""
     context = copy_context()
-    context.run(_version.set, LEVEL_0_RULES)
+    context.run(_version.set, version)
     return context.run(function, row)
 
 

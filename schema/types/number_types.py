@@ -29,6 +29,7 @@ from exdbsql.schema.values.numbers import (
     integer_to_numeric,
     numeric_overflow,
     parse_json_number,
+    without_exponent,
 )
 from exdbsql.schema.values.special_numbers import DECIMAL_NAN, NAN, special
 
@@ -179,7 +180,7 @@ def read_numeric(text: str) -> Decimal:
         mantissa, _, exponent = text.lower().partition("e")
         if Decimal(exponent or 0) < NUMERIC_MIN_EXPONENT + len(mantissa.partition(".")[2]):
             raise numeric_overflow()
-    return value
+    return without_exponent(value)
 
 
 def _parse_numeric(text: str) -> Decimal:

@@ -4,7 +4,8 @@ import math
 from decimal import ROUND_HALF_EVEN, Decimal, InvalidOperation
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.decimal_context import new_context
+from exdbsql.schema.base.coercion_rules import follows_level_2
+from exdbsql.schema.base.decimal_context import EXACT, new_context
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.float_digits import double_digits, real_digits
 from exdbsql.schema.values.special_numbers import special
@@ -15,6 +16,7 @@ NUMERIC_MIN_EXPONENT = -16_383
 _NUMERIC_MAX_BITS = math.ceil((NUMERIC_MAX_EXPONENT + 1) * math.log2(10))
 
 _CONTEXT = new_context()
+_ONE = Decimal(1)
 
 
 def bounded_numeric(value: Decimal) -> Decimal:
@@ -28,6 +30,13 @@ def bounded_numeric(value: Decimal) -> Decimal:
     if NUMERIC_MIN_EXPONENT <= value.adjusted() <= NUMERIC_MAX_EXPONENT:
         return value
     raise numeric_overflow()
+
+
+def without_exponent(value: Decimal) -> Decimal:
+    """A finite value such as 1E+3 as 1000. A positive exponent would reduce the scale of a product."""
+    if value.to_integral_value().same_quantum(value) and not value.same_quantum(_ONE) and follows_level_2():
+        return value.quantize(_ONE, context=EXACT)
+    return value
 
 
 def numeric_overflow() -> DataError:

@@ -83,7 +83,7 @@ def test_verdicts_follow_the_rules_of_the_active_level(seeds):
     [
         ("replication.state_machine.CURRENT_RULES", 0),
         ("replication.state_machine.CURRENT_RULES", 2),
-        ("engine.txn.old_index_rules._old_values", lambda index: index),
+        ("engine.txn.old_index_rules._old_values", lambda index, version: index),
         ("engine.txn.old_index_rules.same", lambda *values: True),
         ("engine.replication.replicated_state._install_history", lambda *arguments: None),
         ("engine.mvcc.table.TableStore.retired_indexes", lambda store: ()),

@@ -234,6 +234,9 @@ def array_fill(value: Any, lengths: Array | None, bounds: Array | None = _DEFAUL
     """``array_fill``; arrays begin at 1, other bounds are refused."""
     if lengths is None or bounds is None:
         raise DataError("dimension array or low bound array cannot be null", sqlstate="22004")
+    if len(lengths.dimensions) > 1 or len(bounds.dimensions) > 1:
+        detail = "Dimension array must be one dimensional."
+        raise DataError("wrong number of array subscripts", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR, detail=detail)
     if bounds is not _DEFAULT_BOUNDS:
         if len(bounds) != len(lengths):
             message = "wrong number of array subscripts"

@@ -10,16 +10,21 @@ from collections.abc import Callable, Iterable, Sequence
 from decimal import Decimal, localcontext
 from typing import Any, Final
 
+from exdbsql.engine.query.library.array_values import map_array
 from exdbsql.engine.query.runtime.arithmetic import (
+    INT_LIMITS,
     NUMERIC_CONTEXT,
     check_float,
     division_by_zero,
+    out_of_range,
     scale_of,
+    special_quotient,
 )
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.array import Array
-from exdbsql.schema.values.special_numbers import DECIMAL_NAN
+from exdbsql.schema.values.special_numbers import DECIMAL_NAN, NAN, ordered_float
 
 _OUT_OF_RANGE: Final = sqlstate.NUMERIC_VALUE_OUT_OF_RANGE
 _FACTORS: Final = 500
@@ -107,7 +112,7 @@ def numeric_div(x: Decimal, y: Decimal) -> Decimal:
     if y == 0:
         division_by_zero()
     if not (x.is_finite() and y.is_finite()):
-        return x / y
+        return special_quotient(x, y)
     with localcontext(NUMERIC_CONTEXT):
         return Decimal(x) // Decimal(y)
 
@@ -129,8 +134,15 @@ def width_bucket(x: Any, low: Any, high: Any, count: int) -> int:
     """``width_bucket(x, low, high, count)``."""
     if count <= 0:
         raise DataError("count must be greater than zero", sqlstate="2201G")
+    if not (-math.inf < low < math.inf and -math.inf < high < math.inf and x <= math.inf) and follows_level_2():
+        raise DataError("the bounds must be finite, and the operand cannot be NaN", sqlstate="2201G")
     if low == high:
         raise DataError("lower bound cannot equal upper bound", sqlstate="2201G")
+    bucket = _bucket(x, low, high, count)
+    return out_of_range("integer") if bucket > INT_LIMITS["integer"] and follows_level_2() else bucket
+
+
+def _bucket(x: Any, low: Any, high: Any, count: int) -> int:
     if low < high:
         if x < low:
             return 0
@@ -141,11 +153,14 @@ def width_bucket(x: Any, low: Any, high: Any, count: int) -> int:
 
 
 def _quotient(dividend: Any, divisor: Any) -> int:
-    return int(dividend // divisor if type(dividend) is type(divisor) is Decimal else dividend / divisor)
+    quotient = dividend // divisor if type(dividend) is type(divisor) is Decimal else dividend / divisor
+    return int(quotient) if math.isfinite(quotient) else out_of_range("integer")
 
 
 def width_bucket_of(x: Any, thresholds: Array) -> int:
     """``width_bucket(x, thresholds)``."""
+    if len(thresholds.dimensions) > 1:
+        raise DataError("thresholds must be one-dimensional array", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
     if None in thresholds.elements:
         raise DataError("thresholds array must not contain NULLs", sqlstate="22004")
     return bisect.bisect_right(thresholds.elements, x)
@@ -197,22 +212,28 @@ class RegressionSums:
         n, sum_x, sum_y, sxx, syy, sxy = self.n, self.sum_x, self.sum_y, self.sxx, self.syy, self.sxy
         for y, x in pairs:
             n += 1
-            sum_x += x
-            sum_y += y
-            if n > 1:
-                dx, dy = x * n - sum_x, y * n - sum_y
-                scale = 1 / (n * (n - 1))
-                sxx += dx * dx * scale
-                syy += dy * dy * scale
-                sxy += dx * dy * scale
+            x_before, sum_x = sum_x, sum_x + x
+            y_before, sum_y = sum_y, sum_y + y
+            dx, dy = x * n - sum_x, y * n - sum_y
+            scale = 1 / (n * (n - 1) or 1)
+            sxx += dx * dx * scale
+            syy += dy * dy * scale
+            sxy += dx * dy * scale
+            if not math.isfinite(sxx + syy):
+                sxx, syy = _spread(sxx, sum_x, x_before, x), _spread(syy, sum_y, y_before, y)
+                sxy = sxy if math.isfinite(sxy) else math.nan
         self.n, self.sum_x, self.sum_y, self.sxx, self.syy, self.sxy = n, sum_x, sum_y, sxx, syy, sxy
 
     def result(self, kind: str) -> float | None:
         """The aggregate `kind` of one pair or more."""
+        found = self._result(kind)
+        return found and ordered_float(found)
+
+    def _result(self, kind: str) -> float | None:
         n, sum_x, sum_y, sxx, syy, sxy = self.n, self.sum_x, self.sum_y, self.sxx, self.syy, self.sxy
         match kind:
             case "corr":
-                return None if sxx == 0 or syy == 0 else sxy / math.sqrt(sxx * syy)
+                return None if sxx == 0 or syy == 0 else _ratio(sxy, math.sqrt(sxx * syy))
             case "covar_pop":
                 return sxy / n
             case "covar_samp":
@@ -232,7 +253,18 @@ class RegressionSums:
             case "regr_intercept":
                 return None if sxx == 0 else (sum_y - sum_x * sxy / sxx) / n
         assert kind == "regr_r2", kind
-        return None if sxx == 0 else 1.0 if syy == 0 else sxy * sxy / (sxx * syy)
+        return None if sxx == 0 else 1.0 if syy == 0 else _ratio(sxy * sxy, sxx * syy)
+
+
+def _spread(squares: float, total: float, *operands: float) -> float:
+    """A sum of squares, or NaN if a value was not finite. Raises 22003 if finite values overflow it or their sum."""
+    check_float(total, *operands)
+    return squares if math.isfinite(check_float(squares, *operands)) else NAN
+
+
+def _ratio(dividend: float, divisor: float) -> float:
+    """IEEE division, for a divisor that may have underflowed to zero."""
+    return dividend / divisor if divisor else dividend * math.inf
 
 
 def regression(kind: str, pairs: Sequence[tuple[float, float]]) -> float | None:
@@ -253,7 +285,8 @@ def percentile_cont(values: Sequence[Any], fraction: float | None) -> Any:
     low = math.floor(place)
     high = math.ceil(place)
     a, b = values[low], values[high]
-    return a if low == high else a + (b - a) * (place - low)
+    found = a if low == high else a + (b - a) * (place - low)
+    return ordered_float(found) if isinstance(found, float) else found
 
 
 def percentile_disc(values: Sequence[Any], fraction: float | None) -> Any:
@@ -273,7 +306,7 @@ def percentiles(function: Any, values: Sequence[Any], fractions: Array | None) -
     """Several percentiles at once."""
     if fractions is None or not values:
         return None
-    return Array.of_elements(tuple(function(values, f) for f in fractions))
+    return map_array(fractions, lambda fraction: function(values, fraction))
 
 
 def mode_value(values: Sequence[Any]) -> Any:

@@ -52,6 +52,9 @@ def _integers(start: int, stop: int, step: int = 1) -> Iterator[tuple[int]]:
 
 
 def _numerics(start: Decimal, stop: Decimal, step: Decimal = Decimal(1)) -> Iterator[tuple[Decimal]]:
+    for name, number in (("start value", start), ("stop value", stop), ("step size", step)):
+        if not Decimal(number).is_finite():
+            raise DataError(f"{name} cannot be NaN or infinity", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
     value, ascends = Decimal(start), _ascends(step)
     while value <= stop if ascends else value >= stop:
         yield (value,)

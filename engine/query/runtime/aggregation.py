@@ -1,22 +1,24 @@
 """Aggregates over lists of values that are not NULL; an empty list gives NULL, except for counts."""
 
 import math
+from collections import deque
 from collections.abc import Sequence
 from decimal import Decimal, getcontext, localcontext
-from operator import ne
-from statistics import fmean
+from operator import mul, ne
 from typing import Any, Final
 
 from exdbsql.engine.query.runtime.arithmetic import (
     INT_LIMITS,
     NUMERIC_CONTEXT,
+    WIDE_CONTEXT,
     check_float,
     numeric_divide,
-    numeric_square_root,
     out_of_range,
 )
+from exdbsql.engine.query.runtime.variances import running_spreads, variance_of_sums
 from exdbsql.schema.base.size_limits import check_size
 from exdbsql.schema.values.interval import Interval
+from exdbsql.schema.values.special_numbers import ordered_float, special
 
 _ZERO: Final = Decimal(0)
 
@@ -42,15 +44,15 @@ def sum_of_group(values: Sequence[int | Decimal]) -> Decimal:
 
 
 def exact_sum(total: int | Decimal) -> Decimal:
-    """A sum that was made by adding, as a plain value of its class."""
-    return total if type(total) is Decimal else Decimal(total)
+    """A sum that was made by adding, as a numeric."""
+    return total if type(total) is Decimal else special(Decimal(total))
 
 
 def _exact_sum(values: Sequence[int | Decimal]) -> Decimal:
     if getcontext().prec == NUMERIC_CONTEXT.prec:  # that of the statement's function, most often
-        return Decimal(sum(values, _ZERO))
+        return exact_sum(sum(values, _ZERO))
     with localcontext(NUMERIC_CONTEXT):
-        return Decimal(sum(values, _ZERO))
+        return exact_sum(sum(values, _ZERO))
 
 
 def sum_float(values: Sequence[float]) -> float | None:
@@ -68,7 +70,8 @@ def avg_numeric(values: Sequence[int | Decimal]) -> Decimal | None:
 
 def avg_float(values: Sequence[float]) -> float | None:
     """Mean of floats."""
-    return sum(values) / len(values) if values else None
+    total = sum_float(values)
+    return None if total is None else total / len(values)
 
 
 def sum_interval(values: Sequence[Interval]) -> Interval | None:
@@ -137,42 +140,29 @@ def sorted_distinct(values: Sequence[Any], reverse: bool = False, nulls_first: b
     return [*nulls, *ordered] if (reverse if nulls_first is None else nulls_first) else [*ordered, *nulls]
 
 
-def _squares(values: Sequence[Any]) -> tuple[Decimal, int]:
-    with localcontext(NUMERIC_CONTEXT):
-        n = len(values)
-        exact = [Decimal(v) for v in values]
-        return n * sum((v * v for v in exact), Decimal(0)) - sum(exact, Decimal(0)) ** 2, n
-
-
-def variance_numeric(values: Sequence[Any], population: bool = False) -> Decimal | None:
-    """Variance of exact numbers."""
-    if len(values) < (1 if population else 2):
-        return None
-    spread, n = _squares(values)
-    return numeric_divide(spread, n * n if population else n * (n - 1)) if spread else Decimal(0)
+def variance_numeric(values: Sequence[Any], population: bool = False, root: bool = False) -> Decimal | None:
+    """Variance of exact numbers, or its square root."""
+    with localcontext(WIDE_CONTEXT):
+        total, squares = sum(values, _ZERO), sum(map(mul, values, values), _ZERO)
+    return variance_of_sums(len(values), total, squares, population=population, root=root)
 
 
 def stddev_numeric(values: Sequence[Any], population: bool = False) -> Decimal | None:
     """Standard deviation of exact numbers."""
-    variance = variance_numeric(values, population)
-    if variance is None or not variance:
-        return variance
-    with localcontext(NUMERIC_CONTEXT):
-        return numeric_square_root(variance)
+    return variance_numeric(values, population, root=True)
 
 
 def variance_float(values: Sequence[float], population: bool = False) -> float | None:
     """Variance of floats."""
     if len(values) < (1 if population else 2):
         return None
-    mean = fmean(values)
-    return math.fsum((v - mean) ** 2 for v in values) / (len(values) - (0 if population else 1))
+    return deque(running_spreads(values), maxlen=1)[0] / (len(values) - (0 if population else 1))
 
 
 def stddev_float(values: Sequence[float], population: bool = False) -> float | None:
     """Standard deviation of floats."""
     variance = variance_float(values, population)
-    return None if variance is None else math.sqrt(variance)
+    return None if variance is None else ordered_float(math.sqrt(variance))
 
 
 NAMES: Final[dict[str, object]] = {

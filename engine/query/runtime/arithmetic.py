@@ -10,9 +10,10 @@ from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Decim
 from typing import Any, Final, NoReturn
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
 from exdbsql.schema.base.decimal_context import EXACT, new_context
 from exdbsql.schema.errors import DataError, NotSupportedError
-from exdbsql.schema.values.numbers import NUMERIC_MAX_EXPONENT, NUMERIC_MIN_EXPONENT
+from exdbsql.schema.values.numbers import NUMERIC_MAX_EXPONENT, NUMERIC_MIN_EXPONENT, without_exponent
 from exdbsql.schema.values.special_numbers import DECIMAL_NAN, NAN, special
 
 NUMERIC_CONTEXT: Final = new_context(
@@ -66,13 +67,15 @@ def int_modulo(a: int, b: int) -> int:
 def float_divide(a: float, b: float) -> float:
     """Quotient of floats."""
     if b == 0:
+        if math.isnan(a) and follows_level_2():
+            return NAN
         division_by_zero()
     return check_float(a / b, a, b)
 
 
 def numeric(value: int | Decimal) -> Decimal:
     """`value` as Decimal."""
-    return value if type(value) is Decimal else Decimal(value)
+    return value if isinstance(value, Decimal) else Decimal(value)
 
 
 def _weight(x: Decimal) -> tuple[int, int]:
@@ -97,13 +100,20 @@ def numeric_divide(left: int | Decimal, right: int | Decimal) -> Decimal:
     if not b and not a.is_nan():
         division_by_zero()
     if not a.is_finite() or not b.is_finite():
-        return a / b
+        return special_quotient(a, b)
     (weight_a, first_a), (weight_b, first_b) = _weight(a), _weight(b)
     quotient_weight = weight_a - weight_b - (1 if first_a <= first_b else 0)
     scale = min(max(16 - quotient_weight * 4, scale_of(a), scale_of(b), 0), MAX_SCALE)
     wide = WIDE_CONTEXT
     tenths = wide.divide_int(a.scaleb(scale + 1, wide), b)
     return tenths.scaleb(-1, wide).to_integral_value(ROUND_HALF_UP, wide).scaleb(-scale, NUMERIC_CONTEXT)
+
+
+def special_quotient(a: Decimal, b: Decimal) -> Decimal:
+    """The quotient of numerics of which at least one is NaN or infinite."""
+    if a.is_infinite() and b.is_infinite():
+        needs_level_2("the quotient of two infinities")
+    return special(a) / special(b) or Decimal(0)
 
 
 def numeric_modulo(left: int | Decimal, right: int | Decimal) -> Decimal:
@@ -153,22 +163,27 @@ def _quantized(x: int | Decimal, digits: int, rounding: str) -> Decimal:
 
 def float_floor(x: float) -> float:
     """The largest whole number not above `x`."""
-    return float(math.floor(x)) if math.isfinite(x) else x
+    return (float(math.floor(x)) or _zero_of(x)) if math.isfinite(x) else x
 
 
 def float_ceil(x: float) -> float:
     """The smallest whole number not below `x`."""
-    return float(math.ceil(x)) if math.isfinite(x) else x
+    return (float(math.ceil(x)) or _zero_of(x)) if math.isfinite(x) else x
 
 
 def float_truncate(x: float) -> float:
     """`x` without its fraction."""
-    return float(math.trunc(x)) if math.isfinite(x) else x
+    return (float(math.trunc(x)) or _zero_of(x)) if math.isfinite(x) else x
 
 
 def float_round(x: float) -> float:
     """`x` rounded half to even."""
-    return float(round(x)) if math.isfinite(x) else x
+    return (float(round(x)) or _zero_of(x)) if math.isfinite(x) else x
+
+
+def _zero_of(x: float) -> float:
+    """Zero with the sign of `x`."""
+    return -0.0 if math.copysign(1, x) < 0 and follows_level_2() else 0.0
 
 
 def float_to_int(x: float) -> int:
@@ -190,7 +205,7 @@ def numeric_to_int(x: Decimal) -> int:
 
 def float_to_numeric(x: float) -> Decimal:
     """`x` with 15 significant digits."""
-    return Decimal(f"{x:.15g}") if math.isfinite(x) else special(Decimal(str(x)))
+    return without_exponent(Decimal(f"{x:.15g}")) if math.isfinite(x) else special(Decimal(str(x)))
 
 
 def numeric_to_float(x: Decimal) -> float:
@@ -207,7 +222,7 @@ def numeric_to_float(x: Decimal) -> float:
 
 def real_to_numeric(x: float) -> Decimal:
     """`x`, a float of 4 bytes, with 6 significant digits."""
-    return Decimal(f"{x:.6g}") if math.isfinite(x) else special(Decimal(str(x)))
+    return without_exponent(Decimal(f"{x:.6g}")) if math.isfinite(x) else special(Decimal(str(x)))
 
 
 def float_to_real(x: float | Decimal) -> float:
@@ -252,17 +267,26 @@ def numeric_square_root(x: Decimal) -> Decimal:
     if not x.is_finite():
         return x
     weight, _ = _weight(x)
-    scale = min(max(16 - ((weight + 1) * 4 // 2 - 1), scale_of(x), 0), MAX_SCALE)
+    return rounded_root(x, min(max(16 - ((weight + 1) * 4 // 2 - 1), scale_of(x), 0), MAX_SCALE))
+
+
+def rounded_root(x: Decimal, scale: int) -> Decimal:
+    """The square root of a finite `x` that is not negative, rounded half up to `scale` decimals."""
     digits = max(x.adjusted() // 2 + 1, 0) + scale + 10  # not more: the root of 2000 digits takes a millisecond
     with localcontext(new_context(prec=digits, Emax=400_000, Emin=-400_000)):
-        return x.sqrt().quantize(Decimal(1).scaleb(-scale), ROUND_HALF_UP)
+        unit, close = Decimal(1).scaleb(-scale), x.sqrt()
+        root = close.quantize(unit, ROUND_HALF_UP)
+        # `close` is rounded too, and may have reached the half from below.
+        if root - close == unit / 2 and WIDE_CONTEXT.multiply(close, close) > x and follows_level_2():
+            return root - unit
+        return root
 
 
 def power(x: float, y: float) -> float:
     """x to the power of y."""
     if x == 0 and y < 0:
         raise DataError("zero raised to a negative power is undefined", sqlstate="2201F")
-    if x < 0 and not y.is_integer():
+    if x < 0 and not y.is_integer() and (math.isfinite(y) or not follows_level_2()):
         raise DataError("a negative number raised to a non-integer power yields a complex result", sqlstate="2201F")
     try:
         found = math.pow(x, y)

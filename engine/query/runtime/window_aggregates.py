@@ -8,20 +8,22 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from decimal import Decimal, localcontext
+from functools import partial
 from itertools import accumulate, count, islice, repeat
 from math import isfinite, isinf, sqrt
-from operator import sub, truediv
+from operator import mul, sub, truediv
 from typing import Any, Final, NamedTuple, Protocol
 
 from exdbsql.engine.query.runtime.arithmetic import (
     INT_LIMITS,
     NUMERIC_CONTEXT,
+    WIDE_CONTEXT,
     check_float,
     numeric_divide,
-    numeric_square_root,
     out_of_range,
 )
 from exdbsql.engine.query.runtime.real_sums import running_reals
+from exdbsql.engine.query.runtime.variances import running_spreads, variance_of_sums
 from exdbsql.engine.query.runtime.window_frames import Frames, places_of
 from exdbsql.engine.query.runtime.window_ranges import (
     OVER_RANGES,
@@ -32,6 +34,7 @@ from exdbsql.engine.query.runtime.window_ranges import (
     slices,
     sliding_extremes,
 )
+from exdbsql.schema.values.special_numbers import ordered_float
 
 _NARROW: Final = 24
 """Up to how many rows on average a frame is read directly, which is quicker than any other way, and sums floats in order."""
@@ -134,19 +137,9 @@ def _running_variances(*, root: bool, population: bool) -> Callable[[Sequence[An
     """Variances of exact numbers, or their roots, from sums that grow."""
 
     def made(mine: Sequence[Any]) -> list[Any]:
-        found: list[Any] = []
-        total = squares = _ZERO
-        with localcontext(NUMERIC_CONTEXT):
-            for n, value in enumerate(mine, 1):
-                total += value
-                squares += value * value
-                if n == 1 and not population:
-                    found.append(None)
-                    continue
-                spread = n * squares - total * total
-                variance = numeric_divide(spread, n * n if population else n * (n - 1)) if spread else _ZERO
-                found.append(numeric_square_root(variance) if root and variance else variance)
-        return found
+        with localcontext(WIDE_CONTEXT):
+            totals, squares = accumulate(mine, initial=_ZERO), accumulate(map(mul, mine, mine), initial=_ZERO)
+            return list(map(partial(variance_of_sums, population=population, root=root), count(), totals, squares))[1:]
 
     return made
 
@@ -155,19 +148,9 @@ def _running_float_variances(*, root: bool, population: bool) -> Callable[[Seque
     """The same of floats, by Youngs and Cramer's method, as PostgreSQL has it."""
 
     def made(mine: Sequence[float]) -> list[Any]:
-        found: list[Any] = []
-        total = spread = 0.0
-        for n, value in enumerate(mine, 1):
-            total += value
-            if n > 1:
-                deviation = value * n - total
-                spread += deviation * deviation / (n * (n - 1))
-            elif not population:
-                found.append(None)
-                continue
-            variance = spread / (n if population else n - 1)
-            found.append(sqrt(variance) if root else variance)
-        return found
+        spreads = enumerate(running_spreads(mine), 1 if population else 0)
+        variances = [spread / divisor if divisor else None for divisor, spread in spreads]
+        return [variance and ordered_float(sqrt(variance)) for variance in variances] if root else variances
 
     return made
 

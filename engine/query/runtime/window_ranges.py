@@ -11,17 +11,21 @@ from collections.abc import Callable, Sequence
 from decimal import Decimal, localcontext
 from fractions import Fraction
 from itertools import accumulate
+from math import inf
 from operator import add
+from sys import float_info
 from typing import Any, Final
 
 from exdbsql.engine.query.runtime.arithmetic import (
     INT_LIMITS,
     NUMERIC_CONTEXT,
+    WIDE_CONTEXT,
+    check_float,
     numeric_divide,
-    numeric_square_root,
     out_of_range,
 )
 from exdbsql.engine.query.runtime.real_sums import sum_real
+from exdbsql.engine.query.runtime.variances import variance_of_sums
 
 
 class Skipped:
@@ -159,7 +163,7 @@ def _spread_reader(root: bool, population: bool, exact: bool) -> Callable[[Seque
     def make(mine: Sequence[Any]) -> Reader:
         counts = counts_of(mine)
         kind: Any = Decimal if exact else Fraction
-        with localcontext(NUMERIC_CONTEXT):
+        with localcontext(WIDE_CONTEXT):
             sums = prefix_sums(mine, kind(0), kind)
             squares = prefix_sums(mine, kind(0), lambda v: kind(v) ** 2)
 
@@ -167,13 +171,12 @@ def _spread_reader(root: bool, population: bool, exact: bool) -> Callable[[Seque
             n = _difference(counts, ranges)
             if n < (1 if population else 2):
                 return None
-            with localcontext(NUMERIC_CONTEXT):
-                spread = n * _difference(squares, ranges) - _difference(sums, ranges) ** 2
-                below = n * n if population else n * (n - 1)
-                if exact:
-                    variance = numeric_divide(spread, below) if spread else Decimal(0)
-                    return numeric_square_root(variance) if root and variance else variance
-                return float(spread / below) ** (0.5 if root else 1)
+            with localcontext(WIDE_CONTEXT):
+                total, total_of_squares = _difference(sums, ranges), _difference(squares, ranges)
+            if exact:
+                return variance_of_sums(n, total, total_of_squares, population=population, root=root)
+            variance = (n * total_of_squares - total**2) / (n * (n if population else n - 1))
+            return check_float(float(variance) if variance <= float_info.max else inf) ** (0.5 if root else 1)
 
         return read
 
