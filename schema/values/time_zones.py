@@ -1,13 +1,14 @@
 """Time zones by abbreviation, by name and by offset (PostgreSQL's manual, section 8.5.3). Case is ignored."""
 
 import re
-from datetime import datetime, timedelta, timezone, tzinfo
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from functools import cache, lru_cache
 from typing import Final
 from zoneinfo import ZoneInfo, available_timezones
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import uses_old_rules
+from exdbsql.schema.base.coercion_rules import follows_level_2, uses_old_rules
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.conversion import shortened
 
@@ -105,6 +106,17 @@ class _StandardTime(tzinfo):
 
     def utcoffset(self, moment: datetime | None) -> timedelta:
         moment = moment or datetime.max
+        if follows_level_2():
+            with suppress(OverflowError):  # a skipped or repeated time takes the offset after the change
+                moment = localized(moment.replace(tzinfo=None), self._place).astimezone(self._place)
+        return self._standard_offset(moment)
+
+    def fromutc(self, moment: datetime) -> datetime:
+        if not follows_level_2():
+            return super().fromutc(moment)
+        return moment + self._standard_offset(moment.replace(tzinfo=UTC).astimezone(self._place))
+
+    def _standard_offset(self, moment: datetime) -> timedelta:
         return (self._place.utcoffset(moment) or timedelta()) - (self._place.dst(moment) or timedelta())
 
     def dst(self, moment: datetime | None) -> timedelta:

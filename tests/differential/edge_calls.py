@@ -76,8 +76,8 @@ EDGES = {
     "text[]": [*ARRAYS, "{a,b}", "{a,-1}", '{""}', "{+-1}", "{²}", f"{{{'9' * 30}}}"],
 }
 ELEMENTS = ("integer", "numeric", "text")
-SLOW = ("generate_series", "pg_sleep", "pg_advisory", "pg_terminate", "pg_cancel", "repeat", "lpad", "rpad")
-"""Prefixes of the functions that wait, end the session, or fill the memory for a large argument."""
+SLOW = ("generate_series", "pg_sleep", "pg_advisory", "pg_terminate", "pg_cancel", "repeat", "lpad", "rpad", "extract")
+"""Prefixes of the functions that wait, end the session, fill the memory for a large argument, or have no plain call."""
 NUMBERS = ("smallint", "integer", "bigint", "numeric", "real", "double precision")
 AGGREGATES = (
     *("sum", "avg", "min", "max", "var_pop", "var_samp", "stddev_pop", "stddev_samp", "array_agg", "json_agg"),
@@ -102,6 +102,8 @@ def forms_of(function: Function) -> Iterator[tuple[str, list[list[str]]]]:
         form = "SELECT (({}, {}) OVERLAPS ({}, {}))::text"
     elif function.rows:
         form = f"SELECT c::text FROM {function.name}({places}) AS f(c)"
+    elif getattr(function.result, "is_numeric", False):  # a NaN must keep its place in the order
+        form = f"SELECT r::text, r <= r FROM (SELECT {function.name}({places}) AS r) AS f"
     else:
         form = f"SELECT pg_catalog.{function.name}({places})::text"
     for element in ELEMENTS if {Poly.ARRAY, Poly.ELEMENT} & set(kinds) else ELEMENTS[:1]:
@@ -116,11 +118,18 @@ def signatures() -> Iterator[tuple[str, str, list[list[str]]]]:
                 yield from ((name, *form) for form in forms_of(function))
     for name in NUMBERS:
         for operator in "+-*/%^":
-            yield operator, f"SELECT ({{}} {operator} {{}})::text", [literals(name)] * 2
+            yield operator, f"SELECT r::text, r <= r FROM (SELECT {{}} {operator} {{}} AS r) AS f", [literals(name)] * 2
         for aggregate in AGGREGATES:
             rows = "FROM (VALUES (1, {}), (2, {}), (3, {})) AS v(n, x)"
-            for window in ("", " OVER (ORDER BY n)", " OVER (ORDER BY n ROWS 1 PRECEDING)"):
-                yield aggregate, f"SELECT ({aggregate}(x){window})::text {rows}", [literals(name)] * 3
+            for window in (
+                "",
+                " OVER (ORDER BY n)",
+                " OVER (ORDER BY n ROWS 1 PRECEDING)",
+                " OVER (ORDER BY n ROWS 1 PRECEDING EXCLUDE TIES)",
+            ):
+                order = "" if aggregate == "json_agg" else ", r <= r"
+                form = f"SELECT r::text{order} FROM (SELECT {aggregate}(x){window} AS r {rows}) AS f"
+                yield aggregate, form, [literals(name)] * 3
     doubles = literals("double precision")
     for name in REGRESSIONS:
         yield name, f"SELECT {name}(y, x)::text FROM (VALUES ({{}}, {{}}), ({{}}, {{}})) AS v(y, x)", [doubles] * 4

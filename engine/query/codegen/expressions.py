@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.codegen import constants, deep
 from exdbsql.engine.query.codegen.module import Frame
+from exdbsql.engine.query.functions import missing_years
 from exdbsql.engine.query.ir.expressions import (
     Accumulator,
     Call,
@@ -195,6 +196,8 @@ class ExpressionCompiler:
         return " | ".join(f"({test} is None)" for test in used), list(codes)
 
     def _call(self, expr: Call) -> str:
+        if expr.name in missing_years.CONSUMERS:
+            expr = missing_years.tolerating_missing_year(expr)
         if expr.template in _TO_FLOAT and isinstance(expr.args[0], Param):
             return self._hoisted_float(expr.args[0], expr.template)
         if constants.is_constant(expr, self.frame):

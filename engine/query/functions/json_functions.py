@@ -1,5 +1,6 @@
 """Signatures of the functions and operators of json and jsonb."""
 
+from dataclasses import replace
 from typing import Any, Final
 
 from exdbsql.engine.query.functions.signatures import Function, Kind, Poly, Result
@@ -40,9 +41,7 @@ _operator("#>", (JSON, _TEXTS), JSON, t.json_path, nullable=True)
 _operator("#>>", (JSON, _TEXTS), TEXT, t.json_path_text, nullable=True)
 _operator("#-", (JSONB, _TEXTS), JSONB, c.jsonb_delete_path)
 _operator("@>", (JSONB, JSONB), BOOLEAN, r.jsonb_contains)
-OPERATORS.append(
-    Function("<@", (JSONB, JSONB), BOOLEAN, "jsonb_contains({1}, {0})", names=(("jsonb_contains", r.jsonb_contains),))
-)
+_operator("<@", (JSONB, JSONB), BOOLEAN, r.jsonb_contained)
 _operator("?", (JSONB, TEXT), BOOLEAN, r.jsonb_exists)
 _operator("?|", (JSONB, _TEXTS), BOOLEAN, r.jsonb_exists_any)
 _operator("?&", (JSONB, _TEXTS), BOOLEAN, r.jsonb_exists_all)
@@ -54,6 +53,7 @@ _operator("-", (JSONB, _TEXTS), JSONB, c.jsonb_delete_keys)
 _add("to_json", (Poly.ANY,), JSON, j.json_text)
 _add("to_jsonb", (Poly.ANY,), JSONB, j.to_jsonb)
 _add("array_to_json", (Poly.ARRAY,), JSON, j.json_text)
+_add("array_to_json", (Poly.ARRAY, BOOLEAN), JSON, j.array_to_json, is_level_2=True)
 _add("json_build_object", (Poly.ANY,), JSON, j.json_build_object, variadic=True, strict=False)
 _add("jsonb_build_object", (Poly.ANY,), JSONB, j.jsonb_build_object, variadic=True, strict=False)
 _add("json_build_array", (Poly.ANY,), JSON, j.json_build_array, variadic=True, strict=False)
@@ -102,6 +102,36 @@ for _n in range(3):
     _add("jsonb_path_query", (JSONB, TEXT, *_more), JSONB, p.jsonb_path_query, rows=_column)
 _operator("@?", (JSONB, TEXT), BOOLEAN, p.path_exists_operator, nullable=True)
 _operator("@@", (JSONB, TEXT), BOOLEAN, p.path_match_operator, nullable=True)
+FUNCTIONS += [
+    replace(
+        one,
+        name=f"{one.name}_tz",
+        template=f"{one.template.removesuffix(')')}, uses_zone=True)",
+        is_level_2=True,
+    )
+    for one in FUNCTIONS
+    if one.name.startswith("jsonb_path_")
+]
+
+_OPERATOR_NAMES: Final = {
+    "@>": "contains",
+    "<@": "contained",
+    "?": "exists",
+    "?|": "exists_any",
+    "?&": "exists_all",
+    "||": "concat",
+    "-": "delete",
+    "#-": "delete_path",
+    "@?": "path_exists_opr",
+    "@@": "path_match_opr",
+}
+"""The functions behind the operators. Clients call them if their driver takes ``?`` for a placeholder."""
+for _one in OPERATORS:
+    _member = ("object_field" if _one.args[1] == TEXT else "array_element") + "_text" * (_one.name == "->>")
+    if _suffix := _member if _one.name in ("->", "->>") else _OPERATOR_NAMES.get(_one.name):
+        FUNCTIONS.append(
+            replace(_one, name=f"{'json' if _one.args[0] == JSON else 'jsonb'}_{_suffix}", is_level_2=True)
+        )
 
 for _prefix, _t in (("json", JSON), ("jsonb", JSONB)):
     for _name, _columns in (

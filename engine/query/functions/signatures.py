@@ -12,6 +12,7 @@ from enum import Enum
 from typing import Any, Final, TypeAlias
 
 from exdbsql.engine.query.functions.conversions import can_convert_implicitly, common_type
+from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.types.sql_types import DOUBLE, TEXT, SqlType, array_of
 
 
@@ -45,6 +46,7 @@ class Function:
         names: objects that the template refers to, beside those of the runtime.
         types_too: the template takes the arguments' types: ``{types}``.
         rows: a set-returning function: names and kinds of its columns; `result` is that of its only column, if there is one.
+        is_level_2: feature level 1 lacks the overload, so a definition that uses it needs level 2.
     """
 
     name: str
@@ -59,6 +61,7 @@ class Function:
     names: tuple[tuple[str, Any], ...] = ()
     types_too: bool = False
     rows: tuple[tuple[str, Kind], ...] | None = None
+    is_level_2: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,6 +84,8 @@ def resolve(candidates: Sequence[Function], types: Sequence[SqlType | None]) -> 
             score = _score(types, found.args)
             if score > best_score:
                 best, best_score = found, score
+    if best is not None and best.function.is_level_2:
+        needs_level_2(f"the function {best.function.name}()")
     return best
 
 

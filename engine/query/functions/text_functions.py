@@ -7,8 +7,10 @@ from exdbsql.engine.query.library import byte_values as b
 from exdbsql.engine.query.library import datetime_reading
 from exdbsql.engine.query.library import formatting as f
 from exdbsql.engine.query.library import regex_values as r
+from exdbsql.engine.query.library import similar_patterns as s
 from exdbsql.engine.query.library import text_values as t
-from exdbsql.engine.query.library.number_patterns import number_to_char
+from exdbsql.engine.query.library.number_patterns import number_to_char, real_to_char
+from exdbsql.engine.query.library.number_reading import to_number
 from exdbsql.schema.types.sql_types import (
     BIGINT,
     BOOLEAN,
@@ -18,6 +20,7 @@ from exdbsql.schema.types.sql_types import (
     INTEGER,
     INTERVAL,
     NUMERIC,
+    REAL,
     TEXT,
     TIMESTAMP,
     TIMESTAMPTZ,
@@ -40,9 +43,9 @@ _add("quote_literal", (Poly.ELEMENT,), TEXT, t.quote_literal)
 _add("quote_nullable", (TEXT,), TEXT, t.quote_nullable, strict=False)
 _add("quote_nullable", (Poly.ELEMENT,), TEXT, t.quote_nullable, strict=False)
 _add("quote_ident", (TEXT,), TEXT, t.quote_identifier)
-_add("like_escape", (TEXT, TEXT), TEXT, r.like_escape)
-_add("similar_to_escape", (TEXT,), TEXT, r.similar_to_escape)
-_add("similar_to_escape", (TEXT, TEXT), TEXT, r.similar_to_escape)
+_add("like_escape", (TEXT, TEXT), TEXT, s.like_escape)
+_add("similar_to_escape", (TEXT,), TEXT, s.similar_to_escape)
+_add("similar_to_escape", (TEXT, TEXT), TEXT, s.similar_to_escape)
 for _flags in ((), (TEXT,)):
     _add("regexp_replace", (TEXT, TEXT, TEXT, *_flags), TEXT, r.regexp_replace)
     _add("regexp_match", (TEXT, TEXT, *_flags), _TEXTS, r.regexp_match, nullable=True)
@@ -66,6 +69,7 @@ for _n in (1, 2, 3):
     _add("regexp_replace", (TEXT, TEXT, TEXT, *(INTEGER, INTEGER, TEXT)[:_n]), TEXT, r.regexp_replace_from)
 _add("unistr", (TEXT,), TEXT, t.unistr)
 _add("substring", (TEXT, TEXT), TEXT, r.substring_pattern, nullable=True)
+_add("substring", (TEXT, TEXT, TEXT), TEXT, s.similar_substring, nullable=True, is_level_2=True)
 _add("substring", (BYTEA, INTEGER), BYTEA, b.substring_bytes)
 _add("substring", (BYTEA, INTEGER, INTEGER), BYTEA, b.substring_bytes)
 _add("encode", (BYTEA, TEXT), TEXT, b.encode)
@@ -75,6 +79,7 @@ for _name in ("sha224", "sha256", "sha384", "sha512"):
     FUNCTIONS.append(Function(_name, (BYTEA,), BYTEA, f"digest({_name!r}, {{0}})", names=(("digest", b.digest),)))
 _add("convert_to", (TEXT, TEXT), BYTEA, b.convert_to)
 _add("convert_from", (BYTEA, TEXT), TEXT, b.convert_from)
+_add("convert", (BYTEA, TEXT, TEXT), BYTEA, b.convert, is_level_2=True)
 _add("get_byte", (BYTEA, INTEGER), INTEGER, b.get_byte)
 _add("set_byte", (BYTEA, INTEGER, INTEGER), BYTEA, b.set_byte)
 _add("get_bit", (BYTEA, BIGINT), INTEGER, b.get_bit)
@@ -87,6 +92,9 @@ _add("overlay", (BYTEA, BYTEA, INTEGER, INTEGER), BYTEA, b.overlay_bytes)
 FUNCTIONS.append(Function("strpos", (BYTEA, BYTEA), INTEGER, "({0}.find({1}) + 1)"))
 _add("normalize", (TEXT,), TEXT, t.normalize)
 _add("parse_ident", (TEXT,), _TEXTS, t.parse_ident)
+_add("parse_ident", (TEXT, BOOLEAN), _TEXTS, t.parse_ident, is_level_2=True)
+for _form in ((), (TEXT,)):
+    _add("is_normalized", (TEXT, *_form), BOOLEAN, t.is_normalized, is_level_2=True)
 FUNCTIONS.append(Function("bit_length", (TEXT,), INTEGER, "(8 * len({0}.encode()))"))
 FUNCTIONS.append(Function("bit_length", (BYTEA,), INTEGER, "(8 * len({0}))"))
 FUNCTIONS.append(Function("to_hex", (INTEGER,), TEXT, "format({0} & 0xffffffff, 'x')"))
@@ -94,9 +102,10 @@ FUNCTIONS.append(Function("to_hex", (BIGINT,), TEXT, "format({0} & 0xfffffffffff
 
 for _t in (TIMESTAMPTZ, TIMESTAMP):  # a date is taken for one with a time zone
     _add("to_char", (_t, TEXT), TEXT, f.moment_to_char, nullable=True)
-_add("to_char", (INTERVAL, TEXT), TEXT, f.interval_to_char)
+_add("to_char", (INTERVAL, TEXT), TEXT, f.interval_to_char, nullable=True)
 for _t in (INTEGER, NUMERIC, DOUBLE):
     _add("to_char", (_t, TEXT), TEXT, number_to_char)
+_add("to_char", (REAL, TEXT), TEXT, real_to_char)
 _add("to_date", (TEXT, TEXT), DATE, datetime_reading.to_date)
 _add("to_timestamp", (TEXT, TEXT), TIMESTAMPTZ, datetime_reading.to_timestamp)
-_add("to_number", (TEXT, TEXT), NUMERIC, f.to_number)
+_add("to_number", (TEXT, TEXT), NUMERIC, to_number, nullable=True)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import binascii
+import codecs
 import hashlib
 import re
 import string
@@ -11,10 +12,12 @@ from typing import Final
 
 from exdbsql.engine.query.runtime.text import concatenated, trimmed
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.size_limits import check_size
 from exdbsql.schema.errors import DataError
 
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
+_CODECS: Final = {"unicode": "utf-8", "sqlascii": "utf-8", "koi8": "koi8-r", "koi8r": "koi8-r", "koi8u": "koi8-u"}
 
 
 def encode(data: bytes, form: str) -> str:
@@ -64,17 +67,38 @@ def md5_of_bytes(data: bytes) -> str:
 def convert_to(text: str, name: str) -> bytes:
     """``convert_to(text, encoding)``."""
     try:
-        return text.encode(name)
-    except (LookupError, UnicodeEncodeError):
+        return text.encode(_codec(name))
+    except (LookupError, UnicodeError):
         raise DataError(f'cannot convert to encoding "{name}"', sqlstate="22P05") from None
 
 
 def convert_from(data: bytes, name: str) -> str:
     """``convert_from(bytes, encoding)``."""
     try:
-        return data.decode(name)
-    except (LookupError, UnicodeDecodeError):
+        text = data.decode(_codec(name))
+        if follows_level_2() and b"\0" in text.encode():  # encoding also finds lone surrogates
+            raise UnicodeError
+    except (LookupError, UnicodeError):
         raise DataError(f'invalid byte sequence for encoding "{name}"', sqlstate="22021") from None
+    return text
+
+
+def convert(data: bytes, source: str, target: str) -> bytes:
+    """``convert(bytes, source encoding, target encoding)``."""
+    return convert_to(convert_from(data, source), target)
+
+
+def _codec(name: str) -> str:
+    """Python's name for an encoding."""
+    if not follows_level_2():
+        return name
+    plain = re.sub("[^a-z0-9]", "", name.lower())
+    try:
+        return codecs.lookup(
+            _CODECS.get(plain) or (f"cp{plain[3:]}" if plain[:3] == "win" and plain[3:].isdigit() else name)
+        ).name
+    except (LookupError, ValueError):
+        raise DataError(f'invalid encoding name "{name}"', sqlstate=_INVALID) from None
 
 
 def get_byte(data: bytes, n: int) -> int:

@@ -2,11 +2,12 @@
 
 import re
 from collections.abc import Sequence
-from datetime import UTC, date, datetime, time, timedelta
+from datetime import UTC, date, datetime, time, timedelta, timezone
 from typing import Final
 
-from exdbsql.engine.query.library.formatting import ROMAN_MONTHS, template_pieces
+from exdbsql.engine.query.library.date_templates import ROMAN_MONTHS, template_pieces
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.types.sql_types import TIMESTAMPTZ, SqlType
 from exdbsql.schema.values.conversion import shortened
@@ -50,28 +51,37 @@ _WORDS: Final[dict[str, tuple[str, Sequence[str]]]] = {
 """For each field that is a word, the part that it sets and its words, which count from 1."""
 _ISO_WEEK_FIELDS: Final = frozenset({"IYYY", "IYY", "IY", "I", "IW", "ID", "IDDD"})
 _GREGORIAN_FIELDS: Final = frozenset(
-    {"YYYY", "YYY", "YY", "Y", "MM", "MONTH", "MON", "RM", "DD", "DDD", "D", "W", "WW"}
+    {"Y,YYY", "YYYY", "YYY", "YY", "Y", "MM", "MONTH", "MON", "RM", "DD", "DDD", "D", "W", "WW"}
 )
+_TIME_PARTS: Final = frozenset({"hour", "half", "minute", "second", "second of day", "millisecond", "microsecond"})
+_ZONE_PARTS: Final = frozenset({"zone hour", "zone minute"})
 _INTEGER: Final = re.compile(r"[+-]?[0-9]{1,18}")
+_YEAR_WITH_COMMA: Final = re.compile(r"([0-9]{1,9}),([0-9]{1,3})")
 
 
-def to_date(text: str, template: str) -> date:
+class MissingYear(DataError):
+    """The text has no year. PostgreSQL then takes 1 BC, which is out of range."""
+
+
+def to_date(text: str, template: str, default_year: int = 0) -> date:
     """``to_date``."""
-    return _read(text, template, in_utc=False).date()
+    return _read(text, template, default_year, in_utc=False).date()
 
 
-def to_timestamp(text: str, template: str) -> datetime:
+def to_timestamp(text: str, template: str, default_year: int = 0) -> datetime:
     """``to_timestamp(text, template)``."""
-    moment = _read(text, template, in_utc=True)
+    moment = _read(text, template, default_year, in_utc=True)
     for kind, piece, _, _ in template_pieces(template):
         if kind == "field" and piece.startswith("FF"):
             moment = SqlType(TIMESTAMPTZ.name, precision=int(piece[2])).coerce(moment)
     return moment
 
 
-def _read(text: str, template: str, *, in_utc: bool) -> datetime:
+def _read(text: str, template: str, default_year: int, *, in_utc: bool) -> datetime:
     reader = _Reader(text)
     reader.read(template)
+    if not reader.has_year and default_year:
+        reader.parts["year"] = default_year
     try:
         clock = reader.time_of_day()
         moment = datetime.combine(reader.day(), clock, UTC)
@@ -79,11 +89,32 @@ def _read(text: str, template: str, *, in_utc: bool) -> datetime:
             return with_zone(moment.replace(tzinfo=None))
         return moment - reader.offset() if in_utc else moment
     except (ValueError, OverflowError):
-        raise DataError(
-            f'date/time field value out of range: "{shortened(text)}"',
-            sqlstate=sqlstate.DATETIME_FIELD_OVERFLOW,
-            hint=None if reader.parts.get("year") else "A year from 1 to 9999 is required.",
-        ) from None
+        raise _out_of_range(text, has_year=reader.has_year) from None
+
+
+def read_exactly(text: str, template: str) -> date | time:
+    """Read a text that matches the template in full. The fields of the template decide the type of the result."""
+    reader = _Reader(text, is_strict=True)
+    reader.read(template)
+    if text[reader.at :].strip():
+        raise _invalid("trailing characters remain in the text")
+    parts = reader.parts.keys()
+    has_date, has_time = parts - _TIME_PARTS - _ZONE_PARTS, parts & _TIME_PARTS
+    if not has_time and (parts & _ZONE_PARTS or not has_date):
+        raise _invalid("the template needs a time, or a date without a zone")
+    try:
+        clock = reader.time_of_day().replace(tzinfo=timezone(reader.offset()) if parts & _ZONE_PARTS else None)
+        return clock if not has_date else datetime.combine(reader.day(), clock) if has_time else reader.day()
+    except (ValueError, OverflowError):
+        raise _out_of_range(text, has_year=reader.has_year or not has_date) from None
+
+
+def _out_of_range(text: str, *, has_year: bool) -> DataError:
+    return (DataError if has_year else MissingYear)(
+        f'date/time field value out of range: "{shortened(text)}"',
+        sqlstate=sqlstate.DATETIME_FIELD_OVERFLOW,
+        hint=None if has_year else "A year from 1 to 9999 is required.",
+    )
 
 
 def _invalid(message: str, hint: str = "the text must follow the template") -> DataError:
@@ -91,20 +122,31 @@ def _invalid(message: str, hint: str = "the text must follow the template") -> D
 
 
 class _Reader:
-    """The position in a text, the template fields that were read, and the parts that they gave."""
+    """The position in a text, the template fields that were read, and the parts that they gave.
 
-    def __init__(self, text: str) -> None:
+    With `is_exact` (the modifier FX), spaces are significant. With `is_strict`, literal text must match as well.
+    """
+
+    def __init__(self, text: str, *, is_strict: bool = False) -> None:
         self.text = text
         self.at = 0
         self.fields: set[str] = set()
         self.parts: dict[str, int] = {}
         self.is_west = False
+        self.is_strict = self.is_exact = is_strict
+
+    @property
+    def has_year(self) -> bool:
+        return any(map(self.parts.get, ("year", "century", "julian day")))
 
     def read(self, template: str) -> None:
         pieces, text = template_pieces(template), self.text
+        self.is_exact |= any(piece[:2] == ("field", "FX") for piece in pieces[:1])
         spare = self._skip_spaces()  # characters skipped, less the separators of the template
         for i, (kind, piece, fill, suffix) in enumerate(pieces):
             if self.at >= len(text):
+                if self.is_strict:
+                    raise _invalid("the text is too short for the template")
                 break
             if kind == "text":
                 spare = self._skip_literal(piece, spare)
@@ -112,10 +154,16 @@ class _Reader:
             spare += self._skip_spaces()
             field = piece.upper()
             self.fields.add(field)
+            if field == "FX":
+                self.is_exact = True
+                continue
             if field == "TZH":
                 self._zone_sign(after_spare_separator=spare > 0)
             if field in _WORDS:
                 self._word(field)
+            elif field == "Y,YYY":
+                self._year_with_comma()
+                self.at += len(suffix)
             elif field in _NUMBERS:
                 before_digits = any(p[1] in _NUMBERS or p[1][:1].isdigit() for p in pieces[i + 1 : i + 2])
                 self._number(field, fixed_width=before_digits and not (fill or suffix))
@@ -128,11 +176,16 @@ class _Reader:
 
     def _skip_spaces(self) -> int:
         start = self.at
-        while self.text[self.at : self.at + 1].isspace():
+        while self.text[self.at : self.at + 1].isspace() and not self.is_exact:
             self.at += 1
         return self.at - start
 
     def _skip_literal(self, literal: str, spare: int) -> int:
+        if self.is_strict and not self.text.startswith(literal, self.at):
+            raise self._bad_value(literal)
+        if self.is_exact:
+            self.at += len(literal)
+            return spare
         if len(literal) == 1 and literal.isascii() and not literal.isalnum():
             if self.text[self.at].isalnum():
                 return spare - 1
@@ -143,6 +196,8 @@ class _Reader:
         return spare - skipped
 
     def _zone_sign(self, *, after_spare_separator: bool) -> None:
+        while self.text.startswith(" ", self.at) and self.is_exact:
+            self.at += 1
         if self.text.startswith(("+", "-"), self.at):
             self.is_west = self.text[self.at] == "-"
             self.at += 1
@@ -168,6 +223,8 @@ class _Reader:
 
     def _number(self, field: str, *, fixed_width: bool) -> None:
         part, width = _NUMBERS[field]
+        while self.text[self.at : self.at + 1].isspace() and self.is_exact:
+            self.at += 1
         found = _INTEGER.match(self.text, self.at, self.at + width if fixed_width else len(self.text))
         if found is None or (fixed_width and len(found[0]) < width):
             raise self._bad_value(field)
@@ -179,11 +236,19 @@ class _Reader:
         self._set(field, part, number)
         self.at = found.end()
 
+    def _year_with_comma(self) -> None:
+        needs_level_2("reading the field Y,YYY")
+        found = _YEAR_WITH_COMMA.match(self.text, self.at)
+        if found is None:
+            raise self._bad_value("Y,YYY")
+        self._set("Y,YYY", "year", int(found[1]) * 1000 + int(found[2]))
+        self.at = found.end()
+
     def _year(self) -> int:
         year, century = self.parts.get("year", 0), self.parts.get("century")
         if self.parts.get("era") == 2:
             raise ValueError
-        if century and not self.fields & {"YYYY", "YYY", "IYYY", "IYY"}:
+        if century and not self.fields & {"Y,YYY", "YYYY", "YYY", "IYYY", "IYY"}:
             return (century - 1) * 100 + ((year % 100 or 100) if year else 1)
         return year
 

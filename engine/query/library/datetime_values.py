@@ -9,12 +9,13 @@ from typing import Any, Final
 
 from exdbsql.engine.query.runtime.datetimes import date_trunc, unit_name
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.decimal_context import EXACT
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.values import date_style
 from exdbsql.schema.values import interval_arithmetic as arithmetic
 from exdbsql.schema.values.infinity import INFINITE_TIMESTAMPTZ, Infinite, midnight
-from exdbsql.schema.values.interval import MICROSECONDS_PER_DAY, Interval
+from exdbsql.schema.values.interval import MICROSECONDS_PER_DAY, Interval, interval_out_of_range
 from exdbsql.schema.values.session_zone import (
     converted,
     in_session_zone,
@@ -105,6 +106,8 @@ def make_interval(
     years: int = 0, months: int = 0, weeks: int = 0, days: int = 0, hours: int = 0, mins: int = 0, secs: float = 0.0
 ) -> Interval:
     """``make_interval``."""
+    if not math.isfinite(secs * 1_000_000):
+        raise interval_out_of_range()
     microseconds = (hours * 60 + mins) * 60_000_000 + round(secs * 1_000_000)
     return Interval(years * 12 + months, weeks * 7 + days, microseconds)
 
@@ -121,18 +124,34 @@ def age_today(today: datetime.datetime, value: datetime.datetime) -> Interval:
 
 def make_time(hour: int, minute: int, second: float) -> datetime.time:
     """``make_time``."""
-    try:
+    elapsed = _time_of_day(hour, minute, second)
+    if elapsed.days:
+        raise DataError("the time 24:00:00 is out of range", sqlstate=_OVERFLOW)
+    return (datetime.datetime.min + elapsed).time()
+
+
+def _time_of_day(hour: int, minute: int, second: float) -> datetime.timedelta:
+    """The time since midnight. Second 60 and 24:00:00 are valid."""
+    if 0 <= hour <= 24 and 0 <= minute < 60 and -1 < second < 61:
         whole = int(second)
-        return datetime.time(hour, minute, whole, round((second - whole) * 1_000_000))
-    except (ValueError, OverflowError):
-        raise DataError(f"time field value out of range: {hour}:{minute:02}:{second}", sqlstate=_OVERFLOW) from None
+        fraction = round((second - whole) * 1_000_000)
+        elapsed = datetime.timedelta(hours=hour, minutes=minute, seconds=whole, microseconds=fraction)
+        if hour < 24 and whole < 60 and 0 <= fraction < 1_000_000:
+            return elapsed
+        if 0 <= second <= 60 and elapsed <= datetime.timedelta(days=1) and follows_level_2():
+            return elapsed
+    raise DataError(f"time field value out of range: {hour}:{minute:02}:{second}", sqlstate=_OVERFLOW)
+
+
+def _shifted(moment: datetime.datetime, microseconds: int) -> datetime.datetime:
+    return arithmetic.add_interval(moment, Interval(microseconds=microseconds))
 
 
 def make_timestamp(year: int, month: int, day: int, hour: int, minute: int, second: float) -> datetime.datetime:
     """``make_timestamp``."""
     try:
-        return datetime.datetime.combine(datetime.date(year, month, day), make_time(hour, minute, second))
-    except ValueError:
+        return datetime.datetime(year, month, day) + _time_of_day(hour, minute, second)
+    except (ValueError, OverflowError):
         raise DataError(f"date field value out of range: {year}-{month}-{day}", sqlstate=_OVERFLOW) from None
 
 
@@ -154,7 +173,7 @@ def to_timestamp(seconds: float) -> datetime.datetime:
     try:
         microseconds = int(Decimal(repr(float(seconds))).scaleb(6, EXACT).to_integral_value(ROUND_HALF_EVEN))
         return datetime.datetime(1970, 1, 1, tzinfo=UTC) + datetime.timedelta(microseconds=microseconds)
-    except (OverflowError, ArithmeticError):
+    except (ValueError, ArithmeticError):
         raise DataError("timestamp out of range", sqlstate=_OVERFLOW) from None
 
 
@@ -171,7 +190,7 @@ def date_bin(stride: Interval, value: datetime.datetime, origin: datetime.dateti
     if size <= 0:
         raise DataError("stride must be greater than zero", sqlstate=_OVERFLOW)
     distance = (value - origin) // datetime.timedelta(microseconds=1)
-    return origin + datetime.timedelta(microseconds=distance // size * size)
+    return _shifted(origin, distance // size * size)
 
 
 def at_zone(zone: str, value: datetime.datetime) -> datetime.datetime:
@@ -197,8 +216,14 @@ def trunc_in_zone(unit: str, value: datetime.datetime, zone: str) -> datetime.da
 
 def at_offset(offset: Interval, value: datetime.datetime) -> datetime.datetime:
     """``AT TIME ZONE interval``, east positive."""
-    span = datetime.timedelta(microseconds=offset.microseconds)
-    return (value - span).replace(tzinfo=UTC) if value.tzinfo is None else (value + span).replace(tzinfo=None)
+    east = offset.microseconds
+    if not isinstance(value, Infinite) and follows_level_2():
+        if offset.months or offset.days:
+            raise DataError(f'interval time zone "{offset}" must not include months or days', sqlstate=_INVALID)
+        east = _truncated(east, 1_000_000)[0] * 1_000_000
+    if value.tzinfo is None:
+        return _shifted(value, -east).replace(tzinfo=UTC)
+    return _shifted(value, east).replace(tzinfo=None)
 
 
 def date_plus_time(day: datetime.date, clock: datetime.time) -> datetime.datetime:

@@ -1,121 +1,39 @@
-"""``to_char`` and ``to_number``: templates for dates and numbers (PostgreSQL's manual, section 9.8).
-
-A template is parsed once and cached. A field that PostgreSQL interprets and exdbsql does not, such as the
-locale-dependent ``TM``, is reported as unsupported. `number_patterns` formats numbers.
-"""
+"""``to_char`` of dates, times and intervals (PostgreSQL's manual, section 9.8). `number_patterns` formats numbers."""
 
 from __future__ import annotations
 
 import datetime
 import re
-from decimal import Decimal
-from functools import lru_cache
 from typing import Any, Final
 
+from exdbsql.engine.query.library.date_templates import ROMAN_MONTHS, template_pieces
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.values.datetime_text import MONTHS, WEEKDAYS
 from exdbsql.schema.values.infinity import Infinite, midnight
 from exdbsql.schema.values.interval import Interval
-from exdbsql.schema.values.session_zone import (
-    in_session_zone,
-    offset_text,
+from exdbsql.schema.values.session_zone import in_session_zone, offset_text
+
+_LEVEL_1_INTERVAL_FIELDS: Final = ("HH24", "HH12", "HH", "MI", "SS", "SSSS", "MS", "US", "YYYY", "MM", "DD", "DDD")
+_CALENDAR_FIELDS: Final = frozenset(
+    {"MONTH", "MON", "DAY", "DY", "D", "ID", "AD", "BC", "A.D.", "B.C.", "TZ", "TZH", "TZM", "OF"}
 )
-
-ROMAN_MONTHS: Final = ("I", "II", "III", "IV", "V", "VI", "VII", "VIII", "IX", "X", "XI", "XII")
-_FIELDS: Final = (
-    *("HH24", "HH12", "HH", "MI", "SSSSS", "SSSS", "SS", "MS", "US", "FF1", "FF2", "FF3", "FF4", "FF5", "FF6"),
-    *(
-        "A.M.",
-        "P.M.",
-        "a.m.",
-        "p.m.",
-        "AM",
-        "PM",
-        "am",
-        "pm",
-        "Y,YYY",
-        "YYYY",
-        "YYY",
-        "YY",
-        "Y",
-        "IYYY",
-        "IYY",
-        "IY",
-        "I",
-    ),
-    *("MONTH", "Month", "month", "MON", "Mon", "mon", "MM", "DAY", "Day", "day", "DY", "Dy", "dy", "DDD", "DD", "D"),
-    *("IDDD", "ID", "IW", "WW", "W", "CC", "J", "Q", "RM", "rm", "TZH", "TZM", "TZ", "tz", "OF"),
-    *("B.C.", "A.D.", "BC", "AD", "bc", "ad"),
-)
-_PIECE: Final = re.compile(
-    r'"((?:[^"\\]|\\.)*)"|(FM|fm|TM|FX|fx)|('
-    + "|".join(re.escape(f) for f in sorted(_FIELDS, key=len, reverse=True))
-    + r")(TH|th|SP)?|([A-Za-z]+)|(.)",
-    re.DOTALL,
-)
-_ANY_CASE: Final = {
-    f.lower(): f for f in _FIELDS if f.upper() == f and f not in ("AM", "PM", "A.M.", "P.M.", "RM", "TZ")
-}
-_KEEPS_CASE: Final = frozenset({"month", "mon", "day", "dy", "rm", "tz"})
-
-
-@lru_cache(maxsize=256)
-def template_pieces(text: str) -> tuple[tuple[str, str, bool, str], ...]:
-    """Pieces: (kind, text, fill mode, suffix); kind is ``field`` or ``text``."""
-    pieces: list[tuple[str, str, bool, str]] = []
-    fill, at = False, 0
-    while at < len(text):
-        found = _PIECE.match(_in_known_case(text, at), 0)
-        assert found is not None
-        literal, modifier, field, suffix, word, other = found.groups()
-        if literal is not None:
-            pieces.append(("text", literal.replace('\\"', '"'), False, ""))
-        elif modifier is not None:
-            if modifier.upper() != "FM":
-                raise NotSupportedError(f"the modifier {modifier} in a template is not supported")
-            fill = True
-        elif field is not None:
-            if suffix == "SP":
-                raise NotSupportedError("the suffix SP in a template is not supported")
-            pieces.append(("field", field, fill, suffix or ""))
-            fill = False
-        elif word is not None and word[0] == "T":
-            pieces.append(("text", "T", False, ""))
-            at += 1
-            continue
-        elif word is not None:
-            raise NotSupportedError(f'the field "{word}" in a template is not supported')
-        else:
-            pieces.append(("text", other, False, ""))
-        at += found.end()
-    return tuple(pieces)
-
-
-def _in_known_case(text: str, at: int) -> str:
-    """The rest of the template, with a field of other case at its beginning spelled as the table has it."""
-    rest = text[at:]
-    for length in range(min(5, len(rest)), 0, -1):
-        word = rest[:length]
-        if word in _FIELDS:
-            return rest
-        if word.lower() in _ANY_CASE and word.lower() not in _KEEPS_CASE:
-            return _ANY_CASE[word.lower()] + rest[length:]
-    return rest
 
 
 def moment_to_char(value: Any, template: str) -> str | None:
     """``to_char(timestamp, template)``."""
-    if isinstance(value, Infinite):
+    if isinstance(value, Infinite) or (not template and follows_level_2()):
         return None
     moment = in_session_zone(value) if isinstance(value, datetime.datetime) else midnight(value)
     out = []
     for kind, text, fill, suffix in template_pieces(template):
         if kind == "text":
             out.append(text)
-        else:
+        elif text != "FX":
             shown = _date_field(text, moment, fill)
-            out.append(shown + _ordinal(shown, suffix) if suffix else shown)
+            has_suffix = suffix and (shown[:1].isdigit() or not follows_level_2())
+            out.append(shown + _ordinal(shown, suffix) if has_suffix else shown)
     return "".join(out)
 
 
@@ -186,6 +104,8 @@ def _word_field(field: str, m: datetime.datetime, fill: bool) -> str:
     if field == "Y,YYY":
         return f"{m.year // 1000},{m.year % 1000:03}"
     name, offset = m.tzname() or "", offset_text(m.utcoffset(), with_minutes=True)[:6]
+    if fill and field == "OF" and follows_level_2():
+        offset = offset[0] + offset[1:].removeprefix("0")
     zone = {"TZ": name, "tz": name.lower(), "OF": offset.removesuffix(":00"), "TZH": offset[:3], "TZM": offset[4:]}
     return zone[field]
 
@@ -194,58 +114,74 @@ def _cased(name: str, field: str) -> str:
     return name.upper() if field.isupper() else name.lower() if field.islower() else name
 
 
-def interval_to_char(value: Interval, template: str) -> str:
+def interval_to_char(value: Interval, template: str) -> str | None:
     """``to_char(interval, template)``."""
-    total = value.microseconds
-    sign = -1 if total < 0 else 1
-    seconds, microsecond = divmod(abs(total), 1_000_000)
-    years, months = divmod(abs(value.months), 12)
-    month_sign = -1 if value.months < 0 else 1
-    parts = {
-        "HH24": (sign * (seconds // 3600), 2),
-        "HH12": (sign * ((seconds // 3600 - 1) % 12 + 1), 2),
-        "HH": (sign * ((seconds // 3600 - 1) % 12 + 1), 2),
-        "MI": (sign * (seconds // 60 % 60), 2),
-        "SS": (sign * (seconds % 60), 2),
-        "SSSS": (sign * seconds, 0),
-        "MS": (sign * (microsecond // 1000), 3),
-        "US": (sign * microsecond, 6),
-        "YYYY": (month_sign * years, 4),
-        "MM": (month_sign * months, 2),
-        "DD": (value.days, 2),
-        "DDD": (value.days, 3),
-    }
+    if not template and follows_level_2():
+        return None
+    numbers = _interval_numbers(value)
     out = []
-    for kind, text, fill, _ in template_pieces(template):
+    for kind, text, fill, suffix in template_pieces(template):
         if kind == "text":
             out.append(text)
-        elif text in parts:
-            number, width = parts[text]
-            sign_place = number < 0 and text not in ("DD", "DDD")
-            out.append(str(number) if fill else str(number).zfill(width + sign_place))
+            continue
+        if text not in _LEVEL_1_INTERVAL_FIELDS:
+            needs_level_2(f"the field {text} in a template for an interval")
+        if text in numbers:
+            number, width = numbers[text]
+            shown = str(number).zfill(0 if fill else width)
+            out.append(shown + _ordinal(shown, suffix) if suffix and follows_level_2() else shown)
         else:
-            raise NotSupportedError(f'the field "{text}" in a template for an interval is not supported')
+            out.append(_interval_word(text, value, fill))
     return "".join(out)
 
 
-# numbers
+def _interval_numbers(value: Interval) -> dict[str, tuple[int, int]]:
+    """The number and the width of each numeric field. The width of most fields leaves room for a minus sign."""
+    sign = -1 if value.microseconds < 0 else 1
+    seconds, microsecond = divmod(abs(value.microseconds), 1_000_000)
+    month_sign = -1 if value.months < 0 else 1
+    years, months = divmod(abs(value.months), 12)
+    hour = sign * (seconds // 3600 % 12) or (12 if follows_level_2() else sign * 12)
+    days = value.months * 30 + value.days if follows_level_2() else value.days
+    signed = {
+        "HH24": (sign * (seconds // 3600), 2),
+        "MI": (sign * (seconds // 60 % 60), 2),
+        "SS": (sign * (seconds % 60), 2),
+        "MM": (month_sign * months, 2),
+        "YYYY": (month_sign * years, 4),
+        **{"Y" * digits: (month_sign * (years % 10**digits), digits) for digits in (1, 2, 3)},
+        **dict.fromkeys(("HH12", "HH"), (hour, 2 + (sign < 0 < hour and seconds >= 3600))),
+    }
+    fraction_sign = sign < 0 and microsecond > 0 and not follows_level_2()
+    return {
+        **{field: (number, width + (number < 0)) for field, (number, width) in signed.items()},
+        **{f"FF{digits}": (sign * (microsecond // 10 ** (6 - digits)), digits) for digits in range(1, 7)},
+        **dict.fromkeys(("SSSS", "SSSSS"), (sign * seconds, 0)),
+        "MS": (sign * (microsecond // 1000), 3 + (fraction_sign and microsecond >= 1000)),
+        "US": (sign * microsecond, 6 + fraction_sign),
+        "DD": (value.days, 2),
+        "DDD": (days, 3),
+        "W": (int((value.days - 1) / 7) + 1, 1),
+        "WW": (int((days - 1) / 7) + 1, 2),
+        "CC": (month_sign * (years // 100), 2 + (value.months <= -1200)),
+    }
 
 
-def to_number(text: str, template: str) -> Decimal:
-    """``to_number``: the digits, sign and point of the text; the template says where groups are."""
-    groups = bool(re.search("[,G]", template, re.IGNORECASE))
-    shown = text.strip()
-    negative = shown.startswith(("-", "<")) or (
-        shown.endswith("-") and bool(re.search("MI|S", template, re.IGNORECASE))
-    )
-    places = len(re.findall("[09]", re.split("[.D]", template, flags=re.IGNORECASE)[0]))
-    wanted = re.sub(r"[^\d.]", "", shown.replace(",", "") if groups else shown.split(",")[0])
-    whole, point, fraction = wanted.partition(".")
-    decimals = len(re.findall("[09]", "".join(re.split("[.D]", template, flags=re.IGNORECASE)[1:])))
-    whole = whole[:places]
-    if not whole and not fraction:
-        raise DataError(
-            f'invalid input syntax for type numeric: "{text}"', sqlstate=sqlstate.INVALID_TEXT_REPRESENTATION
-        )
-    number = Decimal(f"{whole or '0'}{point and decimals and '.' or ''}{fraction[:decimals]}")
-    return -number if negative else number
+def _interval_word(field: str, value: Interval, fill: bool) -> str:
+    month = abs(value.months) % 12 * (-1 if value.months < 0 else 1)
+    match field.upper():
+        case "FX":
+            return ""
+        case "Q":
+            return str(int((month - 1) / 3) + 1) if month else ""
+        case "RM":
+            index = month - (month > 0) if month else -(value.months > 0)
+            roman = ROMAN_MONTHS[index].ljust(0 if fill else 4) if value.months else ""
+            return roman if field == "RM" else roman.lower()
+        case "AM" | "PM" | "A.M." | "P.M.":
+            hour = max(value.microseconds, 0) // 3_600_000_000 % 24
+            return _word_field(field, datetime.datetime.min.replace(hour=hour), fill)
+        case name if name in _CALENDAR_FIELDS:
+            message = f'the field "{field}" is invalid for an interval, which has no calendar date'
+            raise DataError(message, sqlstate=sqlstate.INVALID_DATETIME_FORMAT)
+    raise NotSupportedError(f'the field "{field}" in a template for an interval is not supported')

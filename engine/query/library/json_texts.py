@@ -6,22 +6,26 @@ import json
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
+from exdbsql.engine.query.library.json_paths import index_to_read, steps
 from exdbsql.engine.query.library.json_values import RawJson, quoted
-from exdbsql.engine.query.library.jsonb_changing import strip_nulls
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.values import jsonb as documents
-from exdbsql.schema.values.json_text import check_syntax, write
+from exdbsql.schema.values.json_text import check_syntax, check_text, write
 from exdbsql.schema.values.jsonb import Jsonb
 
 _DECODER: Final = json.JSONDecoder(parse_float=str, parse_int=str)
 _BLANKS: Final = " \t\n\r"
+_KINDS: Final = {"{": "object", "[": "array", '"': "string", "t": "boolean", "f": "boolean", "n": "null"}
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 
 
 def json_typeof(text: str) -> str:
     """``json_typeof``."""
-    return documents.kind(Jsonb.parse(text))
+    if not follows_level_2():
+        return documents.kind(Jsonb.parse(text))
+    return _KINDS.get(text.lstrip(_BLANKS)[0], "number")
 
 
 def is_json(text: str, what: str = "VALUE", unique: bool = False) -> bool:
@@ -55,6 +59,11 @@ def _skip(text: str, at: int) -> int:
     return at
 
 
+def _as_text(string: str) -> str:
+    """A decoded JSON string. json keeps escapes of U+0000 and of lone surrogates, which text cannot hold."""
+    return string if string.isprintable() or not follows_level_2() else check_text(string)
+
+
 def raw_members(text: str) -> Iterator[tuple[str, str]]:
     """Keys and texts of the values of an object."""
     at = _skip(text, _skip(text, 0) + 1)
@@ -62,7 +71,7 @@ def raw_members(text: str) -> Iterator[tuple[str, str]]:
         key, at = _DECODER.raw_decode(text, at)
         start = _skip(text, _skip(text, at) + 1)
         _, end = _DECODER.raw_decode(text, start)
-        yield key, text[start:end]
+        yield _as_text(key), text[start:end]
         at = _skip(text, end)
         if text[at] == ",":
             at = _skip(text, at + 1)
@@ -94,7 +103,7 @@ def raw_text(text: str | None) -> str | None:
     """The text of a json value as ``->>`` gives it."""
     if text is None:
         return None
-    node = json.loads(text) if text.lstrip(_BLANKS)[:1] == '"' else None
+    node = _as_text(json.loads(text)) if text.lstrip(_BLANKS)[:1] == '"' else None
     return node if node is not None else None if text.strip(_BLANKS) == "null" else text
 
 
@@ -105,15 +114,15 @@ def json_get_text(text: str, key: str | int) -> str | None:
 
 def json_path(text: str, path: Sequence[str | None]) -> str | None:
     """``json #> path``."""
-    for key in path:
+    for key in steps(path):
         if key is None:
             return None
-        is_index = text.lstrip(_BLANKS)[:1] == "[" and key.lstrip("+-").isdigit()
-        found = json_get(text, int(key) if is_index else key)
+        index = index_to_read(key) if text.lstrip(_BLANKS)[:1] == "[" else None
+        found = json_get(text, key if index is None else index)
         if found is None:
             return None
         text = found
-    return text
+    return text.strip(_BLANKS) if follows_level_2() else text
 
 
 def json_path_text(text: str, path: Sequence[str | None]) -> str | None:
@@ -164,13 +173,16 @@ def json_object_keys(text: str) -> list[tuple[str]]:
 
 def json_strip_nulls(text: str) -> str:
     """``json_strip_nulls``."""
-    return _compact(strip_nulls(json.loads(text, parse_float=RawJson, parse_int=RawJson)))
+    members = tuple if follows_level_2() else lambda pairs: tuple(dict(pairs).items())
+    return _compact(json.loads(text, parse_float=RawJson, parse_int=RawJson, object_pairs_hook=members))
 
 
 def _compact(node: Any) -> str:
-    """A node as text without blanks; numbers are there as they were written."""
+    """A node as text without blanks and null members. An object is a tuple of members, and a number is its text."""
     if isinstance(node, RawJson):
         return str(node)
-    if isinstance(node, dict):
-        return "{" + ",".join(f"{quoted(key)}:{_compact(value)}" for key, value in node.items()) + "}"
+    if isinstance(node, tuple):
+        return "{" + ",".join(f"{_compact(key)}:{_compact(value)}" for key, value in node if value is not None) + "}"
+    if isinstance(node, str):
+        return quoted(_as_text(node))
     return "[" + ",".join(map(_compact, node)) + "]" if isinstance(node, list) else write(node)

@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from datetime import date, datetime
 from decimal import Decimal
+from math import isfinite
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.size_limits import checked_join
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.datetime_types import format_time
@@ -18,6 +20,7 @@ from exdbsql.schema.values.bytes_text import format_bytes
 from exdbsql.schema.values.infinity import Infinite
 from exdbsql.schema.values.json_text import ordered, write
 from exdbsql.schema.values.jsonb import Jsonb
+from exdbsql.schema.values.numbers import format_double
 from exdbsql.schema.values.session_zone import (
     displayed,
     offset_text,
@@ -104,7 +107,14 @@ def json_text(value: Any) -> str:
             + checked_join(",", (f"{quoted(n)}:{json_text(v)}" for n, v in zip(value.names, value, strict=True)))
             + "}"
         )
+    if isinstance(value, float) and isfinite(value) and follows_level_2():
+        return format_double(value)
     return write(node_of(value))
+
+
+def array_to_json(array: Array, pretty: bool) -> str:
+    """``array_to_json(array, pretty)``. With `pretty`, each element of the first dimension has its own line."""
+    return "[" + checked_join(",\n " if pretty else ",", map(json_text, array)) + "]"
 
 
 def quoted(text: str) -> str:
@@ -153,6 +163,8 @@ def jsonb_build_object(*values: Any) -> Jsonb:
 
 def json_object_of(*arrays: Array) -> list[tuple[str, Any]]:
     """The members of ``json_object(text[])`` and ``json_object(keys, values)``."""
+    if max(len(array.dimensions) for array in arrays) > 3 - len(arrays) and follows_level_2():
+        raise DataError("wrong number of array subscripts", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
     if len(arrays) == 2:
         if len(arrays[0]) != len(arrays[1]):
             raise DataError("mismatched array dimensions", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)

@@ -8,8 +8,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final
 
+from exdbsql.engine.query.library.json_paths import require_one_dimension
 from exdbsql.engine.query.library.json_values import quoted
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.size_limits import checked_join
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.value_size import checked_document
@@ -34,6 +36,7 @@ def jsonb_delete_key(document: Jsonb, key: str) -> Jsonb:
 
 def jsonb_delete_keys(document: Jsonb, keys: Sequence[str | None]) -> Jsonb:
     """``document - keys``."""
+    require_one_dimension(keys)
     root = document.root
     if isinstance(root, dict):
         return Jsonb.of_root({k: v for k, v in root.items() if k not in keys})
@@ -57,7 +60,7 @@ def jsonb_delete_path(document: Jsonb, path: Sequence[str | None]) -> Jsonb:
     """``document #- path``."""
     if not isinstance(document.root, (dict, list)):
         raise DataError("cannot delete path in scalar", sqlstate=_INVALID)
-    if not path:
+    if _has_no_effect(document, path, adds=False):
         return document
     return Jsonb.of_root(_changed(document.root, _path(path), 0, _Deletion()))
 
@@ -66,7 +69,7 @@ def jsonb_set(document: Jsonb, path: Sequence[str | None], value: Jsonb, create:
     """``jsonb_set(document, path, value, create_if_missing)``."""
     if not isinstance(document.root, (dict, list)):
         raise DataError("cannot set path in scalar", sqlstate=_INVALID)
-    if not path:
+    if _has_no_effect(document, path, adds=create):
         return document
     checked_document(value.root, len(path))
     return Jsonb.of_root(_changed(document.root, _path(path), 0, _Setting(value.root, create)))
@@ -103,10 +106,15 @@ def jsonb_insert(document: Jsonb, path: Sequence[str | None], value: Jsonb, afte
     """``jsonb_insert(document, path, value, insert_after)``."""
     if not isinstance(document.root, (dict, list)):
         raise DataError("cannot set path in scalar", sqlstate=_INVALID)
-    if not path:
+    if _has_no_effect(document, path, adds=True):
         return document
     checked_document(value.root, len(path))
     return Jsonb.of_root(_changed(document.root, _path(path), 0, _Insertion(value.root, after)))
+
+
+def _has_no_effect(document: Jsonb, path: Sequence[str | None], *, adds: bool) -> bool:
+    require_one_dimension(path)
+    return not path or (not document.root and not adds and follows_level_2())
 
 
 def _path(path: Sequence[str | None]) -> list[str]:

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from decimal import Decimal
 from typing import Any, Final
 
+from exdbsql.engine.query.library.json_paths import index_to_read, steps
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.values import jsonb as documents
@@ -20,11 +21,8 @@ def _step(node: Any, key: str | int) -> tuple[bool, Any]:
     if isinstance(node, dict):
         return (key in node, node.get(key)) if isinstance(key, str) else (False, None)
     if isinstance(node, list):
-        if isinstance(key, str):
-            if not key.lstrip("+-").isdigit() or not key.isascii():
-                return False, None
-            key = int(key)
-        return (True, node[key]) if -len(node) <= key < len(node) else (False, None)
+        index = index_to_read(key) if isinstance(key, str) else key
+        return (True, node[index]) if index is not None and -len(node) <= index < len(node) else (False, None)
     return False, None
 
 
@@ -52,7 +50,7 @@ def jsonb_get_text(document: Jsonb, key: str | int) -> str | None:
 
 def _at_path(document: Jsonb, path: Sequence[str | None]) -> tuple[bool, Any]:
     node = document.root
-    for key in path:
+    for key in steps(path):
         if key is None:
             return False, None
         found, node = _step(node, key)
@@ -79,6 +77,11 @@ def jsonb_contains(document: Jsonb, other: Jsonb) -> bool:
     if isinstance(a, list) and not isinstance(b, (list, dict)):
         return any(_same(node, b) for node in a)
     return _contains(a, b)
+
+
+def jsonb_contained(document: Jsonb, other: Jsonb) -> bool:
+    """``document <@ other``."""
+    return jsonb_contains(other, document)
 
 
 def _contains(a: Any, b: Any) -> bool:
@@ -109,12 +112,12 @@ def jsonb_exists(document: Jsonb, key: str) -> bool:
 
 def jsonb_exists_any(document: Jsonb, keys: Sequence[str | None]) -> bool:
     """``document ?| keys``."""
-    return any(key is not None and jsonb_exists(document, key) for key in keys)
+    return any(key is not None and jsonb_exists(document, key) for key in steps(keys))
 
 
 def jsonb_exists_all(document: Jsonb, keys: Sequence[str | None]) -> bool:
     """``document ?& keys``."""
-    return all(key is None or jsonb_exists(document, key) for key in keys)
+    return all(key is None or jsonb_exists(document, key) for key in steps(keys))
 
 
 def jsonb_array_length(document: Jsonb) -> int:
@@ -184,7 +187,7 @@ def _typed(node: Any, t: Any) -> Any:
     if t.is_json:
         return Jsonb.of_root(node) if t.name == "jsonb" else write(node)
     if t.is_array and isinstance(node, list):
-        return t.coerce([_typed(n, t.element) for n in node])
+        return t.coerce([_typed(n, t if isinstance(n, list) and not t.element.is_json else t.element) for n in node])
     return t.parse(node if isinstance(node, str) else write(node))
 
 

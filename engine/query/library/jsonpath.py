@@ -10,12 +10,15 @@ from __future__ import annotations
 import math
 import re
 from collections.abc import Callable, Iterator
+from datetime import date, time
 from decimal import ROUND_CEILING, ROUND_FLOOR, Decimal, localcontext
 from typing import Any, Final
 
+from exdbsql.engine.query.library import jsonpath_datetimes as moments
 from exdbsql.engine.query.library.jsonpath_syntax import Node, is_predicate, parse_path
 from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT, numeric_divide, numeric_modulo
 from exdbsql.engine.query.runtime.regular_expressions import Expression, compiled, regular_expression
+from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
 from exdbsql.schema.base.decimal_context import negated
 from exdbsql.schema.errors import DataError, Error, NotSupportedError
 from exdbsql.schema.values.json_text import whole_number
@@ -36,10 +39,15 @@ def _error(message: str, state: str) -> DataError:
 
 
 class _Run:
-    """One evaluation: the document, the variables, the mode."""
+    """One evaluation: the document, the variables and the mode.
 
-    def __init__(self, root: Any, variables: dict[str, Any], strict: bool) -> None:
-        self.root, self.variables, self.strict = root, variables, strict
+    Attributes:
+        object_ids: the ``id`` of ``.keyvalue()`` for each object. The entry keeps the object alive.
+    """
+
+    def __init__(self, root: Any, variables: dict[str, Any], strict: bool, uses_zone: bool) -> None:
+        self.root, self.variables, self.strict, self.uses_zone = root, variables, strict, uses_zone
+        self.object_ids: dict[int, tuple[int, Any]] = {id(root): (0, root)}
         self.lasts: list[int] = []
         self.forgiving = 0
 
@@ -159,7 +167,7 @@ class _Run:
         _, inner, name = node
         if name == "type":
             for item in self.items(inner, current):
-                yield kind(Jsonb.of_root(item))
+                yield moments.type_name(item) if isinstance(item, (date, time)) else kind(Jsonb.of_root(item))
         elif name == "size":
             for item in self.items(inner, current):
                 if not isinstance(item, list) and self.complains:
@@ -168,6 +176,16 @@ class _Run:
         else:
             for item in self._unwrapped(inner, current):
                 yield _double(item) if name == "double" else _rounded(item, name)
+
+    def _keyvalue(self, node: Node, current: Any) -> Iterator[Any]:
+        for item in self._unwrapped(node[1], current):
+            if not isinstance(item, dict):
+                raise _error("jsonpath item method .keyvalue() can only be applied to an object", _OBJECT_NOT_FOUND)
+            number, _ = self.object_ids.setdefault(id(item), (len(self.object_ids), item))
+            yield from ({"id": number, "key": key, "value": value} for key, value in item.items())
+
+    def _datetime(self, node: Node, current: Any) -> Iterator[Any]:
+        return (moments.read_moment(item, node[2]) for item in self._unwrapped(node[1], current))
 
     def _sign(self, node: Node, current: Any) -> Iterator[Any]:
         for item in self._unwrapped(node[2], current):
@@ -205,11 +223,17 @@ class _Run:
             return self._exists(node[1], current)
         return self._some_pair(node, current)
 
+    def has_item(self, node: Node, current: Any) -> bool:
+        """Whether an expression gives an item. Lax mode stops at the first, and a sign then skips non-numbers."""
+        if self.strict:
+            return bool(list(self.items(node, current)))
+        if node[0] == "sign" and follows_level_2():
+            return any(map(_is_number, self._unwrapped(node[2], current)))
+        return any(True for _ in self.items(node, current))
+
     def _exists(self, node: Node, current: Any) -> bool | None:
         try:
-            if self.strict:
-                return bool(list(self.items(node, current)))
-            return any(True for _ in self.items(node, current))
+            return self.has_item(node, current)
         except Error as error:
             if not _is_of_the_document(error):
                 raise
@@ -230,7 +254,7 @@ class _Run:
         test: Callable[[Any, Any], bool | None]
         if name == "compare":
             op = node[1]
-            test = lambda a, b: _compared(op, a, b)
+            test = lambda a, b: _compared(op, a, b, self.uses_zone)
         elif name == "starts":
             test = _starts
         else:
@@ -258,7 +282,7 @@ _EVALUATORS: Final[dict[str, Callable[[_Run, Node, Any], Iterator[Any]]]] = {
     name: getattr(_Run, f"_{name}")
     for name in (
         *("value", "variable", "root", "current", "last", "member", "members", "elements", "subscripts"),
-        *("everything", "filter", "method", "sign", "arithmetic"),
+        *("everything", "filter", "method", "sign", "arithmetic", "keyvalue", "datetime"),
     )
 }
 
@@ -317,7 +341,7 @@ def _normal(number: Any) -> Any:
     return Jsonb(number).root
 
 
-def _compared(op: str, a: Any, b: Any) -> bool | None:
+def _compared(op: str, a: Any, b: Any, uses_zone: bool) -> bool | None:
     if a is None or b is None:
         if a is None and b is None:
             return op in ("==", "<=", ">=")
@@ -325,6 +349,9 @@ def _compared(op: str, a: Any, b: Any) -> bool | None:
     for classes in (bool, str, (int, Decimal)):
         if isinstance(a, classes) and isinstance(b, classes) and isinstance(a, bool) is isinstance(b, bool):
             return _ordered(op, a, b)
+    if isinstance(a, (date, time)) and isinstance(b, (date, time)):
+        keys = moments.comparable(a, b, uses_zone=uses_zone)
+        return None if keys is None else _ordered(op, *keys)
     return None
 
 
@@ -368,41 +395,46 @@ def _is_of_the_document(error: Error) -> bool:
     return (error.sqlstate or "").startswith("22")
 
 
-def _items(document: Jsonb, path: str, variables: Jsonb | None) -> tuple[Iterator[Any], bool]:
-    """The items, and whether the path is strict."""
+def _start(document: Jsonb, path: str, variables: Jsonb | None, uses_zone: bool) -> tuple[_Run, Node]:
     parsed = parse_path(path)
+    if parsed.is_level_2:
+        needs_level_2("jsonpath with .datetime(), .keyvalue() or !exists")
     given = {} if variables is None else variables.root
     if not isinstance(given, dict):
         raise _error('"vars" argument is not an object', "22023")
-    return _Run(document.root, given, parsed.strict).items(parsed.root, document.root), parsed.strict
+    return _Run(document.root, given, parsed.strict, uses_zone), parsed.root
 
 
-def _evaluated(document: Jsonb, path: str, variables: Jsonb | None, silent: bool) -> list[Any]:
+def _evaluated(document: Jsonb, path: str, variables: Jsonb | None, silent: bool, uses_zone: bool) -> list[Any]:
     """The items; those before an error that was suppressed."""
     found: list[Any] = []
-    items, _ = _items(document, path, variables)
+    run, node = _start(document, path, variables, uses_zone)
     try:
-        found.extend(items)  # what came before an error stays
+        found.extend(run.items(node, run.root))  # what came before an error stays
     except Error as error:
         if not silent or not _is_of_the_document(error):
             raise
-    return found
+    return [moments.as_string(item) if isinstance(item, (date, time)) else item for item in found]
 
 
-def jsonb_path_exists(document: Jsonb, path: str, variables: Jsonb | None = None, silent: bool = False) -> bool | None:
+def jsonb_path_exists(
+    document: Jsonb, path: str, variables: Jsonb | None = None, silent: bool = False, *, uses_zone: bool = False
+) -> bool | None:
     """``jsonb_path_exists``: whether the path gives an item."""
-    items, strict = _items(document, path, variables)
+    run, node = _start(document, path, variables, uses_zone)
     try:
-        return bool(list(items)) if strict else any(True for _ in items)
+        return run.has_item(node, run.root)
     except Error as error:
         if not silent or not _is_of_the_document(error):
             raise
         return None
 
 
-def jsonb_path_match(document: Jsonb, path: str, variables: Jsonb | None = None, silent: bool = False) -> bool | None:
+def jsonb_path_match(
+    document: Jsonb, path: str, variables: Jsonb | None = None, silent: bool = False, *, uses_zone: bool = False
+) -> bool | None:
     """``jsonb_path_match``: what the predicate says."""
-    found = _evaluated(document, path, variables, silent)
+    found = _evaluated(document, path, variables, silent, uses_zone)
     if len(found) == 1 and (found[0] is None or isinstance(found[0], bool)):
         return found[0]
     if silent:
@@ -411,22 +443,24 @@ def jsonb_path_match(document: Jsonb, path: str, variables: Jsonb | None = None,
 
 
 def jsonb_path_query(
-    document: Jsonb, path: str, variables: Jsonb | None = None, silent: bool = False
+    document: Jsonb, path: str, variables: Jsonb | None = None, silent: bool = False, *, uses_zone: bool = False
 ) -> list[tuple[Jsonb]]:
     """``jsonb_path_query``: the items, one a row."""
-    return [(Jsonb.of_root(item),) for item in _evaluated(document, path, variables, silent)]
+    return [(Jsonb.of_root(item),) for item in _evaluated(document, path, variables, silent, uses_zone)]
 
 
-def jsonb_path_query_array(document: Jsonb, path: str, variables: Jsonb | None = None, silent: bool = False) -> Jsonb:
+def jsonb_path_query_array(
+    document: Jsonb, path: str, variables: Jsonb | None = None, silent: bool = False, *, uses_zone: bool = False
+) -> Jsonb:
     """``jsonb_path_query_array``: the items as an array."""
-    return Jsonb.of_root(_evaluated(document, path, variables, silent))
+    return Jsonb.of_root(_evaluated(document, path, variables, silent, uses_zone))
 
 
 def jsonb_path_query_first(
-    document: Jsonb, path: str, variables: Jsonb | None = None, silent: bool = False
+    document: Jsonb, path: str, variables: Jsonb | None = None, silent: bool = False, *, uses_zone: bool = False
 ) -> Jsonb | None:
     """``jsonb_path_query_first``: the first item."""
-    found = _evaluated(document, path, variables, silent)
+    found = _evaluated(document, path, variables, silent, uses_zone)
     return Jsonb.of_root(found[0]) if found else None
 
 

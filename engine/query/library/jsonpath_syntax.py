@@ -12,7 +12,7 @@ from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.number_types import read_numeric
 from exdbsql.schema.values.json_text import whole_number
 
@@ -30,20 +30,21 @@ _TOKEN: Final = re.compile(
 )
 _COMPARISONS: Final = {"==": "==", "!=": "!=", "<>": "!=", "<": "<", "<=": "<=", ">": ">", ">=": ">="}
 _METHODS: Final = frozenset({"abs", "size", "type", "floor", "ceiling", "double"})
-_LEFT_OUT: Final = frozenset({"datetime", "keyvalue"})
+_LEVEL_2_METHODS: Final = frozenset({"datetime", "keyvalue"})
 _PREDICATES: Final = frozenset({"compare", "and", "or", "not", "unknown", "exists", "like_regex", "starts"})
 
 
 class Path(NamedTuple):
-    """A parsed path: whether it is strict, and its expression."""
+    """A parsed path: whether it is strict, its expression, and whether it has syntax that feature level 1 lacks."""
 
     strict: bool
     root: Node
+    is_level_2: bool
 
 
 @lru_cache(maxsize=512)
 def parse_path(text: str) -> Path:
-    """The path that `text` stands for. Raises DataError 42601, NotSupportedError for ``.datetime()`` and ``.keyvalue()``."""
+    """The path that `text` stands for. Raises DataError 42601."""
     return _Parser(text).path()
 
 
@@ -60,7 +61,7 @@ class _Parser:
     def __init__(self, text: str) -> None:
         self.text = text
         self.tokens: list[tuple[str, str]] = []
-        at = 0
+        self.at = at = 0
         while text[at:].strip():
             found = _TOKEN.match(text, at)
             if found is None:
@@ -68,8 +69,8 @@ class _Parser:
             assert found.lastgroup is not None
             self.tokens.append((found.lastgroup, found.group(found.lastgroup)))
             at = found.end()
-        self.at = 0
         self.filters = self.brackets = 0
+        self.is_level_2 = False
 
     def failure(self, near: str | None = None) -> DataError:
         where = near if near is not None else self.tokens[self.at][1] if self.at < len(self.tokens) else None
@@ -99,7 +100,7 @@ class _Parser:
         root = self.any_of()
         if self.at < len(self.tokens):
             raise self.failure()
-        return Path(strict, root)
+        return Path(strict, root, self.is_level_2)
 
     # predicates
 
@@ -122,6 +123,9 @@ class _Parser:
 
     def test(self) -> Node:
         if self.accept("!"):
+            if self.peek() == "exists":
+                self.is_level_2 = True
+                return ("not", self.test())
             self.expect("(")
             inner = self.predicate_of(self.any_of())
             self.expect(")")
@@ -199,7 +203,7 @@ class _Parser:
         if kind == "variable":
             name = self.tokens[self.at][1][1:]
             self.at += 1
-            return ("variable", json.loads(name) if name.startswith('"') else name)
+            return ("variable", self.unquoted(name) if name.startswith('"') else name)
         for word, value in (("true", True), ("false", False), ("null", None)):
             if self.accept(word):
                 return ("value", value)
@@ -224,8 +228,11 @@ class _Parser:
         self.at += 1
         if kind == "number":
             return whole_number(text) if text.isdigit() else read_numeric(text)
+        return self.unquoted(text)
+
+    def unquoted(self, text: str) -> str:
         try:
-            return json.loads(text, strict=False)
+            return str(json.loads(text, strict=False))
         except ValueError:
             raise self.failure(text) from None
 
@@ -242,12 +249,12 @@ class _Parser:
         if kind != "word":
             raise self.failure()
         self.at += 1
-        if self.peek() == "(" and text in _METHODS | _LEFT_OUT:
-            if text in _LEFT_OUT:
-                raise NotSupportedError(f"the method .{text}() of jsonpath is not supported")
+        if self.peek() == "(" and text in _METHODS | _LEVEL_2_METHODS:
             self.expect("(")
+            template = self.string() if text == "datetime" and self.kind() == "string" else None
             self.expect(")")
-            return ("method", node, text)
+            self.is_level_2 |= text in _LEVEL_2_METHODS
+            return (text, node, template) if text in _LEVEL_2_METHODS else ("method", node, text)
         return ("member", node, text)
 
     def everything(self, node: Node) -> Node:

@@ -13,14 +13,16 @@ from decimal import ROUND_HALF_UP, Decimal
 from functools import lru_cache
 from typing import Any, Final
 
-from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT, numeric_round
+from exdbsql.engine.query.runtime.arithmetic import NUMERIC_CONTEXT, numeric_round, power
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.decimal_context import new_context
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.values.numbers import format_numeric
 
 _KEYWORDS: Final = re.compile(r"EEEE|FM|MI|PL|PR|RN|SG|SP|TH|[,.09BCDGLSV]", re.IGNORECASE)
 _DIGITS_OF_A_DOUBLE: Final = 15
+_DIGITS_OF_A_REAL: Final = 6
 
 
 @dataclass(slots=True)
@@ -54,7 +56,8 @@ def _bad(message: str) -> DataError:
 
 
 @lru_cache(256)
-def _pattern(template: str) -> Pattern:
+def number_pattern(template: str) -> Pattern:
+    """Parse a template. Raises DataError 42601 for keywords that exclude each other."""
     pattern = Pattern()
     at = 0
     while at < len(template):
@@ -133,9 +136,14 @@ def _note_place(pattern: Pattern, word: str) -> None:
         pattern.zero_end = pattern.before + pattern.after
 
 
-def number_to_char(value: Any, template: str) -> str:
+def real_to_char(value: float, template: str) -> str:
+    """``to_char(real, template)``."""
+    return number_to_char(value, template, _DIGITS_OF_A_REAL if follows_level_2() else _DIGITS_OF_A_DOUBLE)
+
+
+def number_to_char(value: Any, template: str, float_digits: int = _DIGITS_OF_A_DOUBLE) -> str:
     """``to_char(number, template)``."""
-    pattern = _pattern(template)
+    pattern = number_pattern(template)
     if "RN" in pattern.flags:
         return _in_roman(value, pattern)
     if "EEEE" in pattern.flags:
@@ -143,7 +151,7 @@ def number_to_char(value: Any, template: str) -> str:
     before = pattern.before + pattern.shift
     after = pattern.after
     if isinstance(value, float):
-        digits, after = _float_digits(value * 10.0**pattern.shift, after)
+        digits, after = _float_digits(_shifted(value, pattern.shift), after, float_digits)
     else:
         number = Decimal(value)
         if number.is_finite():
@@ -157,15 +165,16 @@ def number_to_char(value: Any, template: str) -> str:
     return _Writer(pattern, before, after, digits, sign, max(0, before - whole)).write()
 
 
-def _float_digits(value: float, after: int) -> tuple[str, int]:
-    """The digits of a float, of which there are 15."""
+def _shifted(value: float, places: int) -> float:
+    return value * power(10.0, float(places))
+
+
+def _float_digits(value: float, after: int, digits: int) -> tuple[str, int]:
+    """The text of a float with at most `digits` significant digits, and the number of its decimals."""
     if not math.isfinite(value):
-        return "NaN" if math.isnan(value) else "-Infinity" if value < 0 else "Infinity", after
-    whole = len(f"{abs(value):.0f}")
-    if whole >= _DIGITS_OF_A_DOUBLE:
-        after = 0
-    elif whole + after > _DIGITS_OF_A_DOUBLE:
-        after = _DIGITS_OF_A_DOUBLE - whole
+        word = "NaN" if math.isnan(value) else "Infinity"
+        return "-" * (value < 0) + word, max(0, min(after, digits - len(word))) if follows_level_2() else after
+    after = max(0, min(after, digits - len(f"{abs(value):.0f}")))
     return f"{value:.{after}f}", after
 
 
@@ -189,7 +198,7 @@ def _scientific(value: Any, pattern: Pattern) -> str:
 
 
 def _in_roman(value: Any, pattern: Pattern) -> str:
-    if not math.isfinite(value):
+    if not abs(value) < 4000:
         n = 0
     else:
         n = round(value) if isinstance(value, float) else int(numeric_round(Decimal(value), 0))

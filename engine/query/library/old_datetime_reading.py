@@ -5,7 +5,7 @@ import re
 from datetime import UTC
 from typing import Any, Final
 
-from exdbsql.engine.query.library.formatting import template_pieces
+from exdbsql.engine.query.library.old_templates import template_pieces
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.values.datetime_text import MONTHS, WEEKDAYS

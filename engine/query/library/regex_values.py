@@ -7,10 +7,13 @@ from functools import lru_cache
 from itertools import islice
 from typing import Final
 
+from exdbsql.engine.query.library.similar_patterns import similar_to as similar_to  # noqa: PLC0414
+from exdbsql.engine.query.runtime.posix_syntax import with_options
 from exdbsql.engine.query.runtime.regular_expressions import Expression, Match, compiled, regular_expression
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.size_limits import SMALL, check_size, checked_join
-from exdbsql.schema.errors import DataError, NotSupportedError
+from exdbsql.schema.errors import DataError
 from exdbsql.schema.values.array import Array
 
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
@@ -19,31 +22,7 @@ _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 @lru_cache(maxsize=512)
 def expression(pattern: str, flags: str) -> Expression:
     """A pattern with PostgreSQL's flags."""
-    options: int = re.DOTALL
-    for flag in flags:
-        match flag:
-            case "i":
-                options |= re.IGNORECASE
-            case "c" | "e":
-                options &= ~re.IGNORECASE
-            case "n" | "m":
-                options = options & ~re.DOTALL | re.MULTILINE
-            case "p":
-                options &= ~(re.DOTALL | re.MULTILINE)
-            case "w":
-                options |= re.DOTALL | re.MULTILINE
-            case "s":
-                options = options & ~re.MULTILINE | re.DOTALL
-            case "x":
-                options |= re.VERBOSE
-            case "t":
-                options &= ~re.VERBOSE
-            case "g" | "q":
-                pass
-            case "b":
-                raise NotSupportedError('the option "b" of regular expressions (a basic one) is not supported')
-            case _:
-                raise DataError(f'invalid regular expression option: "{flag}"', sqlstate=_INVALID)
+    options = with_options(re.DOTALL, flags.replace("g", ""), _INVALID)
     if "q" in flags:
         return compiled(re.escape(pattern), options & ~re.VERBOSE)
     return regular_expression(pattern, options)
@@ -123,7 +102,13 @@ def regexp_split_to_table(text: str, pattern: str, flags: str = "") -> list[tupl
 
 def regexp_count(text: str, pattern: str, start: int = 1, flags: str = "") -> int:
     """``regexp_count``."""
-    return sum(1 for _ in expression(pattern, flags).matches(text, max(0, start - 1)))
+    matches = expression(pattern, flags).matches(text, max(0, start - 1))
+    return 0 if _is_past_end(text, start) else sum(1 for _ in matches)
+
+
+def _is_past_end(text: str, start: int) -> bool:
+    """Whether nothing can match from `start`. `re` would move such a position to the end of the text."""
+    return start > len(text) + 1 and follows_level_2()
 
 
 def regexp_like_flags(text: str, pattern: str, flags: str = "") -> bool:
@@ -137,30 +122,39 @@ def regexp_instr(
     """``regexp_instr``: where the n-th match (or a group of it) begins, or with `behind` what follows it; 0 for none."""
     if behind not in (0, 1):
         raise DataError(f'invalid value for parameter "endoption": {behind}', sqlstate=_INVALID)
-    found = _nth_match(text, pattern, start, n, flags)
-    if found is None or group > found.re.groups or found.start(group) < 0:
-        return 0
-    return (found.end(group) if behind else found.start(group)) + 1
+    span = _nth_span(text, pattern, start, n, flags, group)
+    return 0 if span is None else span[behind] + 1
 
 
 def regexp_substr(text: str, pattern: str, start: int = 1, n: int = 1, flags: str = "", group: int = 0) -> str | None:
     """``regexp_substr``: the n-th match, or a group of it."""
-    found = _nth_match(text, pattern, start, n, flags)
-    return None if found is None or group > found.re.groups else found.group(group)
+    span = _nth_span(text, pattern, start, n, flags, group)
+    return None if span is None else text[span[0] : span[1]]
 
 
-def _nth_match(text: str, pattern: str, start: int, n: int, flags: str) -> Match | None:
-    for name, value in (("start", start), ("n", n)):
-        if value <= 0:
-            raise DataError(f'invalid value for parameter "{name}": {value}', sqlstate=_INVALID)
-    return next(islice(expression(pattern, flags).matches(text, start - 1, n), n - 1, None), None)
+def _nth_span(text: str, pattern: str, start: int, n: int, flags: str, group: int) -> tuple[int, int] | None:
+    """The start and end of a group of the n-th match. In a pattern without groups, group 1 is the whole match."""
+    _require_at_least("start", start, 1)
+    _require_at_least("n", n, 1)
+    found = next(islice(expression(pattern, flags).matches(text, start - 1, n), n - 1, None), None)
+    if found is not None or follows_level_2():
+        _require_at_least("subexpr", group, 0)
+    if found is None or _is_past_end(text, start):
+        return None
+    if group == 1 and not found.re.groups and follows_level_2():
+        return found.span()
+    return None if group > found.re.groups or found.start(group) < 0 else found.span(group)
+
+
+def _require_at_least(name: str, value: int, least: int) -> None:
+    if value < least:
+        raise DataError(f'invalid value for parameter "{name}": {value}', sqlstate=_INVALID)
 
 
 def regexp_replace_from(text: str, pattern: str, new: str, start: int, n: int = 1, flags: str = "") -> str:
     """``regexp_replace`` from a place on: the n-th match, or all where n is 0."""
-    if start <= 0 or n < 0:
-        name, value = ("start", start) if start <= 0 else ("n", n)
-        raise DataError(f'invalid value for parameter "{name}": {value}', sqlstate=_INVALID)
+    _require_at_least("start", start, 1)
+    _require_at_least("n", n, 0)
     count = 0
 
     def replaced(found: Match) -> str:
@@ -170,7 +164,10 @@ def regexp_replace_from(text: str, pattern: str, new: str, start: int, n: int = 
             return found.group()
         return _expanded(new, found)
 
-    return text[: start - 1] + expression(pattern, flags).replaced(text[start - 1 :], replaced, limit=n or None)
+    matcher = expression(pattern, flags)
+    if not follows_level_2():  # level 1 lets ^ match at the start position
+        return text[: start - 1] + matcher.replaced(text[start - 1 :], replaced, limit=n or None)
+    return text if _is_past_end(text, start) else matcher.replaced(text, replaced, start - 1, n or None)
 
 
 def substring_pattern(text: str, pattern: str) -> str | None:
@@ -179,59 +176,3 @@ def substring_pattern(text: str, pattern: str) -> str | None:
     if found is None:
         return None
     return found.group(1) if found.re.groups else found.group()
-
-
-@lru_cache(maxsize=512)
-def similar_matcher(pattern: str, escape: str) -> Expression:
-    """A pattern of SIMILAR TO as an expression: % and _, and the operators of regular expressions."""
-    return regular_expression(_similar_source(pattern, escape), re.DOTALL)
-
-
-def similar_to_escape(pattern: str, escape: str = "\\") -> str:
-    """The regular expression for a SIMILAR TO pattern. PostgreSQL prints SIMILAR TO as a call of this function."""
-    return f"^{_similar_source(pattern, escape)}$"
-
-
-def like_escape(pattern: str, escape: str) -> str:
-    """The LIKE pattern with a backslash as its escape character. PostgreSQL prints ESCAPE as a call of this function."""
-    _require_escape(escape)
-    out, escaped = [], False
-    for c in pattern:
-        out.append(c if escaped else "\\" if c == escape else c * 2 if c == "\\" else c)
-        escaped = not escaped and c == escape
-    return "".join(out)
-
-
-def _require_escape(escape: str) -> None:
-    if len(escape) > 1:
-        raise DataError("invalid escape string", sqlstate="22019", hint="it must be empty or one character")
-
-
-def _similar_source(pattern: str, escape: str) -> str:
-    _require_escape(escape)
-    out, i, in_class = [], 0, False
-    while i < len(pattern):
-        c = pattern[i]
-        if escape and c == escape:
-            i += 1
-            if i == len(pattern):
-                raise DataError("SIMILAR TO pattern must not end with escape character", sqlstate="22025")
-            if pattern[i] == '"':
-                raise NotSupportedError("a part between escaped double quotes in SIMILAR TO is not supported")
-            out.append(re.escape(pattern[i]))
-        elif in_class:
-            in_class = c != "]"
-            out.append("\\\\" if c == "\\" else c)
-        elif c == "[":
-            in_class = True
-            out.append(c)
-        else:
-            out.append(".*" if c == "%" else "." if c == "_" else c if c in "()|*+?{}," else re.escape(c))
-        i += 1
-    source = "".join(out)
-    return f"(?:{source})"
-
-
-def similar_to(text: str, pattern: str, escape: str = "\\") -> bool:
-    """``text SIMILAR TO pattern ESCAPE escape``."""
-    return similar_matcher(pattern, escape).fullmatch(text) is not None

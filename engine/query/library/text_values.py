@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import re
+import sys
 import unicodedata
 from functools import partial
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import uses_old_rules
+from exdbsql.schema.base.coercion_rules import follows_level_2, uses_old_rules
 from exdbsql.schema.base.identifiers import quote_name, quote_text
 from exdbsql.schema.base.size_limits import SMALL, byte_length, check_size
 from exdbsql.schema.errors import DataError
+from exdbsql.schema.types.sql_types import INTEGER
 from exdbsql.schema.types.text_types import value_to_text
 from exdbsql.schema.values.array import Array
 
@@ -30,7 +32,7 @@ def format_text(template: str | None, *values: Any) -> str | None:
 
     def value_at(position: str | None) -> Any:
         if position is not None:
-            if position == "0":
+            if not position.strip("0"):
                 raise DataError("format specifies argument 0, but arguments are numbered from 1", sqlstate=_INVALID)
             taken[0] = _number(position)
         else:
@@ -46,7 +48,7 @@ def format_text(template: str | None, *values: Any) -> str | None:
             return "%"
         if "*" in found.group():
             width_value = value_at(width_position)
-            size = 0 if width_value is None else int(width_value)
+            size = 0 if width_value is None else _width(width_value)
         else:
             size = _number(width) if width else 0
         if kind not in "sIL" or not kind:
@@ -65,6 +67,10 @@ def _number(digits: str) -> int:
     if len(digits) > _MAX_DIGITS:
         raise DataError("number is out of range", sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE)
     return int(digits)
+
+
+def _width(value: Any) -> int:
+    return int(value) if isinstance(value, int) or not follows_level_2() else INTEGER.parse(value_to_text(value))
 
 
 def _formatted(kind: str, value: Any) -> str:
@@ -117,8 +123,13 @@ def quote_identifier(name: str) -> str:
     return quote_name(name)
 
 
-def parse_ident(text: str) -> Array:
-    """``parse_ident``: the parts of a qualified name."""
+def is_normalized(text: str, form: str = "NFC") -> bool:
+    """``is_normalized``."""
+    return normalize(text, form) == text
+
+
+def parse_ident(text: str, strict: bool = True) -> Array:
+    """``parse_ident``: the parts of a qualified name. Unless `strict`, other text may follow it."""
     parts, rest = [], text.strip()
     while True:
         found = re.match(r'\s*(?:"((?:[^"]|"")+)"|([A-Za-z_\x80-\U0010ffff][\w$]*))\s*', rest)
@@ -126,7 +137,7 @@ def parse_ident(text: str) -> Array:
             raise DataError(f'string is not a valid identifier: "{text}"', sqlstate=_INVALID)
         parts.append(found[1].replace('""', '"') if found[1] is not None else found[2].lower())
         rest = rest[found.end() :]
-        if not rest:
+        if not rest or not (strict or rest[0] == "."):
             return Array.of_elements(tuple(parts))
         if rest[0] != ".":
             raise DataError(f'string is not a valid identifier: "{text}"', sqlstate=_INVALID)
@@ -142,9 +153,16 @@ def unistr(text: str) -> str:
             if found.group() == "\\\\":
                 return "\\"
             raise DataError("invalid Unicode escape", sqlstate=sqlstate.SYNTAX_ERROR)
-        return chr(int(digits, 16))
+        code = int(digits, 16)
+        if code > sys.maxunicode or (code == 0 and follows_level_2()):
+            raise DataError(f"invalid Unicode code point: {code:04X}", sqlstate=_INVALID)
+        return chr(code)
 
-    return _UNICODE_ESCAPE.sub(character, text)
+    units = _UNICODE_ESCAPE.sub(character, text)
+    try:
+        return units.encode("utf-16", "surrogatepass").decode("utf-16") if follows_level_2() else units
+    except UnicodeDecodeError:
+        raise DataError("invalid Unicode surrogate pair", sqlstate=sqlstate.SYNTAX_ERROR) from None
 
 
 _UNICODE_ESCAPE: Final = re.compile(

@@ -6,6 +6,7 @@ from fractions import Fraction
 from functools import lru_cache
 from typing import Any, Final
 
+from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.decimal_context import EXACT
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.values import date_style
@@ -155,7 +156,10 @@ def date_trunc(unit: str, value: datetime.datetime) -> datetime.datetime:
     spans = {"decade": (10, 0), "century": (100, 1), "millennium": (1000, 1)}
     if unit in spans:
         size, first = spans[unit]
-        return date_trunc("year", value).replace(year=max(1, (value.year - first) // size * size + first))
+        year = (value.year - first) // size * size + first
+        if year < 1 and not isinstance(value, Infinite) and follows_level_2():
+            raise DataError("timestamp out of range", sqlstate="22008")
+        return date_trunc("year", value).replace(year=max(1, year))
     if unit == "quarter":
         return date_trunc("month", value).replace(month=(value.month - 1) // 3 * 3 + 1)
     if unit == "millisecond":

@@ -30,20 +30,58 @@ _ESCAPES: Final = {"b": r"\x08", "B": r"\\", "e": r"\x1b"}
 _BOUNDS: Final = {"[[:<:]]": _PLACES["m"], "[[:>:]]": _PLACES["M"]}
 _BOUND: Final = re.compile(r"\{[0-9]+(,[0-9]*)?\}\??|[*+?]\??")
 _CLASS: Final = re.compile(r"\[:(\w*):\]")
+_EMBEDDED_OPTIONS: Final = re.compile(r"\(\?([a-zA-Z]+)\)")
+_NEWLINE_FLAGS: Final = re.DOTALL | re.MULTILINE
+_OPTIONS: Final[dict[str, tuple[int, int]]] = {
+    "i": (0, re.IGNORECASE),
+    **dict.fromkeys("ce", (re.IGNORECASE, 0)),
+    **dict.fromkeys("nm", (_NEWLINE_FLAGS, re.MULTILINE)),
+    "p": (_NEWLINE_FLAGS, 0),
+    "w": (0, _NEWLINE_FLAGS),
+    "s": (_NEWLINE_FLAGS, re.DOTALL),
+    "x": (0, re.VERBOSE),
+    "t": (re.VERBOSE, 0),
+    "q": (0, 0),
+}
+"""For each option letter, the flags that it removes and those that it adds."""
 _SET_CHARACTERS: Final = frozenset("[&|~")
 """They begin an operation between sets in what Python may come to read."""
 
 
-def in_python(pattern: str, flags: int) -> str:
-    """The pattern as `re` is to read it with these flags.
+def in_python(pattern: str, flags: int) -> tuple[str, bool]:
+    """The pattern as `re` is to read it with these flags, and whether it has syntax that feature level 1 lacks.
 
     Raises:
         DataError: 2201B, PostgreSQL would not take it.
         NotSupportedError: a construct that Python has no word for.
     """
     if pattern.startswith("***"):
-        raise _not_supported("***", pattern)
-    return "".join(_Reader(pattern, flags).parts())
+        raise DataError("invalid regular expression: quantifier operand invalid", sqlstate="2201B")
+    reader = _Reader(pattern, flags)
+    return "".join(reader.parts()), reader.needs_level_2
+
+
+def with_options(flags: int, letters: str, state: str) -> int:
+    """Apply option letters to the flags of `re`. The caller handles ``q``. An unknown letter raises `state`."""
+    for letter in letters:
+        if letter == "b":
+            raise NotSupportedError('the option "b" of regular expressions (a basic one) is not supported')
+        if letter not in _OPTIONS:
+            raise DataError(f'invalid regular expression option: "{letter}"', sqlstate=state)
+        removed, added = _OPTIONS[letter]
+        flags = flags & ~removed | added
+    return flags
+
+
+def without_prefix(pattern: str, flags: int) -> tuple[str, int, bool]:
+    """Apply a leading director or ``(?options)``. Return the rest, its flags, and whether it is a literal string."""
+    if pattern.startswith("***="):
+        return pattern[4:], flags & ~re.VERBOSE, True
+    pattern = pattern.removeprefix("***:")
+    if (options := _EMBEDDED_OPTIONS.match(pattern)) is None:
+        return pattern, flags, False
+    flags, is_literal = with_options(flags, options[1], "2201B"), "q" in options[1]
+    return pattern[options.end() :], flags & ~re.VERBOSE if is_literal else flags, is_literal
 
 
 class _Reader:
@@ -55,6 +93,7 @@ class _Reader:
         self._ends = "$" if flags & re.MULTILINE else r"\Z"
         self._brackets_stop = not flags & re.DOTALL
         self._comments = bool(flags & re.VERBOSE)
+        self.needs_level_2 = False
 
     def parts(self) -> list[str]:
         """The pattern, piece by piece."""
@@ -74,8 +113,14 @@ class _Reader:
                 return self._bracket()
             case "$":
                 return self._taken(1, self._ends)
+            case "(" if rest[1:4] in ("?<=", "?<!"):
+                self.needs_level_2 = True
+                return self._taken(4, rest[:4])
+            case "(" if rest[1:3] == "?#":
+                self.needs_level_2 = True
+                return self._taken(len(self._pattern[self._at :].partition(")")[0]) + 1, "")
             case "(" if rest[1:2] == "?" and rest[2:3] not in (":", "=", "!"):
-                raise _not_supported(rest[:3], self._pattern)
+                raise DataError("invalid regular expression: quantifier operand invalid", sqlstate="2201B")
             case "#" if self._comments:
                 end = self._pattern.find("\n", self._at)
                 return self._taken((len(self._pattern) if end < 0 else end) - self._at, "")

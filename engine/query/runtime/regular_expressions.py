@@ -19,17 +19,18 @@ import regex
 
 from exdbsql.engine.query.runtime.backtracking import Translator, parsed, plain_length, unrolled_size
 from exdbsql.engine.query.runtime.longest_match import EndFinder, end_finder
-from exdbsql.engine.query.runtime.posix_syntax import in_python
+from exdbsql.engine.query.runtime.posix_syntax import in_python, without_prefix
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import uses_old_rules
+from exdbsql.schema.base.coercion_rules import needs_level_2, uses_old_rules
 from exdbsql.schema.base.size_limits import checked_join
-from exdbsql.schema.errors import DataError, OperationalError
+from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError
 
 LONGEST_SEARCH_S: Final = 5.0
 """Processor time that a search for one match may take."""
 
 _MAX_UNROLLED: Final = 100_000
 _FIRST_SLICE_S: Final = 0.05
+_LEVEL_2_SYNTAX: Final = "a regular expression with embedded options, lookbehind or a comment"
 Match: TypeAlias = re.Match[str] | regex.Match[str]
 _T = TypeVar("_T")
 
@@ -138,6 +139,22 @@ class Expression:
         return every
 
 
+class _Level2Expression(Expression):
+    """A pattern that feature level 1 rejects. Expressions are cached, so each search asks for the level."""
+
+    def _first(self, text: str, start: int) -> Match | None:
+        needs_level_2(_LEVEL_2_SYNTAX)
+        return super()._first(text, start)
+
+    def fullmatch(self, text: str) -> Match | None:
+        needs_level_2(_LEVEL_2_SYNTAX)
+        return super().fullmatch(text)
+
+    def matches(self, text: str, start: int = 0, limit: int | None = None) -> Iterable[Match]:
+        needs_level_2(_LEVEL_2_SYNTAX)
+        return super().matches(text, start, limit)
+
+
 def _in_slices(search: Callable[[float], _T]) -> _T:
     """The result of a search, which is given ever more time.
 
@@ -160,18 +177,22 @@ def _in_slices(search: Callable[[float], _T]) -> _T:
 
 
 @lru_cache(maxsize=512)
-def compiled(source: str, flags: int) -> Expression:
+def compiled(source: str, flags: int, kind: type[Expression] = Expression) -> Expression:
     """An expression in Python's syntax."""
     try:
-        return Expression(source, flags)
+        return kind(source, flags)
     except (re.error, OverflowError) as error:
+        if "fixed-width" in str(error):
+            raise NotSupportedError("a lookbehind whose length varies is not supported") from None
         raise DataError(f"invalid regular expression: {error}", sqlstate="2201B") from None
 
 
 @lru_cache(maxsize=512)
 def regular_expression(pattern: str, flags: int) -> Expression:
     """A POSIX advanced regular expression as Python's, where both mean the same."""
-    return compiled(in_python(pattern, flags), flags)
+    body, flags, is_literal = without_prefix(pattern, flags)
+    source, is_new = (re.escape(body), True) if is_literal else in_python(body, flags)
+    return compiled(source, flags, _Level2Expression if is_new or body != pattern else Expression)
 
 
 def regexp_like(text: str, pattern: str) -> bool:

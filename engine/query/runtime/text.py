@@ -8,7 +8,7 @@ from typing import Any, AnyStr, Final
 
 from exdbsql.engine.query.runtime.letter_case import lower_case, upper_case
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import uses_old_rules
+from exdbsql.schema.base.coercion_rules import follows_level_2, uses_old_rules
 from exdbsql.schema.base.size_limits import SMALL, byte_length, check_size, checked_join
 from exdbsql.schema.errors import DataError
 from exdbsql.schema.types.text_types import utf8
@@ -287,7 +287,7 @@ def character(code: int) -> str:
     """The character with a code point."""
     if code < 0:
         raise DataError("character number must be positive", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
-    if not 0 < code < 0x110000:
+    if not 0 < code < 0x110000 or (0xD800 <= code < 0xE000 and follows_level_2()):
         raise DataError(f"requested character not valid: {code}", sqlstate="54000")
     return chr(code)
 

@@ -28,6 +28,7 @@ from exdbsql.engine.query.runtime.window_frames import Frames, places_of
 from exdbsql.engine.query.runtime.window_ranges import (
     OVER_RANGES,
     SKIPPED,
+    all_finite,
     counts_of,
     of_list,
     prefix_sums,
@@ -203,7 +204,8 @@ def over_frames(mine: Sequence[Any], frames: Frames, aggregation: Aggregation, t
         quick = _without_holes(mine, frames, aggregation)
         if quick is not None:
             return quick
-    over = OVER_RANGES.get(kind)
+    subtracts = kind.startswith(("sum_numeric", "avg_numeric", "stddev", "variance"))
+    over = None if subtracts and not all_finite(mine) else OVER_RANGES.get(kind)
     reader = over(mine) if over is not None else slices(mine, function, keeps_nulls)
     results: list[Any] = []
     last_frame, last = None, None

@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from decimal import Decimal, localcontext
 from fractions import Fraction
 from itertools import accumulate
-from math import inf
+from math import inf, isfinite
 from operator import add
 from sys import float_info
 from typing import Any, Final
@@ -26,6 +26,7 @@ from exdbsql.engine.query.runtime.arithmetic import (
 )
 from exdbsql.engine.query.runtime.real_sums import sum_real
 from exdbsql.engine.query.runtime.variances import variance_of_sums
+from exdbsql.schema.values.special_numbers import SpecialNumeric, ordered_float
 
 
 class Skipped:
@@ -68,6 +69,11 @@ def sliding_extremes(mine: Sequence[Any], frames: Any, largest: bool) -> list[An
 def slices(mine: Sequence[Any], function: Callable[[Sequence[Any]], Any], keeps_nulls: bool) -> Reader:
     """Reads ranges one by one."""
     return lambda ranges: of_list([v for a, b in ranges for v in mine[a:b]], function, keeps_nulls)
+
+
+def all_finite(mine: Sequence[Any]) -> bool:
+    """Whether no value is NaN or infinite. A prefix sum cannot lose such a value again."""
+    return all(isfinite(v) for v in mine if isinstance(v, (SpecialNumeric, float)))
 
 
 def counts_of(mine: Sequence[Any]) -> list[int]:
@@ -199,8 +205,8 @@ OVER_RANGES: Final[dict[str, Callable[[Sequence[Any]], Reader]]] = {
     "sum_numeric": _sum_reader("sum_numeric"),
     "avg_numeric": _sum_reader("avg_numeric"),
     "sum_real": _tree_reader(add, lambda total, n: sum_real([total])),
-    "sum_float": _tree_reader(add, lambda total, n: total),
-    "avg_float": _tree_reader(add, lambda total, n: total / n),
+    "sum_float": _tree_reader(add, lambda total, n: ordered_float(total)),
+    "avg_float": _tree_reader(add, lambda total, n: ordered_float(total / n)),
     "min_value": _tree_reader(smaller, lambda found, n: found),
     "max_value": _tree_reader(larger, lambda found, n: found),
     "bool_and": _tree_reader(lambda a, b: a and b, lambda found, n: found),

@@ -1,0 +1,54 @@
+"""Parses the templates of ``to_char``, ``to_date`` and ``to_timestamp`` (PostgreSQL's manual, section 9.8).
+
+Text that is not a field is literal. Names are English, so the modifier ``TM`` only removes their padding.
+"""
+
+import re
+from functools import lru_cache
+from typing import Final, TypeAlias
+
+from exdbsql.engine.query.library import old_templates
+from exdbsql.schema.base.coercion_rules import follows_level_2
+
+Piece: TypeAlias = tuple[str, str, bool, str]
+"""The kind (``field`` or ``text``), the text, whether the field has no padding, and its ordinal suffix."""
+
+ROMAN_MONTHS: Final = ("I", "II", "III", "IV", "V", "VI", "VII", "VIII", "IX", "X", "XI", "XII")
+_NAMES: Final = ("MONTH", "MON", "DAY", "DY")
+_WORDS: Final = (*_NAMES, "AM", "PM", "A.M.", "P.M.", "AD", "BC", "A.D.", "B.C.", "RM", "TZ")
+"""The fields whose output takes the case of the template."""
+_OTHERS: Final = (
+    *("HH24", "HH12", "HH", "MI", "SSSSS", "SSSS", "SS", "MS", "US", "FF1", "FF2", "FF3", "FF4", "FF5", "FF6"),
+    *("Y,YYY", "YYYY", "YYY", "YY", "Y", "IYYY", "IYY", "IY", "I", "MM", "DDD", "DD", "D", "IDDD", "ID", "IW", "WW"),
+    *("W", "CC", "J", "Q", "TZH", "TZM", "OF", "FX"),
+)
+_FIELDS: Final = {
+    **{word: word for word in (*_WORDS, *map(str.lower, _WORDS), *map(str.title, _NAMES))},
+    **{spelling: field for field in _OTHERS for spelling in (field, field.lower())},
+}
+_PIECE: Final = re.compile(
+    rf"""(?P<modifier>FM|fm|TM|tm)?+
+    (?: (?P<field>{"|".join(map(re.escape, sorted(_FIELDS, key=len, reverse=True)))}) (?:(?P<suffix>TH|th)|SP)?
+      | "(?P<quoted>(?:\\.|[^"])*+)"?
+      | (?:\\(?="))? (?P<character>.)
+      | \Z )""",
+    re.VERBOSE | re.DOTALL,
+)
+
+
+def template_pieces(template: str) -> tuple[Piece, ...]:
+    """The fields and the literal text of a template."""
+    return _pieces(template) if follows_level_2() else old_templates.template_pieces(template)
+
+
+@lru_cache(maxsize=256)
+def _pieces(template: str) -> tuple[Piece, ...]:
+    pieces: list[Piece] = []
+    for found in _PIECE.finditer(template):
+        if field := found["field"]:
+            modifier = (found["modifier"] or "").upper()
+            fill = modifier == "FM" or (modifier == "TM" and field.upper() in _NAMES)
+            pieces.append(("field", _FIELDS[field], fill, found["suffix"] or ""))
+        elif text := found["character"] or re.sub(r"(?s)\\(.)", r"\1", found["quoted"] or ""):
+            pieces.append(("text", text, False, ""))
+    return tuple(pieces)

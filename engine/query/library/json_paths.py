@@ -1,0 +1,36 @@
+"""The text[] paths of ``#>``, ``#-``, ``jsonb_set`` and others. A step is an object's key or an array's index."""
+
+import re
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import follows_level_2
+from exdbsql.schema.errors import DataError
+from exdbsql.schema.values.array import Array
+
+_INDEX: Final = re.compile(r"\s*([+-]?)0*([0-9]{1,10})", re.ASCII)
+
+
+def array_index(step: str) -> int | None:
+    """The index that a step names, or None if the step is not a 32-bit integer."""
+    found = _INDEX.fullmatch(step)
+    return index if found and -(2**31) <= (index := int(found[1] + found[2])) < 2**31 else None
+
+
+def index_to_read(step: str) -> int | None:
+    """`array_index` for the functions that extract a value."""
+    if follows_level_2():
+        return array_index(step)
+    return int(step) if step.lstrip("+-").isdigit() and step.isascii() else None
+
+
+def steps(path: Sequence[str | None]) -> Iterable[str | None]:
+    """The steps of a path to read, which may have any number of dimensions."""
+    return path.flat() if isinstance(path, Array) and follows_level_2() else path
+
+
+def require_one_dimension(path: Sequence[str | None]) -> None:
+    """Raise 2202E for a multidimensional array."""
+    if path and isinstance(path[0], Array) and follows_level_2():
+        raise DataError("wrong number of array subscripts", sqlstate=sqlstate.ARRAY_SUBSCRIPT_ERROR)
