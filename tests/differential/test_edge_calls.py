@@ -3,9 +3,9 @@
 from contextlib import closing
 
 import pytest
-from edge_calls import answer, calls
 
 import exdbsql
+from edge_calls import answer, calls
 
 
 @pytest.mark.parametrize("count", [1, pytest.param(100, marks=pytest.mark.soak)], ids=["few", "many"])

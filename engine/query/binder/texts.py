@@ -9,7 +9,7 @@ from exdbsql.engine.query.binder import variadic
 from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.ir.expressions import Call, Expr, Not
 from exdbsql.engine.query.library.array_values import quantified_array
-from exdbsql.engine.query.library.regex_values import similar_to
+from exdbsql.engine.query.library.similar_patterns import similar_to
 from exdbsql.engine.query.runtime import text as runtime
 from exdbsql.engine.query.runtime.regular_expressions import regexp_ilike, regexp_like
 from exdbsql.engine.query.semantics import operators

@@ -7,7 +7,6 @@ from functools import lru_cache
 from itertools import islice
 from typing import Final
 
-from exdbsql.engine.query.library.similar_patterns import similar_to as similar_to  # noqa: PLC0414
 from exdbsql.engine.query.runtime.posix_syntax import with_options
 from exdbsql.engine.query.runtime.regular_expressions import Expression, Match, compiled, regular_expression
 from exdbsql.schema import sqlstate
