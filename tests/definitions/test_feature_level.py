@@ -95,7 +95,8 @@ def test_exactly_the_statements_that_the_release_rejects_need_the_level():
 
 def test_functions_that_the_release_lacks_are_listed():
     known = released.run("from exdbsql.engine.query.functions import FUNCTIONS; print(*FUNCTIONS)").split()
-    assert FUNCTIONS.keys() - known == ADDED
+    at_level_1 = {name for name, overloads in FUNCTIONS.items() if not all(one.is_level_2 for one in overloads)}
+    assert at_level_1 - set(known) == ADDED
 
 
 @pytest.fixture

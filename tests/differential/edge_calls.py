@@ -16,7 +16,7 @@ import psycopg
 
 import exdbsql
 from exdbsql.engine.query.functions.aggregates import BITS, REGRESSIONS
-from exdbsql.engine.query.functions.scalar import FUNCTIONS, OPERATOR_FUNCTIONS
+from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import Function, Kind, Poly
 
 SPECIAL = ["NaN", "Infinity", "-Infinity"]
@@ -112,7 +112,7 @@ def forms_of(function: Function) -> Iterator[tuple[str, list[list[str]]]]:
 
 def signatures() -> Iterator[tuple[str, str, list[list[str]]]]:
     """Yield the name, the statement and the candidates of each signature."""
-    for name, overloads in (FUNCTIONS | OPERATOR_FUNCTIONS).items():
+    for name, overloads in (REGISTRY.functions | REGISTRY.operators).items():
         if not name.startswith(SLOW):
             for function in overloads:
                 yield from ((name, *form) for form in forms_of(function))
