@@ -204,8 +204,8 @@ class CommandSession(Protocol):
     def plan_query(self, sql: str) -> PlannedStatement:
         """Plan a query."""
 
-    def check_preparable(self, sql: str) -> None:
-        """Raise an error if PREPARE does not accept the statement."""
+    def check_preparable(self, sql: str, typed_sql: str) -> tuple[str, PlannedStatement]:
+        """Plan the statement of PREPARE, or else its text with casts. Return the text that has the plan."""
 
     def check_may_run(self, planned: PlannedStatement) -> None:
         """Raise an error if the statement cannot run in the current state."""

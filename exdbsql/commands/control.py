@@ -135,6 +135,7 @@ class SetVariable:
     value: str | None
     local: bool = False
     tag: str = "SET"
+    from_current: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -352,11 +353,15 @@ def _set(reader: TokenReader) -> Control:
         return SetModes(_modes(reader), for_session=False)
     if reader.accept("time", "zone"):
         return SetVariable("timezone", _time_zone(reader), local)
+    if reader.accept("xml", "option"):
+        return SetVariable("xmloption", _one_of(reader, "document", "content"), local)
     if clause := _role_clause(reader):
         if not reader.accept_symbol("="):
             reader.accept("to")
         return SetVariable(clause, None if reader.accept("default") else _value(reader), local)
     name = _setting_name(reader)
+    if reader.accept("from", "current"):
+        return SetVariable(name, None, local, from_current=True)
     if name in _SHORT_FORMS:
         name = _SHORT_FORMS[name]
     elif not reader.accept_symbol("="):
@@ -400,6 +405,8 @@ def _reset(reader: TokenReader) -> Control:
         return SetVariable("all", None, tag="RESET")
     if reader.accept("time", "zone"):
         return SetVariable("timezone", None, tag="RESET")
+    if reader.accept("transaction", "isolation", "level"):
+        return SetVariable("transaction_isolation", None, tag="RESET")
     if clause := _role_clause(reader):
         return SetVariable(clause, None, tag="RESET")
     return SetVariable(_setting_name(reader), None, tag="RESET")

@@ -7,25 +7,43 @@ session.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
+from itertools import zip_longest
+from time import time
 
 from exdbsql.commands.context import CommandSession
+from exdbsql.commands.placeholders import placeholder_number, with_casts
 from exdbsql.common.result import Answer, Shape
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.tokens import scan
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.types.sql_types import REAL, array_of
+from exdbsql.schema.types.sql_types import REAL, TEXT, array_of
 from exdbsql.schema.types.token_reader import TokenReader
 from exdbsql.schema.types.type_names import read_type
 
 
 @dataclass(frozen=True, slots=True)
 class Prepare:
-    """PREPARE name (types) AS text."""
+    """PREPARE name (types) AS text.
+
+    Attributes:
+        source: the whole statement.
+        parameter_types: the declared and inferred types, once the statement is prepared.
+        prepared_at: seconds since the epoch.
+    """
 
     name: str
     types: tuple[str, ...]
     text: str
+    source: str = field(default="", kw_only=True, compare=False)
+    parameter_types: tuple[str, ...] = field(default=(), kw_only=True)
+    prepared_at: float = field(default_factory=time, kw_only=True, compare=False)
+
+    @property
+    def is_from_sql(self) -> bool:
+        """Whether PREPARE made it, and not the Parse message."""
+        return type(self) is Prepare
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +79,7 @@ def read_prepare(reader: TokenReader) -> Prepare:
     start = reader.offset
     while reader.peek() is not None:
         reader.take()
-    return Prepare(name, tuple(types), reader.slice(start, reader.previous_end()))
+    return Prepare(name, tuple(types), reader.slice(start, reader.previous_end()), source=reader.text)
 
 
 def read_execute(reader: TokenReader) -> Execute:
@@ -110,8 +128,10 @@ def run_prepared(session: CommandSession, statement: Prepare | Execute | Dealloc
                 raise ProgrammingError(
                     f'prepared statement "{name}" already exists', sqlstate=states.DUPLICATE_PREPARED_STATEMENT
                 )
-            session.check_preparable(statement.text)
-            known[name] = statement
+            text, planned = session.check_preparable(statement.text, with_casts(statement.text, statement.types))
+            inferred = [str((slot.type or TEXT).unconstrained) for slot in planned.statement.slots]
+            types = (*statement.types, *inferred[len(statement.types) :])
+            known[name] = replace(statement, text=text, parameter_types=types, prepared_at=time())
             return Shape("PREPARE"), None, 0, None
         case Execute(name, arguments):
             found = _known(session, name)
@@ -137,20 +157,22 @@ def _known(session: CommandSession, name: str) -> Prepare:
 
 
 def _values(session: CommandSession, found: Prepare, arguments: tuple[str, ...]) -> tuple[object, ...]:
-    if found.types and len(found.types) != len(arguments):
+    used = max(map(placeholder_number, scan(found.text)))
+    expected = max(used, len(found.types))
+    if expected and expected != len(arguments):
         raise ProgrammingError(
             f'wrong number of parameters for prepared statement "{found.name}"',
             sqlstate=states.SYNTAX_ERROR,
-            detail=f"Expected {len(found.types)} parameters but got {len(arguments)}.",
+            detail=f"Expected {expected} parameters but got {len(arguments)}.",
         )
     if not arguments:
         return ()
-    casts = [f"CAST(({a}) AS {t})" for a, t in zip(arguments, found.types, strict=True)] if found.types else arguments
+    casts = [a if t is None else f"CAST(({a}) AS {t})" for a, t in zip_longest(arguments, found.types)]
     shape, rows, _, _ = session.run("SELECT " + ", ".join(casts))
     assert rows is not None
     stored = {t.name: t.coerce for t in (REAL, array_of(REAL))}  # a result has reals in their output form
     pairs = zip(shape.columns or (), rows[0], strict=True)
-    return tuple(stored[c.type_name](value) if c.type_name in stored else value for c, value in pairs)
+    return tuple(stored[c.type_name](value) if c.type_name in stored else value for c, value in pairs)[: used or None]
 
 
 def _parameter_type(reader: TokenReader) -> str:

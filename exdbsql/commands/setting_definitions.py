@@ -6,6 +6,7 @@ accepted if it is honoured or cannot change a result. Any other value is refused
 
 import difflib
 import re
+from functools import cache
 from importlib.metadata import version
 from typing import Final
 
@@ -72,7 +73,15 @@ def _encoding(name: str, value: str) -> str:
     encoding = python_encoding(value)
     if encoding is None or ";\n".encode(encoding) != b";\n":
         raise invalid_value(name, value, "an encoding such as UTF8, LATIN1 or WIN1252")
-    return "UTF8" if encoding == "utf-8" and value.upper() != "SQL_ASCII" else value.upper()
+    return "SQL_ASCII" if value.upper() == "SQL_ASCII" else _encoding_names().get(encoding, value.upper())
+
+
+@cache
+def _encoding_names() -> dict[str | None, str]:
+    """PostgreSQL's names by Python's. Drivers recognize only those in ParameterStatus."""
+    names = ["UTF8", "KOI8R", "KOI8U", "SJIS", "EUC_JP", "EUC_KR", "WIN866", "WIN874"]
+    names += [f"LATIN{n}" for n in range(1, 11)] + [f"ISO_8859_{n}" for n in range(5, 9)]
+    return {python_encoding(name): name for name in names + [f"WIN{n}" for n in range(1250, 1259)]}
 
 
 def _search_path(name: str, value: str) -> str:

@@ -6,7 +6,7 @@ They cannot change a result, and applications and migration scripts set them fre
 from dataclasses import replace
 from typing import Final
 
-from exdbsql.commands.setting_types import Setting, boolean, enum, integer, privileged, real
+from exdbsql.commands.setting_types import Setting, boolean, enum, integer, only, privileged, real, text
 
 _PLAN_KINDS: Final = """
     async_append bitmapscan gathermerge hashagg hashjoin incremental_sort indexonlyscan indexscan material memoize
@@ -85,6 +85,7 @@ _BY_CATEGORY: Final = {
     "Client Connection Defaults / Statement Behavior": {
         "default_toast_compression": enum("pglz", "pglz", "lz4"),
         "gin_pending_list_limit": integer("4MB", 64, unit="kB"),
+        "temp_tablespaces": only(text(""), "pg_default", reason="There are no tablespaces."),
         "vacuum_failsafe_age": integer("1600000000", 0, 2_100_000_000),
         "vacuum_freeze_min_age": integer("50000000", 0, 1_000_000_000),
         "vacuum_freeze_table_age": integer("150000000", 0, 2_000_000_000),

@@ -5,6 +5,7 @@ has only read releases its snapshot first. A transaction with writes rejects the
 undo them.
 """
 
+from dataclasses import replace
 from typing import Final
 
 from exdbsql.commands.cluster_statements import AlterCluster, alter_cluster
@@ -44,6 +45,7 @@ from exdbsql.commands.prepared import Deallocate, Execute, Prepare, run_prepared
 from exdbsql.commands.roles import AccessText, has_effect, parse_access, skips_unknown_role
 from exdbsql.commands.setting_definitions import OF_TRANSACTION
 from exdbsql.commands.show import exchange_answer, show
+from exdbsql.commands.skip_notices import skip_notices
 from exdbsql.commands.statement_cache import DdlText
 from exdbsql.commands.stored_settings import check_stored_setting
 from exdbsql.commands.truncate import truncate
@@ -135,7 +137,10 @@ def run_utility(session: CommandSession, database: CommandDatabase, statement: C
         case DdlText():
             block.check_writable(statement.tag)
             session.coordination.verify()
+            before = session.dictionary
             execute_ddl(session, database, statement)
+            for notice in skip_notices(statement.statement, before, session.dictionary):
+                session.notice(notice)
             return _done(statement.tag)
     raise InternalError(f"unhandled utility statement {statement}")
 
@@ -260,6 +265,9 @@ def _set_constraints(session: CommandSession, names: tuple[str, ...] | None, def
 
 def _set(session: CommandSession, statement: SetVariable) -> Answer:
     name, in_transaction = statement.name, not session.block.autocommitting
+    if statement.from_current:
+        current = session.block.modes.shown(name) if name in OF_TRANSACTION else session.settings.get(name)
+        statement = replace(statement, value=current)
     if name in OF_TRANSACTION:
         _set_modes(session, session.block.modes.of_setting(name, statement.value), False)
         return _done(statement.tag)
@@ -267,6 +275,8 @@ def _set(session: CommandSession, statement: SetVariable) -> Answer:
         session.settings.reset_all(in_transaction=in_transaction)
     elif statement.local and not in_transaction:
         _warn_of_no_block(session, "SET LOCAL")
+        if name not in ("role", "session_authorization"):
+            session.settings.copy().set(name, statement.value)  # only checks the value
     elif not skips_unknown_role(session, name, statement.value):
         undone = statement.local or _is_undone(session, name)
         session.settings.set(name, statement.value, local=statement.local, in_transaction=undone)

@@ -23,7 +23,7 @@ from exdbsql.common.interface import DISCONNECTED, IDLE
 from exdbsql.common.result import Answer, Shape
 from exdbsql.pgwire import backend, frontend
 from exdbsql.pgwire.frontend import BIND, DESCRIBE, EXECUTE, PARSE, QUERY, SYNC, Message
-from exdbsql.pgwire.portals import BoundCursor, Portal, fetches_binary, portal_of
+from exdbsql.pgwire.portals import BoundCursor, Portal, fetches_binary, portal_of, waiting_queries
 from exdbsql.pgwire.results import CHUNK_BYTES, RowFormat
 from exdbsql.pgwire.settings import reported
 from exdbsql.pgwire.statements import (
@@ -48,7 +48,7 @@ from exdbsql.session.session import Session
 
 Request = deque[Message]
 
-_RUN, _SEND_ROWS, _SEND_RECORDS, _CANCEL = range(4)
+_RUN, _SEND_ROWS, _SEND_RECORDS, _CANCEL, _OPEN_BLOCK = range(5)
 _SYNC: Final = (SYNC,)
 _RUNS_STATEMENT: Final = frozenset({EXECUTE, _RUN})
 _CACHED: Final = 128
@@ -56,6 +56,7 @@ _BUFFERED_BYTES: Final = 8192
 _ENDS_TRANSACTION: Final = frozenset({"COMMIT", "END", "ROLLBACK", "ABORT"})
 _BEGINS_TRANSACTION: Final = frozenset({"BEGIN", "START"})
 _NEEDS_EXPLICIT_BLOCK: Final = _ENDS_TRANSACTION | {"SAVEPOINT", "RELEASE"}
+_DIFFERS_IN_BLOCK: Final = frozenset({"SET", "LOCK", "DECLARE"})
 _ALL_BINARY: Final = b"\0\1"
 _WAITS_FOR_NODES: Final = frozenset({"SCATTER", "GATHER"})
 _OPENS_NO_BLOCK: Final = _ENDS_TRANSACTION | _BEGINS_TRANSACTION | _WAITS_FOR_NODES | {"DISCARD", "VACUUM", "SAVEPOINT"}
@@ -125,6 +126,8 @@ class MessageHandler:
                     return "pool"
                 if portal.statement.word in _WAITS_FOR_NODES:
                     return "thread"
+                if (cursors := self.session.block.cursors) and waiting_queries(cursors, portal):
+                    return "pool"
                 if self._is_implicit and len(request) > 1:
                     return "pool"
                 return self._policy.for_statement(portal.statement.text, portal.values, portal.is_small)
@@ -240,6 +243,8 @@ class MessageHandler:
         self._unnamed = self._portal = None
         for statement in statements:
             self._request.append((_RUN, Portal(statement)))
+        if len(statements) > 1 and statements[-1].word in _DIFFERS_IN_BLOCK:
+            self._request.insert(-1, (_OPEN_BLOCK,))
         self._request.append(_SYNC)
 
     def _parse(self, message: Message) -> None:
@@ -263,7 +268,9 @@ class MessageHandler:
                 f'prepared statement "{key}" already exists', sqlstate=states.DUPLICATE_PREPARED_STATEMENT
             )
         else:
-            session.prepared[key] = NamedStatement(key, (), statement.text, statement)
+            session.prepared[key] = NamedStatement(
+                key, (), statement.text, statement, source=statement.source, parameter_types=statement.type_names
+            )
         self._out += backend.PARSE_COMPLETE
 
     def _bind(self, message: Message) -> None:
@@ -402,6 +409,10 @@ class MessageHandler:
         if statement.text and statement.word not in _ENDS_TRANSACTION:
             self.session.block.check_not_failed()
 
+    def _open_block(self, message: Message) -> None:
+        """The last of several statements is in an implicit block, even after a COMMIT."""
+        self._is_implicit |= self.session.block.begin_if_idle()
+
     def _run(self, message: Message) -> None:
         self._start(message[1], 0, is_simple=True)
 
@@ -413,6 +424,9 @@ class MessageHandler:
             return
         if not (request and request[0] == _SYNC) and session.block.autocommitting and _opens_block(statement):
             self._is_implicit = session.block.begin_if_idle()
+        if session.block.cursors:
+            for waiting in waiting_queries(session.block.cursors, portal):
+                waiting.all_rows(session)
         try:
             if statement.word == "COPY" and self._start_copy(statement.text, is_simple=is_simple):
                 return
@@ -431,9 +445,9 @@ class MessageHandler:
         shape, rows, count, _ = portal.answer = answer
         if session.settings.values is not self._encoding_settings:
             self._follow_encoding()
-        if session.notices:
-            self._send_notices()
         if rows is None:
+            if session.notices:
+                self._send_notices()
             self._out += _completion(shape, count)
             if statement.word in _ENDS_TRANSACTION:
                 self._portal = None
@@ -444,6 +458,8 @@ class MessageHandler:
             self._out += self._row_format(shape, portal.formats).description
         elif plan is not None and shape is not plan.shape:
             _check_same_types(plan.shape, shape)
+        if session.notices:
+            self._send_notices()
         self._send_rows((_SEND_ROWS, portal, 0, limit))
 
     def _run_in_implicit_block(self, portal: Portal, *, is_simple: bool) -> Answer:
@@ -451,9 +467,11 @@ class MessageHandler:
         session, word = self.session, portal.statement.word
         if word in _NEEDS_EXPLICIT_BLOCK:
             _check_outside_block(session, portal.statement.text)
-        answer = self._policy.run(portal.statement.text, portal.values)
-        if word in _BEGINS_TRANSACTION:
-            session.notices = [one for one in session.notices if one.sqlstate != states.ACTIVE_SQL_TRANSACTION]
+        try:
+            answer = self._policy.run(portal.statement.text, portal.values)
+        finally:
+            if word in _BEGINS_TRANSACTION:
+                session.notices = [one for one in session.notices if one.sqlstate != states.ACTIVE_SQL_TRANSACTION]
         self._is_implicit = session.block.is_open and word not in _BEGINS_TRANSACTION
         if is_simple and answer[1] is None and self._is_implicit and self._request[0] == _SYNC:
             self._is_implicit = False
@@ -590,6 +608,7 @@ _STEPS: Final[dict[int, Callable[[MessageHandler, Message], None]]] = {
     frontend.COPY_DONE: MessageHandler._copy_message,
     frontend.COPY_FAIL: MessageHandler._copy_message,
     _CANCEL: MessageHandler._cancel,
+    _OPEN_BLOCK: MessageHandler._open_block,
     _RUN: MessageHandler._run,
     _SEND_ROWS: MessageHandler._send_rows,
     _SEND_RECORDS: MessageHandler._send_records,

@@ -4,8 +4,9 @@ Named portals and the cursors of DECLARE share one name space, as in PostgreSQL.
 block's `cursors`, so COMMIT, ROLLBACK TO and CLOSE treat them alike. Only the unnamed portal belongs to the handler.
 """
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Final
 
 from exdbsql.commands.context import CommandSession
 from exdbsql.commands.control import parse_control
@@ -14,6 +15,24 @@ from exdbsql.common.result import Answer, Row
 from exdbsql.pgwire.statements import Statement
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.errors import OperationalError
+
+_CHANGES_NO_ROWS: Final = frozenset(
+    {
+        "SELECT",
+        "SHOW",
+        "DECLARE",
+        "FETCH",
+        "MOVE",
+        "CLOSE",
+        "BEGIN",
+        "SAVEPOINT",
+        "RELEASE",
+        "COMMIT",
+        "END",
+        "ROLLBACK",
+        "ABORT",
+    }
+)
 
 
 @dataclass(slots=True)
@@ -52,6 +71,18 @@ class BoundCursor(OpenCursor):
             portal.answer = session.run(portal.statement.text, portal.values)
         self.shape = portal.answer[0]
         return portal.answer[1] or []
+
+
+def waiting_queries(cursors: Mapping[str, OpenCursor], starting: Portal) -> list[BoundCursor]:
+    """The named queries that must run before another portal starts, because they must not see changes after Bind."""
+    if starting.statement.word in _CHANGES_NO_ROWS:
+        return []
+    return [
+        cursor
+        for cursor in cursors.values()
+        if isinstance(cursor, BoundCursor) and cursor.portal is not starting and cursor.portal.answer is None
+        if (plan := cursor.portal.statement.plan) is not None and not plan.writes
+    ]
 
 
 def fetches_binary(session: CommandSession, text: str) -> bool:

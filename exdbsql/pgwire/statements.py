@@ -4,7 +4,7 @@ A parameter with a declared type gets a cast in the text, so that the session's 
 planner infers the other types. Values never become part of a planned statement's text.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cache
 from typing import Any, Final
@@ -12,6 +12,7 @@ from typing import Any, Final
 from exdbsql.cluster.information import ExchangeReport
 from exdbsql.commands.control import Control, CreateTableAs, Exchange, Show, parse_control
 from exdbsql.commands.declared_cursors import Declare, Fetch
+from exdbsql.commands.placeholders import placeholder_number, replace_placeholders, with_casts
 from exdbsql.commands.prepared import Execute, Prepare
 from exdbsql.commands.show import exchange_answer
 from exdbsql.commands.statement_cache import PlannedStatement
@@ -22,7 +23,7 @@ from exdbsql.pgwire.backend import ResultTypeChanged
 from exdbsql.pgwire.frontend import binary_flags
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.statements import first_keywords, first_word, split_statements
-from exdbsql.schema.base.tokens import Token, TokenKind, scan
+from exdbsql.schema.base.tokens import scan
 from exdbsql.schema.ddl.parser import is_ddl
 from exdbsql.schema.errors import Error, ProgrammingError, ProtocolError
 from exdbsql.schema.types.registry import TYPES
@@ -32,7 +33,6 @@ from exdbsql.session.session import Session
 Decoder = Callable[[bytes], Any]
 
 _UNSPECIFIED: Final = (0, 705)
-_AFTER_SELECT_LIST: Final = ("from", "where", "group", "order", "limit", "union", "intersect", "except", "on")
 _NO_ROWS: Final = Shape("")
 
 
@@ -110,7 +110,7 @@ class ParsedStatement(Statement):
         try:
             if declared:
                 casts = {n: f"(${n + 1}::{session.names.shown_sql(str(kind))})" for n, kind in declared.items()}
-                self.text, shifts = _replace(self.text, casts)
+                self.text, shifts = replace_placeholders(self.text, casts)
                 self._shifts += shifts
             inferred = self._plan(session) if self.text else []
         except Error as error:
@@ -122,13 +122,14 @@ class ParsedStatement(Statement):
         inferred += [TEXT] * (len(oids) - len(inferred))
         self._types = [declared.get(n, kind) for n, kind in enumerate(inferred)]
         self.oids = [oids[n] if n in declared else type_oid(kind) for n, kind in enumerate(inferred)]
+        self.type_names = tuple(map(str, self._types))
         self._formats: tuple[bytes, str] | None = None
         self._decoders: list[Decoder] = []
 
     def _plan(self, session: Session) -> list[SqlType]:
         """Plan the statement, and return the types of its placeholders."""
         control: Control | None = parse_control(self.text)
-        if isinstance(control, Declare | CreateTableAs) and any(map(_placeholder_number, scan(control.query))):
+        if isinstance(control, Declare | CreateTableAs) and any(map(placeholder_number, scan(control.query))):
             plan, self.takes_literals = session.plan(control.query), True
         elif control is None and not is_ddl(first_keywords(self.text)):
             plan = self.plan = session.plan(self.text)
@@ -183,7 +184,7 @@ class ParsedStatement(Statement):
         for n, (kind, value) in enumerate(zip(self._types, values, strict=False)):
             text = "NULL" if value is None else "'" + kind.format(kind.coerce(value)).replace("'", "''") + "'"
             literals[n] = f"({text}::{kind})"
-        return Statement(_replace(self.text, literals)[0], 0)
+        return Statement(replace_placeholders(self.text, literals)[0], 0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -197,46 +198,7 @@ def from_sql(session: Session, prepared: Prepare) -> ParsedStatement:
     """The statement for an entry of `Session.prepared`."""
     if isinstance(prepared, NamedStatement):
         return prepared.statement
-    casts = {n: f"(${n + 1}::{name})" for n, name in enumerate(prepared.types)}
-    return ParsedStatement(session, _replace(prepared.text, casts)[0], ())
-
-
-def _placeholder_number(token: Token) -> int:
-    """The number of ``$1`` and so on, or 0 for another token. The protocol counts parameters in 16 bits."""
-    is_numbered = token.kind is TokenKind.PARAMETER and token.value[0] == "$" and len(token.value) <= len("$65535")
-    return int(token.value[1:]) if is_numbered else 0
-
-
-def _replace(text: str, replacements: Mapping[int, str]) -> tuple[str, list[tuple[int, int]]]:
-    """Replace placeholders, numbered from 0. Also return where positions in the new text shift, and by how much."""
-    parts, shifts = [], []
-    done = growth = 0
-    tokens = list(scan(text))
-    unnamed = set(_single_token_columns(tokens))
-    for token in tokens:
-        if new := replacements.get(_placeholder_number(token) - 1):
-            new += ' AS "?column?"' if token.start in unnamed else ""  # a cast would name the column
-            parts += [text[done : token.start], new]
-            done, growth = token.end, growth + len(new) - len(token.value)
-            shifts.append((done + growth, len(token.value) - len(new)))
-    return "".join(parts) + text[done:], shifts
-
-
-def _single_token_columns(tokens: Sequence[Token]) -> Iterator[int]:
-    """The offsets of the tokens that are a whole item of the outermost SELECT or RETURNING list."""
-    depth, start = 0, None
-    for at, token in enumerate(tokens):
-        depth += token.is_symbol("(", "[") - token.is_symbol(")", "]")
-        if depth:
-            continue
-        if token.is_word("select", "returning"):
-            start = at + 1
-        elif start is not None and (token.is_symbol(",") or token.is_word(*_AFTER_SELECT_LIST)):
-            if at == start + 1:
-                yield tokens[start].start
-            start = at + 1 if token.is_symbol(",") else None
-    if start == len(tokens) - 1:
-        yield tokens[-1].start
+    return ParsedStatement(session, with_casts(prepared.text, prepared.types), ())
 
 
 @cache

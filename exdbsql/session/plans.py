@@ -186,12 +186,26 @@ class SessionPlans:
         is_current = planned is not None and planned.dictionary is self.catalog.dictionary
         return planned if planned is not None and is_current else self.prepare(sql, parameters)
 
-    def check_preparable(self, sql: str) -> None:
-        """Plan a text for PREPARE, so that its errors are found now. A utility statement raises 42601."""
-        if not isinstance(self._guard.run_guarded(self._look_up, sql, None), PlannedStatement):
+    def check_preparable(self, sql: str, typed_sql: str) -> tuple[str, PlannedStatement]:
+        """Plan a text for PREPARE, so that its errors are found now. A utility statement raises 42601.
+
+        `typed_sql` casts the placeholders to their declared types, which ``$1 + $2`` needs. The text that has the plan
+        is returned with it.
+        """
+        text, found = self._guard.run_guarded(self._look_up_either, sql, typed_sql)
+        if not isinstance(found, PlannedStatement):
             raise ProgrammingError(
                 "only queries and statements that change rows can be prepared", sqlstate=states.SYNTAX_ERROR
             )
+        return text, found
+
+    def _look_up_either(self, sql: str, typed_sql: str) -> tuple[str, PlannedStatement | Control | DdlText]:
+        try:
+            return sql, self._look_up(sql, None)
+        except ProgrammingError as error:
+            if typed_sql == sql or error.sqlstate == states.SYNTAX_ERROR:
+                raise
+        return typed_sql, self._look_up(typed_sql, None)
 
     def prepare(self, sql: str, parameters: Any = None) -> PlannedStatement | Control | DdlText:
         """Look up or plan; an error here fails the transaction just as one of the running statement does."""

@@ -1,4 +1,4 @@
-"""The rows of ``pg_cursors``, by column name."""
+"""The rows of ``pg_cursors`` and ``pg_prepared_statements``, by column name."""
 
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 class StatementViews:
-    """One session's list of its open cursors.
+    """One session's list of its open cursors and prepared statements.
 
     Attributes:
         unnamed_portal: returns the statement of the protocol's unnamed portal, if there is one.
@@ -35,4 +35,15 @@ class StatementViews:
                 "is_binary": cursor.is_binary,
                 "is_scrollable": cursor.backward,
                 "creation_time": datetime.fromtimestamp(cursor.opened_at, UTC),
+            }
+
+    def prepared(self) -> Iterator[dict[str, object]]:
+        """``pg_prepared_statements``. Plans are shared between statements, so they are not counted."""
+        for name, prepared in self._session.prepared.items():
+            yield {
+                "name": name,
+                "statement": prepared.source,
+                "prepare_time": datetime.fromtimestamp(prepared.prepared_at, UTC),
+                "parameter_types": list(map(self._session.names.shown_sql, prepared.parameter_types)),
+                "from_sql": prepared.is_from_sql,
             }

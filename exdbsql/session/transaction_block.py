@@ -342,7 +342,10 @@ class TransactionBlock:
         Raises:
             ProgrammingError: there is none of that name (3B001).
         """
-        del self._savepoints[self._find(name) :]
+        position = self._find(name)
+        if self.modes.read_only is not self._savepoints[position].read_only:  # the mode ends with the subtransaction
+            self._set_read_only(self._savepoints[position].read_only)
+        del self._savepoints[position:]
 
     def rollback_to(self, name: str) -> None:
         """ROLLBACK TO: undo what came after the savepoint, which stays; a failed block goes on.

@@ -66,6 +66,10 @@ _TABLES: Final = _columns(
     ("last_vacuum last_autovacuum last_analyze last_autoanalyze", TIMESTAMPTZ),
     ("vacuum_count autovacuum_count analyze_count autoanalyze_count conflicts", BIGINT),
 )
+_PREPARED: Final = _columns(
+    *(("name statement", TEXT), ("prepare_time", TIMESTAMPTZ), ("parameter_types", array_of(TEXT))),
+    *(("from_sql", BOOLEAN), ("generic_plans custom_plans", BIGINT)),
+)
 _MEMBERS: Final = _columns(("node", INTEGER), ("address problem", TEXT))
 _SEGMENT_ROWS: Final = _columns(("count", INTEGER), ("keys dots data", BYTEA))
 _SEGMENT_CHANGES: Final = _columns(("vector", BYTEA), ("position", INTEGER), ("key", TEXT))
@@ -76,6 +80,7 @@ _ZEROS: Final = dict.fromkeys(
 
 VIEWS: Final = {
     "pg_cursors": "pg_cursor",
+    "pg_prepared_statements": "pg_prepared_statement",
     "pg_stat_activity": "pg_stat_get_activity",
     "pg_stat_all_tables": "pg_stat_get_tables",
     "pg_stat_database": "pg_stat_get_databases",
@@ -117,6 +122,7 @@ FUNCTIONS: Final = [
     _function("pg_export_snapshot", (), TEXT, "snapshots.export"),
     _function("pg_isolation_test_session_is_blocked", (INTEGER, array_of(INTEGER)), BOOLEAN, "is_blocked_by"),
     _function("pg_postmaster_start_time", (), TIMESTAMPTZ, "views.start_time"),
+    _function("pg_prepared_statement", (), _PREPARED, "statement_views.prepared"),
     _function("pg_stat_clear_snapshot", (), TEXT, "views.clear_snapshot"),
     _function("pg_stat_get_activity", (), _ACTIVITY, "describe"),
     _function("pg_stat_get_databases", (), _DATABASES, "views.databases"),

@@ -184,6 +184,39 @@ FLOWS = {
         BEGIN + PORTAL + query("FETCH p") + execute(1, "p") + query("MOVE p; FETCH p; CLOSE p") + execute(1, "p"),
         "C ZT 1 2 T D:1 C ZT D:2 s C T C C ZT E:34000",
     ),
+    "portal sees the rows of its bind": (
+        BEGIN + parse("SELECT count(*) FROM w") + bind(portal="p") + query(INSERT) + execute(0, "p") + SYNC,
+        "C ZT 1 2 C ZT D:0 C ZT",
+    ),
+    "block after commit": (
+        query("COMMIT; LOCK w") + query("COMMIT; SET LOCAL a.b = 1"),
+        "N:25P01 C C ZI N:25P01 C C ZI",
+    ),
+    "late isolation level": (query("SELECT 1; BEGIN ISOLATION LEVEL SERIALIZABLE"), "T D:1 C E:25001 ZI"),
+    "warning of a query": (query("SELECT pg_advisory_unlock(1)"), "T N:01000 D:f C ZI"),
+    "release restores the mode": (
+        query("BEGIN; SAVEPOINT s; SET TRANSACTION READ ONLY; RELEASE s; SHOW transaction_read_only"),
+        "C C C C T D:off C ZT",
+    ),
+    "forms of set": (
+        query("SET XML OPTION DOCUMENT; SET xmloption FROM CURRENT; RESET TRANSACTION ISOLATION LEVEL; SHOW xmloption")
+        + query("SET LOCAL none.such = 1")
+        + query("SET LOCAL no_such = 1"),
+        "C C C T D:document C ZI N:25P01 C ZI N:25P01 E:42704 ZI",
+    ),
+    "arguments of execute": (
+        query("PREPARE a (int) AS SELECT $1 + $2; PREPARE b (int, int) AS SELECT $1")
+        + query("EXECUTE a (1, 2); EXECUTE b (4, 5); EXECUTE a (1)"),
+        "C C ZI T D:3 C T D:4 C E:42601 ZI",
+    ),
+    "pg_prepared_statements": (
+        parse("SELECT $1 + 1", "a", [20])
+        + query("PREPARE b (date) AS SELECT $1 FROM w WHERE a = $2")
+        + query(
+            "SELECT concat(name, from_sql, parameter_types, left(statement, 9)) FROM pg_prepared_statements ORDER BY 1"
+        ),
+        "1 C ZI T D:af{bigint}SELECT $1 D:bt{date,integer}PREPARE b C ZI",
+    ),
     "portal scans forward": (BEGIN + PORTAL + query("FETCH 2 p; FETCH 0 p"), "C ZT 1 2 T D:1 D:2 C E:55000 ZE"),
     "portal ends with sync": (PORTAL + SYNC + query("FETCH p"), "1 2 ZI E:34000 ZI"),
     "portal ends with commit": (BEGIN + PORTAL + query("COMMIT AND CHAIN; FETCH p"), "C ZT 1 2 C E:34000 ZE"),
@@ -221,6 +254,25 @@ FLOWS = {
     ),
     "second begin": (query("BEGIN; BEGIN; SELECT x") + query("COMMIT"), "C N:25001 C E:42703 ZE C ZI"),
     "existing table": (query("CREATE TEMP TABLE IF NOT EXISTS w AS SELECT 1"), "N:42P07 C ZI"),
+    "skipped definitions": (
+        query(
+            "DROP TABLE IF EXISTS x, y; DROP TYPE IF EXISTS x; DROP SCHEMA IF EXISTS x; ALTER VIEW IF EXISTS x RENAME TO y"
+        )
+        + query("CREATE TEMP TABLE IF NOT EXISTS w (a int); CREATE INDEX IF NOT EXISTS w_pkey ON w (b)")
+        + query("ALTER TABLE w ADD IF NOT EXISTS a int, DROP IF EXISTS z, DROP CONSTRAINT IF EXISTS z")
+        + query("BEGIN; CREATE SCHEMA IF NOT EXISTS public; CREATE TYPE e AS ENUM ('a')")
+        + query("ALTER TYPE e ADD VALUE IF NOT EXISTS 'a'"),
+        (
+            "N:00000 N:00000 C N:00000 C N:00000 C N:00000 C ZI N:42P07 C N:42P07 C ZI N:00000 N:00000 N:42701 C ZI "
+            "C N:42P06 C C ZT N:42710 C ZT"
+        ),
+    ),
+    "definitions that are not skipped": (
+        query("BEGIN; CREATE TABLE IF NOT EXISTS x (a int); CREATE TEMP TABLE IF NOT EXISTS x (a int)")
+        + query("ALTER TABLE w ADD IF NOT EXISTS c int, DROP IF EXISTS b, DROP CONSTRAINT IF EXISTS w_pkey")
+        + query("CREATE SCHEMA IF NOT EXISTS x; DROP SCHEMA IF EXISTS x; DROP TABLE IF EXISTS w"),
+        "C C C ZT C ZT C C C ZT",
+    ),
     "end of an implicit block": (
         query(f"{INSERT}; COMMIT; DELETE FROM w; ROLLBACK") + COUNT,
         "C N:25P01 C C N:25P01 C ZI" + ONE,

@@ -48,6 +48,7 @@ SHOWN = {
     "extra_float_digits = 4": "22023",
     "intervalstyle = none": "22023",
     "bytea_output = base64": "22023",
+    "client_encoding = 'iso-8859-15'": "LATIN9",
     "block_size = 1": "55P02",
 }
 
