@@ -11,8 +11,8 @@ from exdbsql.engine.query.binder.merge import bind_merge
 from exdbsql.engine.query.binder.query import QueryBinder
 from exdbsql.engine.query.binder.with_clause import CommonTables
 from exdbsql.engine.query.ir.expressions import Expr
-from exdbsql.engine.query.ir.plan import OutputColumn, Plan, Project, Scan, output_columns, walk
-from exdbsql.engine.query.ir.statements import BoundStatement, Change, Insert, Merge, Update
+from exdbsql.engine.query.ir.plan import OutputColumn, Plan, Project, output_columns, walk
+from exdbsql.engine.query.ir.statements import BoundStatement, Change, Merge, Update
 from exdbsql.engine.query.rules import optimise
 from exdbsql.engine.query.semantics.collation_keys import collate_statement
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -45,14 +45,11 @@ def _with_changes(tree: syntax.Statement, context: StatementContext, statistics:
         parts.append((number, optimise(part, statistics) if isinstance(part, Plan) else _optimised(part, statistics)))
     if isinstance(tree, syntax.Query):
         plan = collate_statement(context, settle(context, queries.body(tree, None)), ctes)
-        bound = BoundStatement("select", optimise(plan, statistics), None, output_columns(plan), tuple(parts))
-    else:
-        assert isinstance(tree, syntax.Change)
-        change = _optimised(collate_statement(context, _change(tree, queries), ctes), statistics)
-        columns = change.returning.columns if change.returning is not None else ()
-        bound = BoundStatement(type(change).__name__.lower(), None, change, columns, tuple(parts))
-    _refuse_early_writes(bound, context)
-    return bound
+        return BoundStatement("select", optimise(plan, statistics), None, output_columns(plan), tuple(parts))
+    assert isinstance(tree, syntax.Change)
+    change = _optimised(collate_statement(context, _change(tree, queries), ctes), statistics)
+    columns = change.returning.columns if change.returning is not None else ()
+    return BoundStatement(type(change).__name__.lower(), None, change, columns, tuple(parts))
 
 
 def _change(node: syntax.Change, queries: QueryBinder) -> Change:
@@ -81,18 +78,3 @@ def _optimised(change: Change, statistics: DatabaseStatistics) -> Change:
     elif isinstance(change, Merge):
         change = replace(change, whens=tuple(replace(when, row=planned(when.row)) for when in change.whens))
     return replace(change, source=optimise(change.source, statistics))
-
-
-def _refuse_early_writes(bound: BoundStatement, context: StatementContext) -> None:
-    """ON CONFLICT writes row by row, which the other parts of a statement must not see."""
-    for change in bound.changes:
-        if not isinstance(change, Insert) or change.conflict is None or not bound.tables:
-            continue
-        name = change.row.table.name
-        others = [part for _, part in bound.tables if part is not change]
-        others += [part for part in (bound.query, bound.change) if part is not None and part is not change]
-        touched = {o.row.table.name for o in others if not isinstance(o, Plan)}
-        plans = [o if isinstance(o, Plan) else o.source for o in others]
-        touched |= {item.table for plan in plans for item in walk(plan) if isinstance(item, Scan)}
-        if name in touched:
-            raise context.unsupported(None, f'ON CONFLICT where another part of the statement uses "{name}"')

@@ -9,7 +9,7 @@ from exdbsql.engine.query.binder import rows, structures
 from exdbsql.engine.query.binder.definitions import bound_default
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.jsonb_assignment import assign_member
-from exdbsql.engine.query.binder.select_list import expanded_star
+from exdbsql.engine.query.binder.select_list import expanded
 from exdbsql.engine.query.ir.expressions import Call, Expr, null
 from exdbsql.engine.query.library.array_values import assigned_element, assigned_slice
 from exdbsql.engine.query.semantics import operators
@@ -33,13 +33,9 @@ def values_of(binder: ExpressionBinder, nodes: Sequence[syntax.Expression]) -> l
     """The values of a row, in which ``t.*`` stands for several."""
     values = []
     for node in nodes:
-        columns = expanded_star(binder, node)
-        values += [_value(binder, node)] if columns is None else [Value(node, column.expr) for column in columns]
+        exprs = [None] if isinstance(node, syntax.Default) else expanded(binder, node)
+        values += [Value(node, expr) for expr in exprs]
     return values
-
-
-def _value(binder: ExpressionBinder, node: syntax.Expression) -> Value:
-    return Value(node, None if isinstance(node, syntax.Default) else binder.bind(node))
 
 
 class InsertedRows:
@@ -132,7 +128,7 @@ def _assigned_values(binder: ExpressionBinder, node: syntax.Assignment) -> list[
     if node.is_list and isinstance(value, syntax.Row):
         values = values_of(binder, value.fields)
     elif count == 1:
-        values = [_value(binder, value)]
+        values = [Value(value, None if isinstance(value, syntax.Default) else binder.bind(value))]
     elif isinstance(value, syntax.Subquery):
         values = [Value(value, expr) for expr in rows.values(binder, value, count)]
     else:

@@ -19,6 +19,7 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.grouping_sets import Places, SetsOfKeys, is_grouping_set
 from exdbsql.engine.query.semantics.outputs import Output
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import TEXT
 
@@ -43,6 +44,9 @@ class GroupKeys:
         """Add the keys to the grouping."""
         if self._node.group:
             self._key_sets = SetsOfKeys(self._context, lambda item: self._key(item, outputs)).product(self._node.group)
+        if self.has_sets and not self._context.only_checks:  # A stored view stays valid, but cannot be read.
+            keys = set(self._places.values())
+            self.grouping.partial_keys = keys - keys.intersection(*filter(None, self._key_sets))
         if self._node.is_group_distinct:
             self._key_sets = list({frozenset(places): places for places in self._key_sets}.values())
 
@@ -66,7 +70,7 @@ class GroupKeys:
         at = position(self._context, item, sum(not output.hidden for output in outputs), "GROUP BY")
         if at is None and not (isinstance(item, syntax.ColumnRef) and self._binder.scope.has_column(item.parts[0])):
             at = named_output(self._context, item, outputs, "GROUP BY")
-        expr = self._binder.bind(item) if at is None else self._checked(item, outputs[at].expr)
+        expr = self._checked(item, self._binder.bind(item) if at is None else outputs[at].expr)
         if at is None or not self.has_sets:
             at = next((i for i, output in enumerate(outputs) if output.expr == expr), None)
         if expr.type is None:
@@ -77,9 +81,14 @@ class GroupKeys:
         return place
 
     def _checked(self, item: syntax.Expression, expr: Expr) -> Expr:
-        """An output column that becomes a key must not need the groups."""
+        """A key must not need the groups."""
         parts: Sequence[Expr] = (expr, *(self.sets.calls[at] for at in self.sets.used_in([expr])))
         rels = used_rels(parts)
+        uses_groups = self.grouping.rel in rels or self._window_rel in rels
+        if len(parts) > 1:
+            needs_level_2("a set-returning function in GROUP BY")
+        if self._context.only_checks and uses_groups and not follows_level_2():
+            return expr  # Earlier releases accepted such a view, although no query could read it.
         if self.grouping.rel in rels or any(map(Grouping.is_mask, walk(parts))):
             raise self._context.error(item, "aggregate functions are not allowed in GROUP BY", sqlstate.GROUPING_ERROR)
         if self._window_rel in rels:

@@ -7,6 +7,7 @@ column is functionally dependent and becomes another key.
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import TypeGuard, TypeVar
 
@@ -29,7 +30,11 @@ _KEY_PLACE = 1_000_000  # calls are numbered from here until the count of keys i
 
 @dataclass(slots=True)
 class Grouping:
-    """Keys and aggregates of one SELECT; `rel` is the relation of the groups."""
+    """Keys and aggregates of one SELECT; `rel` is the relation of the groups.
+
+    Attributes:
+        partial_keys: the positions of the keys that are missing from a grouping set other than the empty one.
+    """
 
     context: StatementContext
     scope: Scope
@@ -38,6 +43,7 @@ class Grouping:
     calls: list[AggregateCall] = field(default_factory=list)
     mask_used: bool = False
     nullable_keys: bool = False
+    partial_keys: Collection[int] = ()
 
     def aggregate(self, binder: ExpressionBinder, node: syntax.Call) -> Expr:
         """The column for one aggregate call."""
@@ -100,7 +106,9 @@ class Grouping:
 
     def _dependent(self, node: syntax.Node | None, column: Column) -> Expr:
         source = next(s for s in self.scope.relations if s.rel == column.rel)
-        grouped = {(key.rel, key.index) for key in self.keys if isinstance(key, Column)}
+        grouped = {
+            (k.rel, k.index) for i, k in enumerate(self.keys) if isinstance(k, Column) and i not in self.partial_keys
+        }
         if source.table is not None and source.table.primary_key is not None:
             positions = source.table.key_positions
             if all((source.rel, p) in grouped for p in positions):

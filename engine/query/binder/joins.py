@@ -14,6 +14,7 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.name_log import referent
 from exdbsql.engine.query.semantics.scope import Scope, Source, Visible, joined_source, renamed
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.syntax import nodes as syntax
 
 if TYPE_CHECKING:
@@ -64,6 +65,8 @@ class JoinBinder:
             if used_rels(right) & {source.rel for source in relations}:
                 message = "a LATERAL subquery cannot be the right side of this join"
                 raise self._context.error(node.right, message, sqlstate.INVALID_COLUMN_REFERENCE)
+        if node.alias is not None or node.using_alias is not None:
+            needs_level_2("an alias for a join")
         if node.using_alias is not None:
             merged = scope.visible[first.visible : first.visible + len(node.using)]
             scope.sources.append(joined_source(node.using_alias, self._context.new_rel(), merged, node.using))

@@ -2,39 +2,69 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
-from exdbsql.engine.query.ir.expressions import Expr
-from exdbsql.engine.query.ir.plan import Distinct, Limit, LimitWithTies, Plan, Sort
+from exdbsql.engine.query.ir.expressions import Call, Coalesce, Const, Expr
+from exdbsql.engine.query.ir.plan import Limit, LimitWithTies, OrderColumn, Plan, used_rels
+from exdbsql.engine.query.ir.volatility import gives_the_same
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.query import QueryBinder
 
+_MOST: Final = 2**63 - 1
 
-def limited(queries: QueryBinder, node: syntax.Query, plan: Plan, parent: Scope | None) -> Plan:
-    """The rows of `plan` that the query's LIMIT and OFFSET select."""
-    if node.limit is None and node.offset is None:
-        return plan
-    context = queries.context
 
-    def count(value: syntax.Expression | None, clause: str) -> Expr | None:
-        if value is None or isinstance(value, syntax.Null):
-            return None
-        bound = ExpressionBinder(context, Scope(context), queries, clause).bind(value)
-        return operators.assigned(context, value, bound, BIGINT, clause)
+@dataclass(frozen=True, slots=True)
+class Limits:
+    """The counts of one query. None stands for a missing clause."""
 
-    limit, offset = count(node.limit, "LIMIT"), count(node.offset, "OFFSET")
-    if not node.with_ties:
-        return plan if limit is None and offset is None else Limit(plan, limit, offset)
-    sort = plan.child if isinstance(plan, Distinct) else plan
-    if not node.order or not isinstance(sort, Sort):
-        raise context.error(node.limit, "WITH TIES cannot be specified without ORDER BY clause", sqlstate.SYNTAX_ERROR)
-    if limit is None:
-        raise context.error(node.limit, "row count cannot be null in FETCH FIRST ... WITH TIES clause", "2201W")
-    return LimitWithTies(plan, limit, offset, tuple(key.index for key in sort.keys[: len(node.order)]))
+    limit: Expr | None = None
+    offset: Expr | None = None
+    with_ties: bool = False
+
+    @classmethod
+    def of(cls, queries: QueryBinder, node: syntax.Query, parent: Scope | None) -> Limits:
+        """Bind the clauses, which may use the columns of outer queries."""
+        context = queries.context
+
+        def count(value: syntax.Expression | None, clause: str) -> Expr | None:
+            if value is None or isinstance(value, syntax.Null):
+                return None
+            bound = ExpressionBinder(context, Scope(context, parent), queries, clause).bind(value)
+            if parent is not None and used_rels(bound):
+                needs_level_2(f"a column in {clause}")
+            return operators.assigned(context, value, bound, BIGINT, clause)
+
+        limit = count(node.limit, "LIMIT")
+        if node.with_ties and not node.order:
+            message = "WITH TIES cannot be specified without ORDER BY clause"
+            raise context.error(node.limit, message, sqlstate.SYNTAX_ERROR)
+        if node.with_ties and limit is None:
+            raise context.error(node.limit, "row count cannot be null in FETCH FIRST ... WITH TIES clause", "2201W")
+        return cls(limit, count(node.offset, "OFFSET"), node.with_ties)
+
+    def applied(self, plan: Plan, order: Sequence[OrderColumn]) -> Plan:
+        """The selected rows of a plan that is sorted by `order`."""
+        if self.with_ties and self.limit is not None:
+            return LimitWithTies(plan, self.limit, self.offset, tuple(key.index for key in order))
+        return plan if self.limit is None and self.offset is None else Limit(plan, self.limit, self.offset)
+
+    def without_offset(self) -> Limits:
+        """Limits that also keep the rows which OFFSET skips. They keep all rows if a count must not be evaluated twice."""
+        if self.limit is None or not gives_the_same((self.limit, self.offset)):
+            return Limits()
+        if self.offset is None:
+            return self
+        counts = tuple(
+            Coalesce(BIGINT, False, (e, Const(BIGINT, False, n))) for e, n in ((self.limit, _MOST), (self.offset, 0))
+        )
+        return Limits(Call(BIGINT, False, "+", f"min({{0}} + {{1}}, {_MOST})", counts), None, self.with_ties)

@@ -10,10 +10,11 @@ from dataclasses import replace
 
 from exdbsql.engine.query.binder import literal_lists, locking_clauses
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
-from exdbsql.engine.query.binder.limits import limited
+from exdbsql.engine.query.binder.limits import Limits
 from exdbsql.engine.query.binder.locking_clauses import InheritedClause
 from exdbsql.engine.query.binder.order_by import OrderBinder
 from exdbsql.engine.query.binder.select import SelectBinder
+from exdbsql.engine.query.binder.select_list import expanded
 from exdbsql.engine.query.binder.with_clause import CommonTable, CommonTables
 from exdbsql.engine.query.functions.conversions import is_padded, without_padding
 from exdbsql.engine.query.ir.expressions import Const, Expr
@@ -23,7 +24,7 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import convert_outputs, projected, settle
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import bind_stored
+from exdbsql.schema.base.coercion_rules import bind_stored, needs_level_2
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.parse import Placeholders, parse_query
@@ -58,14 +59,17 @@ class QueryBinder:
         if isinstance(node, syntax.Select):
             return SelectBinder(self, node, parent, inherited).bind()
         locking_clauses.check_not_locked(node, inherited)
+        if isinstance(node, syntax.Values) and node.order:  # Its sort keys may be any expressions.
+            if not all(isinstance(key.value, (syntax.Number, syntax.ColumnRef, syntax.Collate)) for key in node.order):
+                needs_level_2("an expression in the ORDER BY of VALUES")
+            return self.body(_selected(node), parent)
         if isinstance(node, syntax.SetOperation):
             plan = self._set_operation(node, parent)
         else:
             assert isinstance(node, syntax.Values)
             plan = self._values(node, parent)
-        if node.order:
-            plan = Sort(plan, tuple(OrderBinder(self.context).over_columns(node.order, output_columns(plan))))
-        return limited(self, node, plan, parent)
+        order = OrderBinder(self.context).over_columns(node.order, output_columns(plan))
+        return Limits.of(self, node, parent).applied(Sort(plan, tuple(order)) if order else plan, order)
 
     def bind_text(
         self, query: str, rel: int, inherited: InheritedClause | None = None
@@ -108,7 +112,7 @@ class QueryBinder:
     def _values(self, node: syntax.Values, parent: Scope | None) -> Plan:
         run = literal_lists.find_rows(self.context, node)
         binder = ExpressionBinder(self.context, Scope(self.context, parent), self, "VALUES")
-        rows = [[binder.bind(e) for e in row.fields] for row in node.rows]
+        rows = [[expr for field in row.fields for expr in expanded(binder, field)] for row in node.rows]
         width = len(rows[0])
         if any(len(row) != width for row in rows):
             raise self.context.error(node, "VALUES lists must all be the same length", sqlstate.SYNTAX_ERROR)
@@ -123,6 +127,14 @@ class QueryBinder:
         rows = [[operators.resolved(self.context, node, e, TEXT) if e.type is None else e for e in r] for r in rows]
         columns = [replace(c, type=c.type or TEXT) for c in columns]
         return literal_lists.rows(self.context, run, rows, tuple(columns), range(width))
+
+
+def _selected(node: syntax.Values) -> syntax.Select:
+    """``VALUES ... ORDER BY ...`` as ``SELECT * FROM (VALUES ...) ORDER BY ...``."""
+    at = node.start
+    rows = syntax.DerivedTable(at, syntax.Alias(at, "*VALUES*", (), at), syntax.Values(at, rows=node.rows), False)
+    star = syntax.Target(at, syntax.Star(at, (), at), None, at, at)
+    return syntax.Select(at, None, node.order, node.limit, node.offset, node.with_ties, targets=[star], from_=[rows])
 
 
 def _differ_in_padding(left: SqlType | None, right: SqlType | None) -> bool:

@@ -1,12 +1,13 @@
 """Binds SELECT.
 
 The plan has the logical order of the clauses: FROM, WHERE, GROUP BY and aggregates, HAVING, windows, set-returning
-functions, the select list, DISTINCT, ORDER BY, LIMIT and row locks.
+functions, the select list, DISTINCT, ORDER BY, LIMIT and row locks. `late_outputs` describes an exception.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.binder import locking_clauses
@@ -14,7 +15,8 @@ from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.from_clause import FromBinder
 from exdbsql.engine.query.binder.group_by import GroupKeys
 from exdbsql.engine.query.binder.grouping import Grouping
-from exdbsql.engine.query.binder.limits import limited
+from exdbsql.engine.query.binder.late_outputs import SortInput, has_late_outputs
+from exdbsql.engine.query.binder.limits import Limits
 from exdbsql.engine.query.binder.locking_clauses import InheritedClause, Locking
 from exdbsql.engine.query.binder.order_by import OrderBinder
 from exdbsql.engine.query.binder.select_list import bind_targets
@@ -23,10 +25,12 @@ from exdbsql.engine.query.binder.windows import WindowCalls
 from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import Cut, Distinct, Filter, OrderColumn, OutputColumn, Plan, Project, Sort, Window
+from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.outputs import Output
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.sql_types import TEXT
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.query import QueryBinder
@@ -89,18 +93,14 @@ class SelectBinder:
             plan = self._grouped(plan, keys, outputs, having, windows)
         if windows.calls:
             plan = Window(windows.rel, plan, tuple(windows.calls))
-        if sets.calls:
-            plan, exprs = sets.expand(plan, [output.expr for output in outputs])
-            for output, expr in zip(outputs, exprs, strict=True):
-                output.expr = expr
         locks = () if locking is None else locking.bind(plan, outputs)
         if locks:
             plan = locking_clauses.with_row_ids(plan, locks, context)
+        order, limits = ordering.numbered(order, outputs), Limits.of(self._queries, node, scope.parent)
         visible = sum(1 for o in outputs if not o.hidden)
-        columns = tuple(OutputColumn(o.name, o.expr.type, o.expr.nullable) for o in outputs)
-        project = Project(plan, tuple(o.expr for o in outputs), columns, visible)
-        plan = self._distinct_and_sorted(project, ordering.numbered(order, outputs), distinct_on)
-        plan = limited(self._queries, node, plan, scope.parent)
+        self._check_distinct(visible, len(outputs), order, distinct_on)
+        plan = self._sorted(plan, outputs, order, distinct_on, sets, Limits() if locks else limits)
+        plan = limits.applied(plan, order)
         if locking is not None and locking.passes_up(plan, locks, len(outputs) - visible):
             return plan
         if locks:
@@ -124,26 +124,65 @@ class SelectBinder:
             sets.calls[at] = grouping.numbered(call)
         return plan if having is None else Filter(plan, (grouping.numbered(having),))
 
-    def _distinct_and_sorted(self, project: Project, order: list[OrderColumn], distinct_on: Sequence[int]) -> Plan:
+    def _check_distinct(self, visible: int, width: int, order: list[OrderColumn], distinct_on: Sequence[int]) -> None:
         context, node = self._context, self._node
-        plan: Plan = project
-        if (node.is_distinct or distinct_on) and not project.visible:
+        if (node.is_distinct or distinct_on) and not visible:
             raise context.error(node, "SELECT DISTINCT must have at least one column", sqlstate.SYNTAX_ERROR)
-        if node.is_distinct and not distinct_on:
-            if len(project.exprs) > project.visible:
-                message = "for SELECT DISTINCT, ORDER BY expressions must appear in select list"
-                raise context.error(node.order[0], message, sqlstate.INVALID_COLUMN_REFERENCE)
-            plan = Distinct(plan)
-        # PostgreSQL also sorts by the DISTINCT ON keys that ORDER BY omits, and applications rely on it.
-        implied = [i for i in dict.fromkeys(distinct_on) if all(key.index != i for key in order)]
-        if order or implied:
-            plan = Sort(plan, (*order, *(OrderColumn(i, False, False, True) for i in implied)))
-        if not distinct_on:
-            return plan
+        if node.is_distinct and not distinct_on and width > visible:
+            message = "for SELECT DISTINCT, ORDER BY expressions must appear in select list"
+            raise context.error(node.order[0], message, sqlstate.INVALID_COLUMN_REFERENCE)
         if any(key.index not in distinct_on for key in order[: len(set(distinct_on))]):
             message = "SELECT DISTINCT ON expressions must match initial ORDER BY expressions"
             raise context.error(node.distinct_on[0], message, sqlstate.INVALID_COLUMN_REFERENCE)
-        return Distinct(plan, tuple(distinct_on))
+
+    def _sorted(
+        self,
+        plan: Plan,
+        outputs: list[Output],
+        order: list[OrderColumn],
+        distinct_on: Sequence[int],
+        sets: SetCalls,
+        limits: Limits,
+    ) -> Plan:
+        """The output rows after DISTINCT and ORDER BY. Rows beyond `limits` may be missing."""
+        if self._node.is_distinct and not distinct_on:
+            return _in_order(Distinct(_project(plan, outputs, sets)), order, ())
+        keys = list(dict.fromkeys((*(key.index for key in order), *distinct_on)))
+        if sets.used_in([outputs[at].expr for at in keys]):
+            plan = _expanded(plan, outputs, sets)
+        if not order or not has_late_outputs(outputs, keys, sets):
+            return _in_order(_project(plan, outputs, sets), order, distinct_on)
+        for output in (outputs[at] for at in keys if outputs[at].expr.type is None):
+            output.expr = operators.resolved(self._context, output.node, output.expr, TEXT)
+        early = SortInput(plan, outputs, keys, sets)
+        order = [replace(key, index=keys.index(key.index)) for key in order]
+        plan = _in_order(early.project, order, [keys.index(at) for at in distinct_on])
+        if not sets.used_in([output.expr for output in outputs]):
+            plan = limits.without_offset().applied(plan, order)
+        return _project(early.stream(plan), outputs, sets)
+
+
+def _expanded(plan: Plan, outputs: list[Output], sets: SetCalls) -> Plan:
+    """Evaluate the set-returning functions of the outputs."""
+    if sets.calls:
+        plan, exprs = sets.expand(plan, [output.expr for output in outputs])
+        for output, expr in zip(outputs, exprs, strict=True):
+            output.expr = expr
+    return plan
+
+
+def _project(plan: Plan, outputs: list[Output], sets: SetCalls) -> Project:
+    plan = _expanded(plan, outputs, sets)
+    columns = tuple(OutputColumn(o.name, o.expr.type, o.expr.nullable) for o in outputs)
+    return Project(plan, tuple(o.expr for o in outputs), columns, sum(1 for o in outputs if not o.hidden))
+
+
+def _in_order(plan: Plan, order: Sequence[OrderColumn], distinct_on: Sequence[int]) -> Plan:
+    # PostgreSQL also sorts by the DISTINCT ON keys that ORDER BY omits, and applications rely on it.
+    implied = [i for i in dict.fromkeys(distinct_on) if all(key.index != i for key in order)]
+    if order or implied:
+        plan = Sort(plan, (*order, *(OrderColumn(i, False, False, True) for i in implied)))
+    return Distinct(plan, tuple(distinct_on)) if distinct_on else plan
 
 
 def _compares_expressions(node: syntax.Select) -> bool:

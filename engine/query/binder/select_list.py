@@ -4,6 +4,7 @@ from collections.abc import Sequence
 
 from exdbsql.engine.query.binder import whole_rows
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
+from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.semantics.column_names import column_name
 from exdbsql.engine.query.semantics.name_log import referent
 from exdbsql.engine.query.semantics.outputs import Output
@@ -24,6 +25,12 @@ def bind_targets(binder: ExpressionBinder, targets: Sequence[syntax.Target]) -> 
                 binder.context.name_log.labels[target] = columns[0].name
         outputs += columns
     return outputs
+
+
+def expanded(binder: ExpressionBinder, node: syntax.Expression) -> list[Expr]:
+    """The value of an expression, or the values that a star stands for."""
+    columns = expanded_star(binder, node)
+    return [binder.bind(node)] if columns is None else [column.expr for column in columns]
 
 
 def expanded_star(binder: ExpressionBinder, node: syntax.Expression) -> list[Output] | None:

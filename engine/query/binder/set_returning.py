@@ -12,6 +12,7 @@ from exdbsql.engine.query.functions.signatures import Resolved
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.plan import Plan, ProjectSet, rewrite, walk
 from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.syntax import nodes as syntax
 
 
@@ -27,6 +28,8 @@ class SetCalls:
         """Register a call and return its result column."""
         if len(found.columns) != 1:
             raise self.context.unsupported(node, f"{call.name} outside of FROM")
+        if any(isinstance(arg, Column) and arg.rel == self.rel for arg in call.args):
+            needs_level_2("a nested set-returning function")
         if call not in self.calls:
             self.calls.append(call)
         return Column(call.type, True, self.rel, self.calls.index(call), call.name)

@@ -20,6 +20,7 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import convert_outputs, settle
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax import tree
 
@@ -121,6 +122,10 @@ class CommonTables:
             name: [other for other in _free_names(cte.statement) if other != name and other in named]
             for name, cte in named.items()
         }
+        names = list(named)
+        reads_ahead = any(names.index(other) > at for at, name in enumerate(names) for other in needs[name])
+        if not reads_ahead or not follows_level_2():
+            return node.tables
         try:
             return [named[name] for name in TopologicalSorter(needs).static_order()]
         except CycleError:
@@ -179,6 +184,8 @@ class CommonTables:
         reference = f'recursive reference to query "{name}" must not appear'
         if name in _free_names(query.left):
             raise invalid(query.left, f"{reference} within its non-recursive term")
+        if query.with_ is not None or (isinstance(query.right, syntax.Select) and query.right.group):
+            needs_level_2("WITH or GROUP BY in a recursive query")
         if query.with_ is not None and name in _free_names(query.with_):
             raise invalid(query.with_, f"{reference} within a subquery")
         if list(_free_names(query.right)).count(name) > 1:

@@ -29,6 +29,8 @@ class AggregateCompiler:
 
     def rows(self, plan: Aggregate, frame: Frame) -> str:
         """Source of the list of groups: tuples of the keys and the aggregates."""
+        if not plan.keys and not plan.calls:  # The one group does not depend on the rows.
+            return "[()]"
         inner = Frame(self.module, frame.lines, dict(frame.env))
         count = None
         if is_row_count(plan):
@@ -126,8 +128,6 @@ class AggregateCompiler:
         frame.lines += append_to_lists(self.module, clauses, groups, key, member)
 
     def _one_group(self, plan: Aggregate, clauses: list[str], member: str, pattern: str, frame: Frame) -> str:
-        if not plan.calls:
-            return "[()]" if plan.scalar else "[]"
         source = clauses[0].split(" in ", 1)[1] if len(clauses) == 1 else ""
         if source.isidentifier() and (pattern == "_" or clauses[0] == f"for {member} in {source}"):
             members = source

@@ -34,6 +34,7 @@ from exdbsql.engine.query.ir.statements import (
     OnConflict,
     Returning,
     Update,
+    as_tuple,
 )
 from exdbsql.engine.txn.lock_needs import key_columns
 from exdbsql.engine.txn.table_code import free_columns
@@ -64,14 +65,18 @@ class ChangeCompiler:
         self.frame = module.root
         self.writes: list[str] = []
         self.is_only_change = False
+        self._bound = BoundStatement("")
 
     def compile(self, bound: BoundStatement) -> str:
         """Add the statement's lines and return the source of its result.
 
         All parts of the statement are evaluated before anything is written.
         """
+        self._bound = bound
         self.is_only_change = len(bound.changes) == 1
         only = None if bound.tables else bound.change
+        if only is not None and only.returning and any(isinstance(part, Scan) for part in walk(only.returning.exprs)):
+            only = None  # RETURNING must read the tables before the write.
         if isinstance(only, Insert) and is_one_row(only.source):
             return self._insert_row(only)
         if isinstance(only, (Update, Delete)) and is_by_key(only.source):
@@ -123,6 +128,8 @@ class ChangeCompiler:
             if conflict.new_row is not None:
                 update = self._replace_row(change.row, key, conflict.old_rel, conflict.new_row, body)
             lines += [f"if {old} is None:", *indented(insert), "else:", *indented(body.lines + update)]
+            if change.returning is not None and change.returning.marks_updates:
+                lines.append(f"row = (*row, 0 if {old} is None else 1)")
         self.frame.lines += lines
         return self._row_result(change, "row")
 
@@ -249,7 +256,8 @@ class ChangeCompiler:
         self._test_rows(change.row, rows, nullable, assigned)
         # Another part of the statement may have changed any column of these rows.
         known = self.module.bind("assigned", assigned) if self.is_only_change else "None"
-        self.writes.append(f"txn.update_many({store}, {changes}, {known})")
+        owned = changes if self.is_only_change else f"dict({changes})"  # `_on_trial` may write them first.
+        self.writes.append(f"txn.update_many({store}, {owned}, {known})")
         return self._result(change.row, change.returning, rows) if change.returning else count
 
     def _others(self, row: CheckedRow, returning: Returning | None) -> dict[int, str]:
@@ -410,7 +418,8 @@ class ChangeCompiler:
     def _write_with_conflicts(self, change: Insert, conflict: OnConflict, rows: str, store: str) -> str:
         arbiters = self.module.bind("arbiters", tuple(k.name for k in conflict.arbiters))
         if conflict.new_row is None:
-            return self.frame.assign("inserted", f"insert_or_skip(txn, {store}, {arbiters}, {rows})")
+            call = f"insert_or_skip(txn, {store}, {arbiters}, {rows})"
+            return self._on_trial(change, call, f"txn.insert_many({store}, {{0}})")
         old, new = self.module.name("old"), self.module.name("excluded")
         env = {conflict.old_rel: old, conflict.excluded_rel: new}
         body = Frame(self.module, [], env)
@@ -421,7 +430,33 @@ class ChangeCompiler:
         body.lines += self._new_row(change.row, conflict.new_row, body)
         name = self.module.name("merged")
         self.frame.define(name, [old, new], body, "row")
-        return self.frame.assign(
-            "written",
-            f"insert_or_update(txn, {store}, {arbiters}, {rows}, {name}, {self._conflict_mode(change.row, conflict)})",
+        call = (
+            f"insert_or_update(txn, {store}, {arbiters}, {rows}, {name}, {self._conflict_mode(change.row, conflict)})"
         )
+        actions = self._on_trial(change, call, f"apply_merge(txn, {store}, {{0}})")
+        if change.returning is None:
+            return actions
+        row = "(*row, 0 if key is None else 1)" if change.returning.marks_updates else "row"
+        return self.frame.assign("written_rows", f"[{row} for _, key, row in {actions}]")
+
+    def _on_trial(self, change: Insert, call: str, repetition: str) -> str:
+        """Emit `call`, which writes row by row to find the conflicts, and return the variable of its result.
+
+        The call must see what earlier parts of the statement write, and no other reader may see any write. If the
+        statement uses the table elsewhere, the writes are therefore undone, and `repetition` makes them at its end.
+        """
+        if not _is_used_elsewhere(change, self._bound):
+            return self.frame.assign("written", call)
+        self.frame.lines += self.writes
+        result = self.frame.assign("written", call)
+        self.frame.add("txn.abort_statement()")
+        self.writes.append(repetition.format(result))
+        return result
+
+
+def _is_used_elsewhere(change: Insert, bound: BoundStatement) -> bool:
+    """Whether a statement has another change, or may read the table of `change` after its conflicts are found."""
+    if len(bound.changes) > 1:
+        return True
+    later = (change.returning,) if change is bound.change else (bound.query, bound.tables)
+    return any(isinstance(node, Scan) and node.table == change.row.table.name for node in walk(as_tuple(later)))

@@ -5,7 +5,8 @@ The new row is a separate relation (`row_rel`). Constraints and RETURNING are ex
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, fields
+from typing import Any, Final
 
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import OutputColumn, Plan
@@ -27,10 +28,14 @@ class CheckedRow:
 
 @dataclass(frozen=True, slots=True)
 class Returning:
-    """The expressions of RETURNING."""
+    """The expressions of RETURNING.
+
+    With `marks_updates`, each row of an INSERT has a further column: 1 if ON CONFLICT has updated it, and otherwise 0.
+    """
 
     exprs: tuple[Expr, ...]
     columns: tuple[OutputColumn, ...]
+    marks_updates: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,6 +110,18 @@ class Merge:
 
 
 Change = Insert | Update | Delete | Merge
+
+STATEMENT_FIELDS: Final[dict[type, tuple[str, ...]]] = {
+    cls: tuple(one.name for one in fields(cls))
+    for cls in (Insert, Update, Delete, Merge, MergeWhen, OnConflict, Returning)
+}
+
+
+def as_tuple(value: Any) -> Any:
+    """Convert the parts of a change to tuples, which `walk` can enter."""
+    if type(value) in STATEMENT_FIELDS:
+        value = tuple(getattr(value, name) for name in STATEMENT_FIELDS[type(value)])
+    return tuple(map(as_tuple, value)) if isinstance(value, tuple) else value
 
 
 @dataclass(slots=True)

@@ -1,8 +1,9 @@
 """Finds the plan nodes that produce their rows on demand instead of as a list.
 
-A series or a recursive query can be far larger than memory, and LIMIT and EXISTS stop reading early. Every node on the
-path between the two is pipelined, unless a node on that path needs its whole input: a sort, an aggregate, a window,
-INTERSECT, EXCEPT, a full join or the build side of a hash join. Other nodes build lists, which is faster.
+A series or a recursive query can be far larger than memory, and LIMIT and EXISTS stop reading early. A volatile function
+must not run for the rows that they do not read. Every node on the path between the two is pipelined, unless a node on
+that path needs its whole input: a sort, an aggregate, a window, INTERSECT, EXCEPT, a full join or the build side of a
+hash join. Other nodes build lists, which is faster.
 """
 
 from __future__ import annotations
@@ -23,11 +24,13 @@ from exdbsql.engine.query.ir.plan import (
     Project,
     ProjectSet,
     Recursive,
+    Scan,
     SetOperation,
     With,
     walk,
 )
 from exdbsql.engine.query.ir.statements import BoundStatement, Update
+from exdbsql.engine.query.ir.volatility import differs_per_call
 from exdbsql.engine.query.library.series import ITERATORS
 from exdbsql.schema.base.recursion import recursive
 
@@ -85,7 +88,11 @@ class Pipelining:
                 return any(map(is_series, plan.calls))
             case ProjectSet():
                 return self._visit(plan.child) or any(map(is_series, plan.calls))
-            case Project() | Filter() | Cut() | Limit(locks=()) | Distinct(on=None):
+            case Project(exprs=exprs) | Filter(conditions=exprs):
+                return self._visit(plan.child) or differs_per_call(exprs)
+            case Scan():
+                return differs_per_call(plan.filters)
+            case Cut() | Limit(locks=()) | Distinct(on=None):
                 return self._visit(plan.child)
             case Derived():
                 return self._visit(plan.plan)

@@ -99,15 +99,18 @@ def insert_or_update(
     rows: Sequence[tuple[Any, ...]],
     merged: Callable[[tuple[Any, ...], tuple[Any, ...]], tuple[Any, ...] | None],
     mode: int,
-) -> list[tuple[Any, ...]]:
-    """Insert each row, or replace the one it conflicts with by what `merged` makes of both (None: leave it)."""
-    written = []
+) -> list[tuple[str, Any, Any]]:
+    """Insert each row, or replace the one it conflicts with by what `merged` makes of both (None: leave it).
+
+    Returns what was written, as actions for `apply_merge`.
+    """
+    written: list[tuple[str, Any, Any]] = []
     touched: set[Any] = set()
     for row in rows:
         conflict = find_conflict(txn, store, arbiters, row)
         if conflict is None:
             touched.add(txn.insert(store, row))
-            written.append(row)
+            written.append(("insert", None, row))
             continue
         key, old = conflict
         if key in touched:
@@ -121,7 +124,7 @@ def insert_or_update(
         if new is not None:
             txn.update(store, key, new)
             touched.add(key)
-            written.append(new)
+            written.append(("update", key, new))
     return written
 
 

@@ -5,13 +5,19 @@ point order. Equality is the same in all collations.
 """
 
 from collections.abc import Callable
-from dataclasses import fields, replace
+from dataclasses import replace
 from typing import Any, Final, TypeVar
 
 from exdbsql.engine.query.functions.aggregates import find_aggregate
 from exdbsql.engine.query.ir import plan as p
 from exdbsql.engine.query.ir.expressions import Call, Column, Compare, Const, Expr, Quantified
-from exdbsql.engine.query.ir.statements import Change, Delete, Insert, Merge, MergeWhen, OnConflict, Returning, Update
+from exdbsql.engine.query.ir.statements import (
+    STATEMENT_FIELDS,
+    Change,
+    Insert,
+    Returning,
+    as_tuple,
+)
 from exdbsql.engine.query.library import icu
 from exdbsql.engine.query.semantics.collation_derivation import COLLATE, Collations, has_icu_column, is_collatable
 from exdbsql.engine.query.semantics.context import StatementContext
@@ -24,16 +30,12 @@ T = TypeVar("T")
 
 _INEQUALITIES: Final = ("<", "<=", ">", ">=")
 _HYPOTHETICAL_SETS: Final = ("rank", "dense_rank", "percent_rank", "cume_dist")
-_STATEMENT_FIELDS: Final[dict[type, tuple[str, ...]]] = {
-    cls: tuple(field.name for field in fields(cls))
-    for cls in (Insert, Update, Delete, Merge, MergeWhen, OnConflict, Returning)
-}
 
 
 def collate_statement(context: StatementContext, body: T, ctes: tuple[tuple[int, p.Plan | Change], ...] = ()) -> T:
     """Apply collations to a plan or a change. `ctes` are the common table expressions that it does not contain."""
     parts = body, *(part for _, part in ctes)
-    nodes = list(p.walk(tuple(map(_as_tuple, parts))))
+    nodes = list(p.walk(tuple(map(as_tuple, parts))))
     tables = {node.rel: context.dictionary.table(node.table) for node in nodes if isinstance(node, p.Scan)}
     for part in parts:
         if isinstance(part, Change):
@@ -60,13 +62,6 @@ def _is_clause(node: Any) -> bool:
     return type(node) is Call and node.name == COLLATE
 
 
-def _as_tuple(value: Any) -> Any:
-    """Convert the parts of a change to tuples, which `walk` can enter."""
-    if type(value) in _STATEMENT_FIELDS:
-        value = tuple(getattr(value, name) for name in _STATEMENT_FIELDS[type(value)])
-    return tuple(map(_as_tuple, value)) if isinstance(value, tuple) else value
-
-
 def _returned(change: Change) -> p.Plan:
     returning = change.returning or Returning((), ())
     return p.Values((returning.exprs,), returning.columns)
@@ -91,7 +86,7 @@ class _Rewriter:
     def apply(self, old: Any) -> Any:
         if type(old) is tuple:
             return tuple([self.apply(item) for item in old])
-        names = p.CHILD_FIELDS.get(type(old)) or _STATEMENT_FIELDS.get(type(old))
+        names = p.CHILD_FIELDS.get(type(old)) or STATEMENT_FIELDS.get(type(old))
         new = replace(old, **{name: self.apply(getattr(old, name)) for name in names}) if names else old
         match old:
             case Call():
