@@ -21,6 +21,7 @@ from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn.rebuilds import RowChange, has_labels_of
 from exdbsql.schema.base.coercion_rules import prefer_level_2
+from exdbsql.schema.changes.alter_changes import ordered
 from exdbsql.schema.changes.foreign_key_rules import referencing
 from exdbsql.schema.model.ddl_actions import SetType
 from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement, RenameLabel
@@ -45,7 +46,7 @@ def single_steps(before: Dictionary, statement: DdlStatement) -> Iterator[tuple[
             yield statement, made
         return
     made = before
-    for action in statement.actions:
+    for action in ordered(before, statement).actions:
         step = replace(statement, actions=(action,))
         after = made.with_ddl(step)
         if after is not made:

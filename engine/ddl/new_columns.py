@@ -17,6 +17,7 @@ from exdbsql.engine.txn import constraints
 from exdbsql.engine.txn.foreign_key_actions import check_parents
 from exdbsql.engine.txn.overlay import Overlay
 from exdbsql.engine.txn.rebuilds import RowChange
+from exdbsql.schema.changes.alter_changes import ordered
 from exdbsql.schema.errors import ConflictError, DdlNotSupportedError
 from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, AlterAction, SetType, ValidateConstraint
 from exdbsql.schema.model.ddl_statements import AlterDomain, AlterTable, DdlStatement
@@ -123,7 +124,7 @@ def with_key_last(statement: DdlStatement, before: Dictionary) -> DdlStatement:
     if not isinstance(statement, AlterTable) or statement.name not in before.tables:
         return statement
     actions: list[AlterAction] = []
-    for action in statement.actions:
+    for action in ordered(before, statement).actions:
         if (
             isinstance(action, AddColumn)
             and any(added.primary for added in action.constraints)

@@ -49,6 +49,7 @@ from exdbsql.schema.model.ddl_statements import (
     DropTable,
     DropType,
     DropView,
+    NoEffect,
 )
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.queries import read_relations
@@ -85,6 +86,8 @@ def for_temporary(statement: DdlStatement, temporary: PrivateCatalog | None, bel
             return replace(statement, name=_plain(name)) if _is_known(name, known.relation_names()) else None
         case AlterSequence(name):
             return replace(statement, name=_plain(name)) if _is_known(name, known.sequences) else None
+        case NoEffect(relation=str(name)):
+            return replace(statement, relation=_plain(name)) if _is_known(name, known.relation_names()) else None
         case CreateIndex(index):
             if not _is_known(index.table, known.tables):
                 return None

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from uuid import UUID, uuid4
 
 from exdbsql.engine.txn.sequences import SequenceValues, after_value
-from exdbsql.schema.base.identifiers import did_you_mean, fold
+from exdbsql.schema.base.identifiers import did_you_mean, fold, truncate_name
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
 from exdbsql.schema.errors import OperationalError, ProgrammingError
 from exdbsql.schema.model.access import SUPERUSER, ObjectKey
@@ -282,5 +282,5 @@ def plain_name(text: str) -> str:
     """The name that a text means: folded unless quoted, ``public.`` taken away."""
     name = text.strip().removeprefix("public.").removeprefix('"public".')
     if len(name) > 1 and name[0] == name[-1] == '"':
-        return name[1:-1].replace('""', '"')
-    return fold(name)
+        return truncate_name(name[1:-1].replace('""', '"'))
+    return truncate_name(fold(name))

@@ -174,6 +174,7 @@ class CreateTableAs:
         if_not_exists: whether an existing table is left alone.
         query: text of the query.
         with_data: whether its rows are stored.
+        parts: the name as it was written.
     """
 
     kind: str
@@ -182,7 +183,8 @@ class CreateTableAs:
     if_not_exists: bool
     query: str
     with_data: bool
-    on_commit: OnCommit | None = None
+    on_commit: OnCommit | None
+    parts: tuple[str, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -503,7 +505,8 @@ def _create_table_as(reader: TokenReader) -> Control | None:
     token = reader.peek()
     if token is None or token.kind not in (TokenKind.WORD, TokenKind.QUOTED_NAME):
         return None
-    name = _table(reader).removeprefix("public.")
+    parts = reader.dotted_name("the name of a table")
+    name = ".".join(parts).removeprefix("public.")
     columns: list[str] = []
     if reader.accept_symbol("("):
         while (token := reader.peek()) is not None and token.kind in (TokenKind.WORD, TokenKind.QUOTED_NAME):
@@ -531,7 +534,7 @@ def _create_table_as(reader: TokenReader) -> Control | None:
     kind_word = "" if kind is None or is_temporary else kind.value.upper()
     name = name.removeprefix(f"{TEMPORARY_SCHEMA}.")
     query = reader.slice(start, end)
-    return CreateTableAs(kind_word, name, tuple(columns), if_not_exists, query, with_data, on_commit)
+    return CreateTableAs(kind_word, name, tuple(columns), if_not_exists, query, with_data, on_commit, parts)
 
 
 def _dotted(reader: TokenReader, name: str) -> str:

@@ -21,7 +21,7 @@ from exdbsql.schema.sqlstate import SYNTAX_ERROR
 def create_table_as(
     session: CommandSession, transaction: Transaction, query: PlannedStatement, statement: CreateTableAs
 ) -> int:
-    """Make the table and fill it; how many rows it has.
+    """Make the table and fill it; how many rows it has. The caller undoes a failure.
 
     Raises:
         ProgrammingError: the relation exists (42P07), two columns have one name (42701), too many names (42601).
@@ -52,12 +52,8 @@ def create_table_as(
     # Not what the name means now: that may be a temporary table, which hides the new one.
     catalog = transaction.catalog if statement.on_commit is None else transaction.temporary
     if rows and catalog is not None:
-        try:
-            transaction.insert_many(catalog.tables[statement.name], rows)
-            transaction.end_statement()
-        except BaseException:
-            transaction.abort_statement()
-            raise
+        transaction.insert_many(catalog.tables[statement.name], rows)
+        transaction.end_statement()
     return len(rows)
 
 

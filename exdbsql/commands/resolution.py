@@ -39,11 +39,9 @@ def resolved_statement(statement: Control, sql: str, names: Names) -> Control:
         case NoEffect():
             return replace(statement, relations=tuple(replace(r, name=relation(r.name)) for r in statement.relations))
         case CreateTableAs():
-            at = 1 + next(at for at, token in enumerate(tokens) if token.is_word("table"))
-            parts = tuple(part.value for part in dotted_name(tokens, at + 3 * statement.if_not_exists))
             if statement.on_commit is None:
-                return replace(statement, name=names.new(parts))
-            if statement.name != bare_name(parts[-1]):
+                return replace(statement, name=names.new(statement.parts))
+            if statement.name != bare_name(statement.parts[-1]):
                 message = "cannot create temporary relation in non-temporary schema"
                 raise ProgrammingError(message, sqlstate=INVALID_TABLE_DEFINITION)
         case SetConstraints() if statement.names:

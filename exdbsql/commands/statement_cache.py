@@ -15,6 +15,7 @@ from exdbsql.commands.binding import fast_binder
 from exdbsql.commands.control import Control, parse_control
 from exdbsql.commands.executemany import run_inserts
 from exdbsql.commands.roles import AccessText
+from exdbsql.commands.select_into import read_select_into
 from exdbsql.common.result import ColumnInfo, Parameters, Row, Shape
 from exdbsql.common.statement_arguments import check_text
 from exdbsql.engine.mvcc.catalog import Catalog
@@ -385,6 +386,8 @@ class StatementCache:
         try:
             planned = self._of(self._planner.prepare(sql))
         except ProgrammingError as error:
+            if error.sqlstate == states.SYNTAX_ERROR and (control := read_select_into(sql)) is not None:
+                return control  # the binder refuses INTO, so that other queries need no test for it
             if not parameters or error.sqlstate not in _TYPE_ERRORS:
                 raise
             placeholders = self._planner.placeholders(sql)

@@ -34,10 +34,10 @@ def truncate(session: CommandSession, database: CommandDatabase, statement: Trun
     stores: dict[TableStore, None] = {}
     for name in statement.tables:
         store = named_table(tables, name)
-        if store is None:
+        if store is None and name not in session.dictionary.relation_names():
             hint = did_you_mean(name, tables)
             raise ProgrammingError(f'relation "{name}" does not exist', sqlstate=UNDEFINED_TABLE, hint=hint)
-        if store.definition.query is not None:
+        if store is None or store.definition.query is not None:
             raise ProgrammingError(f'"{name}" is not a table', sqlstate=WRONG_OBJECT_TYPE)
         stores[store] = None
     _add_referring(stores, session, cascade=statement.cascade)

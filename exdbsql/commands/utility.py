@@ -53,7 +53,7 @@ from exdbsql.common.result import Answer, Shape
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.notices import Notice
-from exdbsql.schema.errors import InternalError, OperationalError
+from exdbsql.schema.errors import InternalError, OperationalError, ProgrammingError
 from exdbsql.schema.model.access_actions import ConfigureRole
 
 NO_TRANSACTION: Final = Notice("WARNING: there is no transaction in progress", states.NO_ACTIVE_SQL_TRANSACTION)
@@ -234,9 +234,13 @@ def _set_modes(session: CommandSession, modes: Modes, for_session: bool) -> Answ
 
 
 def _create_table_as(session: CommandSession, database: CommandDatabase, statement: CreateTableAs) -> Answer:
-    known = session.tables.get(statement.name)
+    names = session.names
     is_temporary = statement.on_commit is not None
-    if statement.if_not_exists and known is not None and known.definition.is_temporary >= is_temporary:
+    if (
+        statement.if_not_exists
+        and names.is_relation(statement.name)
+        and names.is_temporary(statement.name) >= is_temporary
+    ):
         session.notice(Notice(f'NOTICE: relation "{statement.name}" already exists, skipping', states.DUPLICATE_TABLE))
         return _done("CREATE TABLE AS")
     if not is_temporary:
@@ -246,10 +250,17 @@ def _create_table_as(session: CommandSession, database: CommandDatabase, stateme
 
     def make(transaction: Transaction) -> None:
         nonlocal count
-        count = create_table_as(session, transaction, session.plan_query(statement.query), statement)
+        mark = transaction.savepoint()  # the query may change rows
+        try:
+            count = create_table_as(session, transaction, session.plan(statement.query), statement)
+        except BaseException:
+            transaction.rollback_to(mark)
+            raise
 
-    uses_replicated = session.plan_query(statement.query).uses_replicated or not is_temporary
-    session.perform(make, replicated=uses_replicated)
+    query = session.plan(statement.query)
+    if query.shape.kind != "SELECT":
+        raise ProgrammingError("expected a query", sqlstate=states.SYNTAX_ERROR)
+    session.perform(make, replicated=query.uses_replicated or not is_temporary)
     return Shape("SELECT"), None, count, None
 
 

@@ -27,7 +27,7 @@ from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.statistics import Statistics
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
-from exdbsql.schema.base.coercion_rules import LEVEL_1_RULES, LEVEL_2_RULES
+from exdbsql.schema.base.coercion_rules import LEVEL_1_RULES, LEVEL_2_RULES, rules_version
 from exdbsql.schema.base.locks import new_reentrant_lock
 from exdbsql.schema.ddl.features import new_feature
 from exdbsql.schema.errors import IntegrityError, InterfaceError
@@ -256,7 +256,7 @@ class Database:
     def _admit_ddl_in_transaction(self, text: str, statement: DdlStatement, dictionary: Dictionary) -> int:
         """Like `_admit_ddl`, but return the version of the rules under which the transaction runs the statement."""
         self._admit_ddl(text, statement, dictionary)
-        return LEVEL_2_RULES if self.replication is None else max(self.replication.ddl_rules(), LEVEL_1_RULES)
+        return rules_version() if self.replication is None else max(self.replication.ddl_rules(), LEVEL_1_RULES)
 
     def _require_ddl_level(self, text: str, statement: DdlStatement, dictionary: Dictionary) -> bool:
         """Activate the level that a statement over `dictionary` needs, and return whether it may use EXTENDED_DDL."""

@@ -7,6 +7,7 @@ registers after it has opened the database.
 
 import logging
 import re
+from contextlib import suppress
 from dataclasses import dataclass, field, fields, replace
 from pathlib import Path
 from typing import Any, Final
@@ -23,6 +24,7 @@ from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.query.definitions.date_literals import may_have_styled_dates, with_iso_dates
 from exdbsql.engine.txn.sequences import restarted_by
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import LEVEL_1_RULES, LEVEL_2_RULES, rules
 from exdbsql.schema.base.passwords import redact
 from exdbsql.schema.base.statements import StatementText, first_keywords, split_statements
 from exdbsql.schema.ddl.files import definitions_in, schema_text
@@ -70,13 +72,21 @@ def _definitions(dictionary: Dictionary) -> dict[str, Any]:
 def load_startup_schema(source: str | Path) -> Dictionary:
     """Read a start-up schema from a file or a text. Errors carry the file, line and column."""
     with schema_text(source) as text, hiding_passwords():
+        # A schema that feature level 1 accepts must give the same definitions as on its nodes and in their stored data.
+        with suppress(Error):
+            return _load(text, source, LEVEL_1_RULES)
+        return _load(text, source, LEVEL_2_RULES)
+
+
+def _load(text: str, source: str | Path, version: int) -> Dictionary:
+    with rules(version):
         dictionary = _plain_definitions(text, source)
-        if dictionary is not None:
-            seed = _restarted_sequences(text)
-        else:
-            with Database(STARTUP_DATABASE, Engine(Dictionary())) as database:
-                _Script(database.open_session(), text).run()
-                seed, dictionary = Seed.of(database.engine), database.dictionary
+    if dictionary is not None:
+        seed = _restarted_sequences(text)
+    else:
+        with Database(STARTUP_DATABASE, Engine(Dictionary())) as database:
+            _Script(database.open_session(), text, version).run()
+            seed, dictionary = Seed.of(database.engine), database.dictionary
     return dictionary if seed is None else SeededDictionary(**_definitions(dictionary), seed=seed)
 
 
@@ -122,9 +132,10 @@ def _restarted_sequences(ddl: str) -> Seed | None:
 
 
 class _Script:
-    """One run of a script, which stops at the first error."""
+    """One run of a script, which stops at the first error. `version` selects the rules for ALTER and DROP."""
 
-    def __init__(self, session: Session, text: str) -> None:
+    def __init__(self, session: Session, text: str, version: int) -> None:
+        self._version = version
         session.autocommit = True
         self._session = session
         self._text = text
@@ -136,7 +147,9 @@ class _Script:
             if self._session.transaction_state == IDLE:
                 transaction_start = statement.offset
             try:
-                self._execute(statement.text)
+                alters = first_keywords(statement.text)[:1] in (("ALTER",), ("DROP",))
+                with rules(self._version if alters else LEVEL_2_RULES):
+                    self._execute(statement.text)
             except Error as error:
                 self._locate(error, statement)
                 raise

@@ -4,6 +4,7 @@ Most sessions use the database's catalog. A session with uncommitted DDL (:mod:`
 temporary tables (:mod:`exdbsql.engine.ddl.temporary`) has a private catalog and private plans.
 """
 
+from collections.abc import Callable
 from contextlib import suppress
 from threading import get_ident
 from typing import Any, Final
@@ -20,7 +21,9 @@ from exdbsql.engine.ddl.rebase import rebase
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.txn.catalogs import SessionCatalog
 from exdbsql.schema import sqlstate as states
+from exdbsql.schema.base.identifiers import long_names
 from exdbsql.schema.base.lock_modes import ACCESS_SHARE_LOCK
+from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.base.stored_names import bare_name, split_name
 from exdbsql.schema.errors import Error, IntegrityError, NoQuorumError, ProgrammingError
 from exdbsql.schema.model.access import ObjectKey, denied
@@ -48,8 +51,14 @@ class SessionPlans:
     """
 
     def __init__(
-        self, database: SessionOwner, settings: Settings, block: TransactionBlock, guard: ConcurrencyGuard
+        self,
+        database: SessionOwner,
+        settings: Settings,
+        block: TransactionBlock,
+        guard: ConcurrencyGuard,
+        notice: Callable[[str], None],
     ) -> None:
+        self._notice, self._with_long_names = notice, ""
         self._database, self._engine, self._settings, self._block, self._guard = (
             database,
             database.engine,
@@ -221,7 +230,7 @@ class SessionPlans:
         running, dictionary = self._guard.running, self.catalog.dictionary
         running.thread = get_ident()
         try:
-            found = self.statements.prepare(sql, keep=keep, parameters=parameters)
+            found = self._prepare(sql, keep, parameters)
             if isinstance(found, WITH_NAMES):
                 found = resolved_statement(found, sql, Names(self.catalog.dictionary, self.path))
             missing = "" if keep else self._missing_table(found)
@@ -245,6 +254,20 @@ class SessionPlans:
         if isinstance(found, PlannedStatement) and found.uses_replicated:
             self._database.wait_ready()
         return found
+
+    def _prepare(self, sql: str, keep: bool, parameters: Any) -> PlannedStatement | Control | DdlText:
+        """Call `StatementCache.prepare`, and report truncated names. A protocol may prepare one statement repeatedly."""
+        truncated: dict[str, str] = {}
+        token = long_names.set(None if sql is self._with_long_names else truncated)
+        try:
+            return self.statements.prepare(sql, keep=keep, parameters=parameters)
+        finally:
+            long_names.reset(token)
+            for name, short in truncated.items():
+                self._with_long_names = sql
+                self._notice(
+                    Notice(f'NOTICE: identifier "{name}" will be truncated to "{short}"', states.NAME_TOO_LONG)
+                )
 
     def _look_up_authorized(self, sql: str, parameters: Any) -> PlannedStatement | Control | DdlText:
         found = self._look_up(sql, parameters)

@@ -74,7 +74,7 @@ class Session:
         self.block: TransactionBlock = block
         block.early = None if database.replication is None else database.replication.log.early
         guard = self._guard = ConcurrencyGuard(block, self._running, in_cluster=in_cluster)
-        plans = self.plans = SessionPlans(database, self.settings, block, guard)
+        plans = self.plans = SessionPlans(database, self.settings, block, guard, self.notice)
         timer = self.timer = StatementTimer(self, database.statistics)
         committer = Committer(self.settings, block, locks, guard, timer, self.consistency)
         utilities = Utilities(self, database, block, guard, timer, committer)

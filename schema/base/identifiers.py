@@ -6,13 +6,18 @@ An unquoted name folds to lower case, and a quoted name is unchanged (PostgreSQL
 import difflib
 import re
 from collections.abc import Iterable
+from contextvars import ContextVar
 from typing import Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.stored_names import SEPARATOR, bare_name, schema_of, sibling_name
 from exdbsql.schema.errors import ProgrammingError
 
 MAX_NAME_BYTES: Final = 63
+
+long_names: Final[ContextVar[dict[str, str] | None]] = ContextVar("long names", default=None)
+"""If set, receives each name that the lexer truncates, with the result."""
 
 # PostgreSQL's keywords that cannot name a table or a column without quotes (pg_get_keywords, categories R, T and C).
 _RESERVED = """
@@ -68,6 +73,18 @@ def truncate_name(name: str) -> str:
     return name if len(encoded) <= MAX_NAME_BYTES else encoded[:MAX_NAME_BYTES].decode("utf-8", "ignore")
 
 
+def name_of_token(name: str) -> str:
+    """Like `truncate_name`, for the lexer. Feature level 1 keeps a long name, which no object can have."""
+    if len(name) <= MAX_NAME_BYTES and name.isascii():
+        return name
+    short = truncate_name(name)
+    if short == name or not follows_level_2():
+        return name
+    if (found := long_names.get()) is not None:
+        found[name] = short
+    return short
+
+
 def quote_name(name: str) -> str:
     """`name` as SQL text that reads back as `name`: quoted only where it must be."""
     if _PLAIN.fullmatch(name) and name not in RESERVED_WORDS:
@@ -86,7 +103,7 @@ def quote_text(text: str) -> str:
 
 
 def check_name(name: str) -> None:
-    """Raises ProgrammingError for an empty name (42601) or one of more than 63 bytes (42622, PostgreSQL truncates it)."""
+    """Raises ProgrammingError for an empty name (42601) or one of more than 63 bytes (42622), as in old logs."""
     if not name:
         raise ProgrammingError("a name must not be empty", sqlstate=sqlstate.SYNTAX_ERROR)
     if len(bare_name(name).encode("utf-8", "surrogatepass")) > MAX_NAME_BYTES:

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.base.escapes import decode_unicode_escapes
-from exdbsql.schema.base.identifiers import fold, truncate_name
+from exdbsql.schema.base.identifiers import fold, name_of_token
 from exdbsql.schema.errors import ProgrammingError
 
 
@@ -103,7 +103,7 @@ def scan(text: str, start: int = 0) -> Iterator[Token]:
         start, position = found.span(kind)
         raw = found[kind]
         if kind == "word":
-            yield _new(Token, (_WORD, truncate_name(fold(raw)), start, position))
+            yield _new(Token, (_WORD, name_of_token(fold(raw)), start, position))
         elif kind in _PLAIN_KINDS:
             yield _new(Token, (_PLAIN_KINDS[kind], raw, start, position))
         elif kind == "comment":
@@ -170,7 +170,7 @@ def _token(text: str, kind: str, raw: str, start: int) -> Token:
         with suppress(ProgrammingError):
             value = decode_unicode_escapes(value, escape, start, text)
     if kind == "quoted":
-        return Token(TokenKind.QUOTED_NAME, truncate_name(value), start, end)
+        return Token(TokenKind.QUOTED_NAME, name_of_token(value), start, end)
     return Token(TokenKind.STRING, value, start, end)
 
 

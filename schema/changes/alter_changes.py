@@ -7,11 +7,14 @@ be changed.
 
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.changes import alter_constraints, alter_identity, alter_renames
+from exdbsql.schema.changes.action_order import in_valid_order
 from exdbsql.schema.changes.alter_rules import (
     column_of,
     indexes_using,
@@ -20,7 +23,7 @@ from exdbsql.schema.changes.alter_rules import (
     require_unreferenced,
 )
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys
-from exdbsql.schema.changes.table_changes import with_own_sequence
+from exdbsql.schema.changes.table_changes import release_sequences, sequence_users, with_own_sequence
 from exdbsql.schema.changes.type_rules import require_types
 from exdbsql.schema.changes.view_dependencies import (
     RelationChange,
@@ -71,6 +74,15 @@ def alter_table(dictionary: "Dictionary", stmt: AlterTable) -> "Dictionary":
             return dictionary
         if stmt.name in dictionary.relation_names():
             raise ProgrammingError(f'"{stmt.name}" is not a table', sqlstate=sqlstate.WRONG_OBJECT_TYPE)
+    return _with_actions(dictionary, ordered(dictionary, stmt))
+
+
+def ordered(dictionary: "Dictionary", stmt: AlterTable) -> AlterTable:
+    """The statement with its actions in the order in which they run."""
+    return in_valid_order(stmt, partial(_with_actions, dictionary))
+
+
+def _with_actions(dictionary: "Dictionary", stmt: AlterTable) -> "Dictionary":
     made = dictionary
     for action in stmt.actions:
         made = _ACTIONS[type(action)](made, made.table(stmt.name), action)
@@ -178,6 +190,9 @@ def _drop_column(dictionary: "Dictionary", table: Table, action: DropColumn) -> 
         indexes={n: index for n, index in dictionary.indexes.items() if n not in gone},
         sequences={n: s for n, s in dictionary.sequences.items() if s.owned_by != (table.name, name)},
     )
+    owned = dictionary.sequences.keys() - changed.sequences.keys()
+    if sequence_users(owned, changed.tables) and follows_level_2():
+        changed = changed.changed(tables=release_sequences(owned, changed.tables, cascade=action.cascade))
     return with_adapted_views(dictionary, changed, RelationChange(table.name, table.name))
 
 

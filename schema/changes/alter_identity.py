@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.changes.alter_rules import column_of
-from exdbsql.schema.changes.table_changes import require_sequences_unused, with_own_sequence
+from exdbsql.schema.changes.table_changes import release_sequences, with_own_sequence
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_actions import AddIdentity, DropIdentity, SetIdentity
 from exdbsql.schema.model.sequences import SequenceOptions, altered_sequence
@@ -68,7 +68,7 @@ def drop_identity(dictionary: "Dictionary", table: Table, action: DropIdentity) 
     if action.if_exists and column_of(table, action.name).identity is None:
         return dictionary
     dropped = identity_sequence(dictionary, table, action.name).name
-    require_sequences_unused({dropped}, dictionary.tables)
+    release_sequences({dropped}, dictionary.tables, cascade=False)
     return dictionary.changed(
         tables=_with_identity(dictionary, table, action.name, None),
         sequences={name: sequence for name, sequence in dictionary.sequences.items() if name != dropped},

@@ -4,9 +4,9 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from exdbsql.schema.changes.alter_changes import drop_column, with_table
-from exdbsql.schema.changes.table_changes import views_reading
+from exdbsql.schema.changes.table_changes import release_sequences, views_reading
 from exdbsql.schema.changes.type_rules import enum_of, indexes_with_type, views_with_type
-from exdbsql.schema.model.expressions import referenced_sequences, referenced_types
+from exdbsql.schema.model.expressions import referenced_types
 from exdbsql.schema.model.table import Column
 
 if TYPE_CHECKING:
@@ -50,11 +50,5 @@ def _without_expressions_of(dictionary: "Dictionary", table_name: str, name: str
 
 def without_defaults_from(dictionary: "Dictionary", sequences: set[str]) -> "Dictionary":
     """The dictionary without the defaults that take values from the sequences."""
-    for table in list(dictionary.tables.values()):
-        columns = tuple(
-            replace(c, default=None) if c.default is not None and referenced_sequences(c.default) & sequences else c
-            for c in table.columns
-        )
-        if columns != table.columns:
-            dictionary = with_table(dictionary, replace(table, columns=columns))
-    return dictionary
+    tables = release_sequences(sequences, dictionary.tables, cascade=True)
+    return dictionary if tables == dictionary.tables else dictionary.changed(tables=tables)

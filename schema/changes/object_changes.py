@@ -8,7 +8,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.changes.cascades import without_defaults_from, without_uses_of_type
 from exdbsql.schema.changes.object_renames import rename_sequence
-from exdbsql.schema.changes.table_changes import require_sequences_unused, views_reading
+from exdbsql.schema.changes.table_changes import release_sequences, views_reading
 from exdbsql.schema.changes.type_rules import (
     require_domain,
     require_new_type,
@@ -121,7 +121,7 @@ def drop_sequences(dictionary: "Dictionary", stmt: DropSequence) -> "Dictionary"
             raise ProgrammingError(message, sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST)
     if stmt.cascade:
         dictionary = without_defaults_from(dictionary, gone)
-    require_sequences_unused(gone, dictionary.tables)
+    release_sequences(gone, dictionary.tables, cascade=False)
     kept = {name: made for name, made in dictionary.sequences.items() if name not in gone}
     return dictionary.changed(sequences=kept) if gone else dictionary
 

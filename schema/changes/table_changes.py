@@ -5,6 +5,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.base.identifiers import combined_name, did_you_mean, quote_name, quote_text
 from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys, referencing, without_foreign_keys
 from exdbsql.schema.changes.type_rules import require_no_such_type, require_types
@@ -71,9 +72,10 @@ def drop_tables(dictionary: "Dictionary", stmt: DropTable) -> "Dictionary":
         _require_unused(gone, blocked, views)
     for child, names in blocked.items():
         tables[child] = without_foreign_keys(tables[child], names)
-    require_sequences_unused(owned, tables)
+    if stmt.cascade and sequence_users(owned, tables):
+        needs_level_2("DROP TABLE ... CASCADE for a sequence that another table uses")
     return dictionary.changed(
-        tables=tables,
+        tables=release_sequences(owned, tables, cascade=stmt.cascade),
         indexes={name: index for name, index in dictionary.indexes.items() if index.table not in gone},
         sequences={name: made for name, made in dictionary.sequences.items() if name not in owned},
         views={name: view for name, view in dictionary.views.items() if name not in views},
@@ -125,13 +127,28 @@ def _require_unused(gone: set[str], references: dict[str, list[str]], views: set
         )
 
 
-def require_sequences_unused(names: set[str], tables: Mapping[str, Table]) -> None:
-    """No default takes values from the sequences, and no identity column has one (2BP01)."""
-    for table in tables.values():
-        for column in table.columns:
-            used = referenced_sequences(column.default) & names if column.default is not None else frozenset()
-            if used:
-                message = f"cannot drop sequence {min(used)} because other objects depend on it"
-                detail = f"default value for column {column.name} of table {table.name} depends on sequence {min(used)}"
-                code = sqlstate.DEPENDENT_OBJECTS_STILL_EXIST
-                raise ProgrammingError(message, sqlstate=code, detail=detail, hint="Drop the default first.")
+def sequence_users(names: set[str], tables: Mapping[str, Table]) -> list[tuple[str, str, str]]:
+    """The table, column and sequence of each default that takes values from one of the sequences."""
+    return [
+        (table.name, column.name, sequence)
+        for table in (tables.values() if names else ())
+        for column in table.columns
+        if column.default is not None
+        for sequence in sorted(referenced_sequences(column.default) & names)
+    ]
+
+
+def release_sequences(names: set[str], tables: Mapping[str, Table], *, cascade: bool) -> dict[str, Table]:
+    """The tables without the defaults that use the sequences. Without `cascade`, such a default raises 2BP01."""
+    made = dict(tables)
+    for name, column, sequence in sequence_users(names, tables):
+        if not cascade:
+            raise ProgrammingError(
+                f"cannot drop sequence {sequence} because other objects depend on it",
+                sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
+                detail=f"default value for column {column} of table {name} depends on sequence {sequence}",
+                hint="Drop the default first.",
+            )
+        columns = tuple(replace(c, default=None) if c.name == column else c for c in made[name].columns)
+        made[name] = replace(made[name], columns=columns)
+    return made

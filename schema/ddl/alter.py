@@ -12,6 +12,7 @@ from exdbsql.schema.ddl.names import read_if_exists, read_if_not_exists, read_ta
 from exdbsql.schema.ddl.sequences import read_identity_changes, read_identity_kind, read_sequence_options
 from exdbsql.schema.ddl.storage import accept_column_setting, read_collation, read_table_setting
 from exdbsql.schema.ddl.table import read_column
+from exdbsql.schema.model.canonical import canonical_text
 from exdbsql.schema.model.ddl_actions import (
     AddColumn,
     AddConstraint,
@@ -86,7 +87,7 @@ def _read_action(reader: TokenReader, table: str) -> AlterAction:
             needs_level_2("ALTER CONSTRAINT")
             return AlterConstraint(reader.name("a constraint name"), *read_timing(reader))
         reader.accept("column")
-        return _read_alter_column(reader)
+        return _read_alter_column(reader, table)
     if reader.accept_new("validate", "constraint"):
         return ValidateConstraint(reader.name("a constraint name"))
     if setting := read_table_setting(reader):
@@ -155,10 +156,10 @@ def _read_add_column(reader: TokenReader, table: str) -> AddColumn:
     return AddColumn(column, _constraints_of(reader, draft), if_not_exists, sequence)
 
 
-def _read_alter_column(reader: TokenReader) -> AlterAction:
+def _read_alter_column(reader: TokenReader, table: str) -> AlterAction:
     name = reader.name("a column")
     if reader.accept("type") or reader.accept("set", "data", "type"):
-        return _read_set_type(reader, name)
+        return _read_set_type(reader, table, name)
     if reader.accept("set", "not", "null"):
         return SetNotNull(name, not_null=True)
     if reader.accept("drop", "not", "null"):
@@ -166,7 +167,7 @@ def _read_alter_column(reader: TokenReader) -> AlterAction:
     if reader.accept("drop", "default"):
         return SetDefault(name, None)
     if reader.accept("set", "default"):
-        start, end = skip_expression(reader)
+        start, end = _skip_to_next_action(reader)
         with within(reader, start):
             return SetDefault(name, default_expression(reader.slice(start, end), None))
     if accept_column_setting(reader):
@@ -192,12 +193,23 @@ def _read_identity_action(reader: TokenReader, name: str) -> AlterAction:
     raise reader.not_supported("ALTER COLUMN ... " + (token.value.upper() if token else ""))
 
 
-def _read_set_type(reader: TokenReader, name: str) -> SetType:
+def _read_set_type(reader: TokenReader, table: str, name: str) -> SetType:
     sql_type, domain = base_and_domain(read_declared_type(reader))
     collation = read_collation(reader, sql_type)
     if not reader.accept("using"):
         return SetType(name, sql_type, domain=domain, collation=collation)
-    start, end = skip_expression(reader)
+    start, end = _skip_to_next_action(reader)
     with within(reader, start):
-        using = check_expression(reader.slice(start, end), "", None, "transform expressions")
+        using = check_expression(reader.slice(start, end), table, None, "transform expressions")
+    if using != canonical_text(reader.slice(start, end), ""):
+        needs_level_2("a qualified column in USING")
     return SetType(name, sql_type, using, domain, collation)
+
+
+def _skip_to_next_action(reader: TokenReader) -> tuple[int, int]:
+    """Consume an expression and return its offsets. Unlike in a column's definition, COLLATE continues it."""
+    start, end = skip_expression(reader)
+    while reader.next_is("collate"):
+        needs_level_2("COLLATE outside parentheses in this expression")
+        _, end = skip_expression(reader)
+    return start, end

@@ -8,7 +8,8 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.tokens import Token
+from exdbsql.schema.base.coercion_rules import needs_level_2
+from exdbsql.schema.base.tokens import Token, TokenKind
 from exdbsql.schema.ddl.foreign_keys import read_references, read_timing
 from exdbsql.schema.ddl.names import read_column_names
 from exdbsql.schema.ddl.sequences import read_sequence_options
@@ -235,13 +236,25 @@ def skip_expression(reader: TokenReader) -> tuple[int, int]:
             break
         goes_on = first or depth or cases or (previous is not None and previous.is_word("is"))
         if token.is_word(*_AFTER_DEFAULT) and not goes_on:
-            break
+            if not _continues(previous, token, reader.peek(1)):
+                break
+            needs_level_2(f"{token.value.upper()} outside parentheses in this expression")
         depth += token.is_symbol("(", "[") - token.is_symbol(")", "]")
         cases += token.is_word("case") - token.is_word("end")
         previous, first = reader.take(), False
     if first:
         raise reader.syntax_error(expected="an expression")
     return start, reader.previous_end()
+
+
+def _continues(previous: Token | None, token: Token, following: Token | None) -> bool:
+    """Whether NOT or NULL belongs to an expression, and not to a constraint after it."""
+    if token.is_word("not"):
+        return following is not None and not following.is_word("null", "deferrable", "valid")
+    if not token.is_word("null") or previous is None:
+        return False
+    is_operator = previous.kind is TokenKind.SYMBOL and not previous.is_symbol(")", "]")
+    return is_operator or previous.is_word("not", "and", "or", "from", "like", "ilike")
 
 
 class within:

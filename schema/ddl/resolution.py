@@ -6,7 +6,7 @@ A statement on the schema public of the default database keeps its text.
 from collections.abc import Sequence
 from typing import Final
 
-from exdbsql.schema.base.identifiers import quote_name
+from exdbsql.schema.base.identifiers import MAX_NAME_BYTES, quote_name
 from exdbsql.schema.base.statements import split_tokens
 from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS, TEMPORARY_SCHEMA, bare_name, stored_schema
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
@@ -101,6 +101,8 @@ def resolved_ddl(text: str, names: Names) -> str:
     if len(statements) != 1:
         return text
     (tokens,) = statements
+    if (short := _with_short_names(text, tokens)) != text:
+        return resolved_ddl(short, names)
     if (explicit := _with_schema_owner(text, tokens, names.path.user)) != text:
         return resolved_ddl(explicit, names)
     reader = ResolvingReader(text, tokens, names)
@@ -112,6 +114,18 @@ def resolved_ddl(text: str, names: Names) -> str:
     for reference in references:
         reader.resolve(reference)
     return replaced(text, reader.replacements)
+
+
+def _with_short_names(text: str, tokens: Sequence[Token]) -> str:
+    """The text with its long names truncated, which nodes of every feature level accept."""
+    long = [
+        token
+        for token in tokens
+        if token.kind in (TokenKind.WORD, TokenKind.QUOTED_NAME)
+        and len(token.value.encode("utf-8", "surrogatepass")) > MAX_NAME_BYTES - 4  # a character has at most 4 bytes
+        and len(text[token.start : token.end].replace('"', "")) > len(token.value)
+    ]
+    return replaced(text, {(token.start, token.end): f" {quote_name(token.value)} " for token in long})
 
 
 def _with_schema_owner(text: str, tokens: Sequence[Token], user: str) -> str:

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.decimal_context import negated
-from exdbsql.schema.base.identifiers import did_you_mean, fold, quote_name, quote_text
+from exdbsql.schema.base.identifiers import did_you_mean, fold, quote_name, quote_text, truncate_name
 from exdbsql.schema.base.stored_names import bare_name
 from exdbsql.schema.base.tokens import TokenKind, tokenize
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
@@ -124,7 +124,7 @@ def with_renamed_sequence(expression: str, name: str, new_name: str) -> str:
 
 def _sequence_name(text: str) -> str:
     last = text.removeprefix("public.").removeprefix('"public".')
-    return last[1:-1].replace('""', '"') if last.startswith('"') else fold(last)
+    return truncate_name(last[1:-1].replace('""', '"') if last.startswith('"') else fold(last))
 
 
 @lru_cache(maxsize=1024)

@@ -6,7 +6,7 @@ from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.identifiers import fold, quote_name, quote_text
+from exdbsql.schema.base.identifiers import fold, quote_name, quote_text, truncate_name
 from exdbsql.schema.base.stored_names import (
     PUBLIC_SCHEMA,
     SEPARATOR,
@@ -53,9 +53,9 @@ STORED_PATH: Final = SearchPath(schemas=(PUBLIC_SCHEMA,), is_stored=True)
 
 @lru_cache(1024)
 def split_identifiers(text: str, separator: str = ".") -> tuple[str, ...]:
-    """The identifiers in a string such as ``'app."Order"'``. Unquoted ones are folded."""
+    """The identifiers in a string such as ``'app."Order"'``. Unquoted ones are folded, and long ones truncated."""
     found = re.findall(rf'\s*(?:"((?:[^"]|"")*)"\s*|([^{separator}]*))[{separator}]', text + separator)
-    return tuple(quoted.replace('""', '"') or fold(plain.strip()) for quoted, plain in found)
+    return tuple(truncate_name(quoted.replace('""', '"') or fold(plain.strip())) for quoted, plain in found)
 
 
 def missing_schema(name: str) -> ProgrammingError:

@@ -17,14 +17,22 @@ CREATE TABLE t (
     id int PRIMARY KEY, a int NOT NULL, b text, up int CONSTRAINT up REFERENCES t, twice int GENERATED ALWAYS AS (a * 2) STORED
 );
 CREATE TABLE w (a int); CREATE TABLE keyless (a int); CREATE SEQUENCE counter;
+CREATE TABLE owner (id serial); CREATE TABLE sharer (id int DEFAULT nextval('owner_id_seq'));
+CREATE TABLE widened (id int GENERATED ALWAYS AS IDENTITY); ALTER TABLE widened ALTER id TYPE bigint;
 CREATE UNIQUE INDEX i ON t (a); CREATE SEQUENCE s; CREATE VIEW v AS SELECT id FROM t
 """
 LEVEL_1 = [
     "CREATE EXTENSION IF NOT EXISTS plpgsql WITH SCHEMA pg_catalog",
-    "CREATE TABLE o1 (id int REFERENCES t, c text DEFAULT lower('X')) /* feature level 2 */",
+    "CREATE TABLE o1 (id int REFERENCES t, c text, d text DEFAULT lower('X')) /* feature level 2 */",
     "ALTER TABLE o1 ADD n int, ALTER c TYPE varchar(9) USING upper(c)",
 ]
-LOGGED_BY_THE_RELEASE = ["ALTER TABLE s RENAME TO s2", "ALTER TABLE v RENAME TO v2", "ALTER INDEX w RENAME TO w2"]
+LOGGED_BY_THE_RELEASE = [
+    "ALTER TABLE s RENAME TO s2",
+    "ALTER TABLE v RENAME TO v2",
+    "ALTER INDEX w RENAME TO w2",
+    "ALTER TABLE t ADD CHECK (z > 0), ADD z int",
+    "DROP TABLE owner CASCADE",
+]
 """The release parses these, and rejects them when it applies the log entry. Each succeeds only once."""
 LEVEL_2 = [
     *LOGGED_BY_THE_RELEASE,
@@ -34,7 +42,10 @@ LEVEL_2 = [
     "ALTER TABLE t ALTER twice DROP EXPRESSION",
     "ALTER TABLE t * ALTER b SET DEFAULT 'x'",
     "ALTER SEQUENCE counter SET LOGGED",
+    "ALTER TABLE o1 ALTER n TYPE bigint USING o1.id",
+    "ALTER TABLE o1 ALTER c TYPE bool USING n IS NOT NULL",
 ]
+LONG = "n" * 70
 ADD_KEY = "ALTER TABLE keyless ADD id serial PRIMARY KEY"
 APPLY = """
 import json
@@ -68,6 +79,11 @@ def test_rolling_upgrade_to_level_2(tmp_path):
             for text in LOGGED_BY_THE_RELEASE:
                 with pytest.raises(exdbsql.Error):
                     old.execute(text)
+            old.execute(f"CREATE TABLE {LONG[:63]} (a int)")
+            with pytest.raises(exdbsql.Error):
+                old.execute(f"CREATE VIEW rejected AS SELECT a FROM {LONG}")
+            new.execute(f"ALTER TABLE {LONG} ADD b{LONG} int")
+            assert old.execute(f"SELECT b{LONG[:62]} FROM {LONG[:63]}").fetchall() == []
             for text in LEVEL_1:
                 new.execute(text)
             for new.autocommit in (True, False):
