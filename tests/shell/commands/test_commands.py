@@ -7,7 +7,7 @@ import pytest
 import exdbsql
 from exdbsql.commands.control import _READERS
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.syntax.parse import _VERBS
+from exdbsql.schema.syntax.parse import _BEGINNINGS, _OTHER_VERBS
 from exdbsql.shell.app import dispatcher_for
 from exdbsql.shell.commands.cluster import exchange_statement
 from exdbsql.shell.commands.registry import Invocation, parse
@@ -81,7 +81,7 @@ def test_the_help_on_sql_knows_every_statement():
         for line in syntax.split("\n")
         for word in re.split(r"^\[WITH .*?\] ", line)
     }
-    assert ({*_READERS, *_VERBS} - refused - {"with", "checkpoint", "cluster"}) <= begins
+    assert ({*_READERS, *{*_BEGINNINGS, *_OTHER_VERBS} - {"("}} - refused - {"with", "checkpoint", "cluster"}) <= begins
     for verb in ("CREATE", "ALTER", "DROP"):
         assert {f"{verb} {thing}" for thing in ("TABLE", "INDEX", "VIEW", "SEQUENCE", "TYPE")} <= STATEMENTS.keys()
 
