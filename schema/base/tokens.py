@@ -78,7 +78,7 @@ _LEXICON = re.compile(
     )""",
     re.VERBOSE | re.DOTALL,
 )
-_SIGNS = re.compile(r"(?<=.)(?:[+-]|(?<=[-+*&|=<>])~)+$")
+_SIGNS = re.compile(r"(?<=.)(?:[+-]|(?<=[-+*&|=<>])~|(?<==)%)+$")
 _MAX_GAP = 200
 _UESCAPE = re.compile(r"(?i)uescape\b")
 _NEXT_PART = re.compile(STRING_CONTINUATION + r"('(?:[^']|'')*+')")

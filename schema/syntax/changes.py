@@ -39,7 +39,8 @@ def _insert(reader: Reader) -> nodes.Insert:
 
 def _inserted_columns(reader: Reader, table: nodes.TableRef) -> tuple[Sequence[nodes.TargetColumn], str | None]:
     is_query = reader.peek() in ("select", "with", "table", "(") or (reader.peek(), reader.peek(2)) == ("values", "(")
-    columns = reader.in_parentheses(_target_column) if reader.key == "(" and not is_query else ()
+    has_columns = not reader.accept("(", ")") and reader.key == "(" and not is_query
+    columns = reader.in_parentheses(_target_column) if has_columns else ()
     for column in columns:
         if column.name == table.parts[-1] and len(column.path) == 1 and isinstance(column.path[0], str):
             column.name, column.path = column.path[0], ()

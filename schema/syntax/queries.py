@@ -189,6 +189,8 @@ def read_row(reader: Reader) -> nodes.Row:
     start = reader.start
     if reader.key != "(":
         return nodes.Row(start, [operators.read_expression(reader)], False)
+    if reader.accept("(", ")"):  # for a table without columns
+        return nodes.Row(start, [], False)
     if reader.peek() == "select":
         return nodes.Row(start, [operands.read_operand(reader)], False)
     return nodes.Row(start, reader.in_parentheses(operators.read_expression), False)

@@ -11,7 +11,7 @@
 A line ``NAME> SQL`` (with ``. `` before more lines of it) runs in the session of that name, in autocommit mode; a new name opens a session. Below
 it stands what it gives: rows, else the command tag, or an error with its detail and hint.
 
-``python shell/commands/scripts.py FILE…`` writes what statements give now into the files, for the author of a new script to check by eye.
+``python tests/definitions/scripts.py FILE…`` writes what statements give now into the files, for the author of a new script to check by eye.
 """
 
 import re

@@ -65,7 +65,7 @@ def test_an_unpopulated_view_can_be_used_in_definitions_only(con):
         ("ALTER TABLE m ADD c integer", "42809"),
         ("CREATE TABLE c (k varchar(5) REFERENCES m (k))", "42809"),
         ("DROP TABLE t", "2BP01"),
-        ("ALTER TABLE t DROP a", "0A000"),
+        ("ALTER TABLE t DROP a", "2BP01"),
         ("CREATE MATERIALIZED VIEW m AS SELECT 1", "42P07"),
         ("CREATE MATERIALIZED VIEW n AS", "42601"),
         ("CREATE TEMP TABLE x (a integer); CREATE MATERIALIZED VIEW n AS SELECT * FROM x", "0A000"),

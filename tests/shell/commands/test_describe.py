@@ -88,11 +88,11 @@ def test_a_view(bench):
         " site   | integer |          |\n"
         " was    | mood    |          |\n"
         "Query:\n"
-        "    SELECT site, sea AS was FROM visits WHERE sea = 'rough'\n"
+        "    SELECT visits.site, visits.sea AS was FROM visits WHERE visits.sea = 'rough'\n"
         "\n"
     )
     bench.run("\\sql rough")
-    assert bench.written() == "CREATE VIEW rough AS SELECT site, sea AS was FROM visits WHERE sea = 'rough';\n"
+    assert bench.written() == "CREATE VIEW rough AS SELECT visits.site, visits.sea AS was FROM visits WHERE visits.sea = 'rough';\n"
     bench.run("\\dv")
     assert "rough | SELECT site" in bench.written()
 
