@@ -33,7 +33,7 @@ from exdbsql.engine.query.definitions.compiler import COMPILER, VIEW_RESOLVER
 from exdbsql.engine.query.explain import plan_lines
 from exdbsql.engine.query.functions.reals import with_shortest_reals
 from exdbsql.engine.query.functions.user_functions import UserFunctions
-from exdbsql.engine.query.ir.plan import OutputColumn
+from exdbsql.engine.query.ir.plan import Origin, OutputColumn
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Delete, Insert, Update
 from exdbsql.engine.query.lazy import Lazy
 from exdbsql.engine.query.parser.explain_options import ExplainOptions, as_document, read_explain
@@ -79,6 +79,7 @@ class ResultColumn:
 
     name: str
     type: SqlType
+    origin: Origin | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -507,7 +508,7 @@ def _written(bound: BoundStatement, context: StatementContext) -> str | None:
 
 
 def _result_column(column: OutputColumn) -> ResultColumn:
-    return ResultColumn(column.name, column.type or TEXT)
+    return ResultColumn(column.name, column.type or TEXT, column.origin)
 
 
 def _bounded(cache: dict[Any, Any], limit: int) -> None:

@@ -265,6 +265,9 @@ class CommandDatabase(Protocol):
     def require_quorum(self) -> None:
         """Raise an error if the node cannot write to replicated tables."""
 
+    def require_level(self, level: int, feature: str) -> None:
+        """Require a feature level on all members."""
+
     def follow_early_data(self) -> None:
         """Pass the node's early data setting to all sessions."""
 

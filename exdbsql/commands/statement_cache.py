@@ -305,7 +305,7 @@ def _column_info(column: Any) -> ColumnInfo:
     if kind is None:
         return ColumnInfo(column.name, "text")
     name = kind.represented_as.name if kind.fields is None else f"{kind.name} {kind.fields}"
-    return ColumnInfo(column.name, name, kind.length, kind.precision, kind.scale, sql_type=kind)
+    return ColumnInfo(column.name, name, kind.length, kind.precision, kind.scale, sql_type=kind, origin=column.origin)
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,17 +12,25 @@ from collections.abc import Callable, Iterator
 from functools import lru_cache
 from typing import Any, Final
 
-from exdbsql.commands.control import Commit, Release, Rollback, RollbackTo, parse_control
+from exdbsql.commands.control import parse_control
 from exdbsql.commands.copy.copy_in import CopyIn
 from exdbsql.commands.copy.copy_out import CopyOut
 from exdbsql.commands.copy.statement import Copy
 from exdbsql.commands.resolution import resolved_statement
-from exdbsql.commands.utility import NO_TRANSACTION
 from exdbsql.common.binary_values import decode_text
 from exdbsql.common.interface import DISCONNECTED, IDLE
 from exdbsql.common.result import Answer, Shape
 from exdbsql.pgwire import backend, frontend
 from exdbsql.pgwire.frontend import BIND, DESCRIBE, EXECUTE, PARSE, QUERY, SYNC, Message
+from exdbsql.pgwire.implicit_blocks import (
+    BEGINS_TRANSACTION,
+    DIFFERS_IN_BLOCK,
+    ENDS_TRANSACTION,
+    NEEDS_EXPLICIT_BLOCK,
+    WAITS_FOR_NODES,
+    check_outside_block,
+    opens_block,
+)
 from exdbsql.pgwire.portals import BoundCursor, Portal, fetches_binary, portal_of, waiting_queries
 from exdbsql.pgwire.results import CHUNK_BYTES, RowFormat
 from exdbsql.pgwire.settings import reported
@@ -37,7 +45,6 @@ from exdbsql.pgwire.statements import (
 from exdbsql.replication import commit_ids
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.encodings import python_encoding
-from exdbsql.schema.base.statements import first_keywords
 from exdbsql.schema.errors import DataError, Error, NotSupportedError, OperationalError, ProgrammingError, ProtocolError
 from exdbsql.schema.values.date_style import DEFAULT
 from exdbsql.server.executors import Executor, ExecutorPolicy
@@ -53,13 +60,7 @@ _SYNC: Final = (SYNC,)
 _RUNS_STATEMENT: Final = frozenset({EXECUTE, _RUN})
 _CACHED: Final = 128
 _BUFFERED_BYTES: Final = 8192
-_ENDS_TRANSACTION: Final = frozenset({"COMMIT", "END", "ROLLBACK", "ABORT"})
-_BEGINS_TRANSACTION: Final = frozenset({"BEGIN", "START"})
-_NEEDS_EXPLICIT_BLOCK: Final = _ENDS_TRANSACTION | {"SAVEPOINT", "RELEASE"}
-_DIFFERS_IN_BLOCK: Final = frozenset({"SET", "LOCK", "DECLARE"})
 _ALL_BINARY: Final = b"\0\1"
-_WAITS_FOR_NODES: Final = frozenset({"SCATTER", "GATHER"})
-_OPENS_NO_BLOCK: Final = _ENDS_TRANSACTION | _BEGINS_TRANSACTION | _WAITS_FOR_NODES | {"DISCARD", "VACUUM", "SAVEPOINT"}
 _DURING_COPY: Final = (frontend.COPY_DATA, frontend.COPY_DONE, frontend.COPY_FAIL, frontend.TERMINATE)
 
 
@@ -124,7 +125,7 @@ class MessageHandler:
                 portal = message[1] if kind == _RUN else self._find_portal(message[1]) if message[1] else self._portal
                 if portal is None or portal.answer is not None or len(request) > 2:
                     return "pool"
-                if portal.statement.word in _WAITS_FOR_NODES:
+                if portal.statement.word in WAITS_FOR_NODES:
                     return "thread"
                 if (cursors := self.session.block.cursors) and waiting_queries(cursors, portal):
                     return "pool"
@@ -243,7 +244,7 @@ class MessageHandler:
         self._unnamed = self._portal = None
         for statement in statements:
             self._request.append((_RUN, Portal(statement)))
-        if len(statements) > 1 and statements[-1].word in _DIFFERS_IN_BLOCK:
+        if len(statements) > 1 and statements[-1].word in DIFFERS_IN_BLOCK:
             self._request.insert(-1, (_OPEN_BLOCK,))
         self._request.append(_SYNC)
 
@@ -271,6 +272,8 @@ class MessageHandler:
             session.prepared[key] = NamedStatement(
                 key, (), statement.text, statement, source=statement.source, parameter_types=statement.type_names
             )
+        if session.notices:
+            self._send_notices()
         self._out += backend.PARSE_COMPLETE
 
     def _bind(self, message: Message) -> None:
@@ -406,7 +409,7 @@ class MessageHandler:
         return statement.source if isinstance(statement, ParsedStatement) else None
 
     def _check_runs_after_error(self, statement: Statement) -> None:
-        if statement.text and statement.word not in _ENDS_TRANSACTION:
+        if statement.text and statement.word not in ENDS_TRANSACTION:
             self.session.block.check_not_failed()
 
     def _open_block(self, message: Message) -> None:
@@ -422,7 +425,7 @@ class MessageHandler:
         if not statement.text:
             self._out += backend.EMPTY_QUERY
             return
-        if not (request and request[0] == _SYNC) and session.block.autocommitting and _opens_block(statement):
+        if not (request and request[0] == _SYNC) and session.block.autocommitting and opens_block(statement):
             self._is_implicit = session.block.begin_if_idle()
         if session.block.cursors:
             for waiting in waiting_queries(session.block.cursors, portal):
@@ -449,12 +452,14 @@ class MessageHandler:
             if session.notices:
                 self._send_notices()
             self._out += _completion(shape, count)
-            if statement.word in _ENDS_TRANSACTION:
+            if statement.word in ENDS_TRANSACTION:
                 self._portal = None
             return
         if is_simple:
             if statement.word == "FETCH" and fetches_binary(session, statement.text):
                 portal.formats = _ALL_BINARY
+            if session.notices:
+                self._send_notices(states.NAME_TOO_LONG)  # those of the parser precede the description
             self._out += self._row_format(shape, portal.formats).description
         elif plan is not None and shape is not plan.shape:
             _check_same_types(plan.shape, shape)
@@ -465,14 +470,14 @@ class MessageHandler:
     def _run_in_implicit_block(self, portal: Portal, *, is_simple: bool) -> Answer:
         """BEGIN makes the block explicit, and COMMIT and ROLLBACK end it."""
         session, word = self.session, portal.statement.word
-        if word in _NEEDS_EXPLICIT_BLOCK:
-            _check_outside_block(session, portal.statement.text)
+        if word in NEEDS_EXPLICIT_BLOCK:
+            check_outside_block(session, portal.statement.text)
         try:
             answer = self._policy.run(portal.statement.text, portal.values)
         finally:
-            if word in _BEGINS_TRANSACTION:
+            if word in BEGINS_TRANSACTION:
                 session.notices = [one for one in session.notices if one.sqlstate != states.ACTIVE_SQL_TRANSACTION]
-        self._is_implicit = session.block.is_open and word not in _BEGINS_TRANSACTION
+        self._is_implicit = session.block.is_open and word not in BEGINS_TRANSACTION
         if is_simple and answer[1] is None and self._is_implicit and self._request[0] == _SYNC:
             self._is_implicit = False
             session.commit()  # a Query answers its last statement with a completion or an error, but not with both
@@ -504,10 +509,13 @@ class MessageHandler:
             portal.cursor.position = end if is_suspended else end + 1
         self._out += backend.PORTAL_SUSPENDED if is_suspended else _completion(shape, count - first)
 
-    def _send_notices(self) -> None:
+    def _send_notices(self, sqlstate: str = "") -> None:
+        """Send the waiting notices, or only those with a SQLSTATE."""
         notices, self.session.notices = self.session.notices, []
         for notice in notices:
-            if not notice.is_native_only:
+            if sqlstate and notice.sqlstate != sqlstate:
+                self.session.notices.append(notice)
+            elif not notice.is_native_only:
                 self._out += backend.notice_response(notice, self.encoding)
 
     def _follow_encoding(self) -> None:
@@ -618,31 +626,6 @@ _STEPS: Final[dict[int, Callable[[MessageHandler, Message], None]]] = {
 @lru_cache(maxsize=1024)
 def _completion(shape: Shape, count: int) -> bytes:
     return backend.command_complete(shape.tag(count))
-
-
-def _opens_block(statement: Statement) -> bool:
-    """Whether the statement can be the first of an implicit transaction."""
-    if statement.word in ("CREATE", "ALTER", "DROP"):
-        return first_keywords(statement.text)[-1] not in ("DATABASE", "CLUSTER")
-    return statement.word not in _OPENS_NO_BLOCK
-
-
-def _check_outside_block(session: Session, text: str) -> None:
-    """Give the error or warning of a transaction control statement that no BEGIN precedes."""
-    control = parse_control(text)
-    if isinstance(control, Commit | Rollback) and not control.chain:
-        session.notice(NO_TRANSACTION)
-        return
-    names = {
-        Commit: "COMMIT AND CHAIN",
-        Rollback: "ROLLBACK AND CHAIN",
-        RollbackTo: "ROLLBACK TO SAVEPOINT",
-        Release: "RELEASE SAVEPOINT",
-    }
-    raise OperationalError(
-        f"{names.get(type(control), 'SAVEPOINT')} can only be used in transaction blocks",
-        sqlstate=states.NO_ACTIVE_SQL_TRANSACTION,
-    )
 
 
 def _check_same_types(described: Shape, actual: Shape) -> None:

@@ -45,7 +45,9 @@ class RowFormat:
             kind = column.sql_type or SqlType(column.type_name)
             oid = kind.oid if isinstance(kind, CatalogType) else type_oid(kind)
             fields.append(backend.string(column.name, encoding))
-            fields.append(_FIELD.pack(0, 0, oid, _WIDTHS.get(oid, -1), type_modifier(kind), is_binary))
+            fields.append(
+                _FIELD.pack(*(column.origin or (0, 0)), oid, _WIDTHS.get(oid, -1), type_modifier(kind), is_binary)
+            )
             self._encoders.append(binary_codec(kind, encoding).encode if is_binary else _text_encoder(kind, encoding))
             self._text_types.append(None if is_binary else kind)
         self.description = backend.message(b"T", b"".join(fields))

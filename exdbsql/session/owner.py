@@ -52,9 +52,6 @@ class SessionOwner(CommandDatabase, Protocol):
     def supports_level(self, level: int) -> bool:
         """Whether all members are known to support a feature level."""
 
-    def require_level(self, level: int, feature: str) -> None:
-        """Require a feature level on all members."""
-
     def execute_ddl(self, ddl: DdlText) -> None:
         """Execute DDL in a separate transaction."""
 

@@ -145,7 +145,7 @@ or  START TRANSACTION ...""",
     ),
     "DECLARE": (
         "open a cursor; it closes with its transaction unless WITH HOLD is given",
-        "DECLARE name [[NO] SCROLL] CURSOR [WITH HOLD] FOR query",
+        "DECLARE name [BINARY] [[NO] SCROLL] CURSOR [WITH HOLD] FOR query",
     ),
     "FETCH": (
         "read the next rows of a cursor; MOVE skips them",

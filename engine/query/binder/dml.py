@@ -181,7 +181,9 @@ class ChangeBinder:
         if not outputs:
             raise context.error(node.returning[0], "RETURNING must have at least one column", sqlstate.SYNTAX_ERROR)
         exprs = [o.expr if o.expr.type else operators.resolved(context, o.node, o.expr, TEXT) for o in outputs]
-        columns = (OutputColumn(o.name, expr.type, expr.nullable) for o, expr in zip(outputs, exprs, strict=True))
+        columns = (
+            OutputColumn(o.name, expr.type, expr.nullable, o.origin) for o, expr in zip(outputs, exprs, strict=True)
+        )
         return Returning(tuple(exprs), tuple(columns))
 
 

@@ -9,9 +9,20 @@ from exdbsql.engine.query.binder.joins import JoinBinder
 from exdbsql.engine.query.binder.locking_clauses import InheritedClause, Locking, locked_tables, result_columns
 from exdbsql.engine.query.binder.system_relations import system_relation
 from exdbsql.engine.query.binder.table_functions import FunctionsInFrom
+from exdbsql.engine.query.catalog.oids import CATALOGS, class_oid
 from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.functions.session_functions import FUNCTION_VIEWS
-from exdbsql.engine.query.ir.plan import Derived, Join, OneRow, OutputColumn, Plan, Scan, output_columns, used_rels
+from exdbsql.engine.query.ir.plan import (
+    Derived,
+    Join,
+    OneRow,
+    Origin,
+    OutputColumn,
+    Plan,
+    Scan,
+    output_columns,
+    used_rels,
+)
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import settle
 from exdbsql.engine.query.semantics.scope import Scope, Source, alias_of, renamed, schemas_of, table_source
@@ -65,6 +76,7 @@ class FromBinder:
         """Add a relation to the scope, with the column names that its alias gives."""
         names = renamed(self.context, [c.name for c in columns], node.alias)
         source = Source(alias, rel, names, tuple(c.type for c in columns), [c.nullable for c in columns])
+        source.origins = [c.origin for c in columns]
         self.scope.add(source)
         return source
 
@@ -105,7 +117,7 @@ class FromBinder:
         inner, plan = self.queries.bind_text(f"SELECT * FROM {FUNCTION_VIEWS[name]}()", rel)
         self.context.next_rel = inner.next_rel
         source = self.add(node, alias, rel, output_columns(plan))
-        source.schemas = ("pg_catalog",)
+        source.schemas, source.origins = ("pg_catalog",), _own_columns(CATALOGS.get(name, 0), source)
         return Derived(rel, plan, alias, len(source.names))
 
     def _view(self, view: View, alias: str, rel: int, node: syntax.TableRef) -> Plan:
@@ -122,7 +134,8 @@ class FromBinder:
         columns = list(self._result_columns(rel, plan, inherited))
         for i, (name, column) in enumerate(zip(view.columns, columns, strict=False)):
             columns[i] = OutputColumn(name, column.type, column.nullable)
-        self.add(node, alias, rel, columns).schemas = schemas_of(view)
+        source = self.add(node, alias, rel, columns)
+        source.schemas, source.origins = schemas_of(view), _own_columns(class_oid(view.name), source)
         return Derived(rel, plan, alias, len(output_columns(plan)))
 
     def _derived(self, node: syntax.DerivedTable) -> Plan:
@@ -144,3 +157,8 @@ class FromBinder:
         if self._locking is not None and inherited is not None:
             self._locking.add_query(rel, plan, inherited)
         return result_columns(plan, inherited)
+
+
+def _own_columns(oid: int, source: Source) -> list[Origin]:
+    """The origins of a view's columns. PostgreSQL names the view, and not the tables under it."""
+    return [(oid, number) for number in range(1, len(source.names) + 1)] if oid else []

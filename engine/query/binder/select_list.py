@@ -21,6 +21,8 @@ def bind_targets(binder: ExpressionBinder, targets: Sequence[syntax.Target]) -> 
         if columns is None:
             expr = binder.bind(target.value)
             columns = [Output(target.label or column_name(target.value, expr), expr, target.value)]
+            if _names_column(target.value):
+                columns[0].origin = binder.scope.origin(expr)
             if binder.context.name_log is not None and target.label is None:
                 binder.context.name_log.labels[target] = columns[0].name
         outputs += columns
@@ -31,6 +33,13 @@ def expanded(binder: ExpressionBinder, node: syntax.Expression) -> list[Expr]:
     """The value of an expression, or the values that a star stands for."""
     columns = expanded_star(binder, node)
     return [binder.bind(node)] if columns is None else [column.expr for column in columns]
+
+
+def _names_column(node: syntax.Expression) -> bool:
+    """Whether the item may be a column. As in PostgreSQL, a cast to the column's own type changes nothing."""
+    while isinstance(node, syntax.Cast):
+        node = node.operand
+    return isinstance(node, syntax.ColumnRef | syntax.Field)
 
 
 def expanded_star(binder: ExpressionBinder, node: syntax.Expression) -> list[Output] | None:
@@ -53,4 +62,4 @@ def expanded_star(binder: ExpressionBinder, node: syntax.Expression) -> list[Out
 def _star_outputs(scope: Scope, node: syntax.Expression, columns: Sequence[Visible]) -> list[Output]:
     if scope.context.name_log is not None:
         scope.context.name_log.stars[node] = [referent(scope, column) for column in columns]
-    return [Output(column.name, column.expr(), node) for column in columns]
+    return [Output(column.name, expr := column.expr(), node, origin=scope.origin(expr)) for column in columns]

@@ -60,7 +60,10 @@ def system_relation(binder: "FromBinder", node: syntax.TableRef, alias: str, rel
         columns = view.columns
     else:
         return None
-    outputs = tuple(OutputColumn(name, t, True) for name, t in (*columns, ("tableoid", BIGINT)))
+    outputs = tuple(
+        OutputColumn(name, t, True, (oid, number) if oid else None)
+        for number, (name, t) in enumerate((*columns, ("tableoid", BIGINT)), 1)
+    )
     binder.add(node, alias, rel, outputs[:-1]).schemas = (schema or "pg_catalog",)
     context.made[f"tableoid {rel}"] = Column(BIGINT, True, rel, len(columns), "tableoid")
     inner = context.new_rel()

@@ -7,7 +7,7 @@ CYCLE and mutual recursion are not supported.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from graphlib import CycleError, TopologicalSorter
 from typing import TYPE_CHECKING
 
@@ -157,7 +157,9 @@ class CommonTables:
             )
             raise self.context.error(cte, message, sqlstate.INVALID_COLUMN_REFERENCE)
         names = *cte.columns, *(column.name for column in columns[len(cte.columns) :])
-        return tuple(OutputColumn(name, c.type, c.nullable or nullable) for name, c in zip(names, columns, strict=True))
+        return tuple(
+            OutputColumn(name, c.type, c.nullable or nullable, c.origin) for name, c in zip(names, columns, strict=True)
+        )
 
     def _recursive(
         self, cte: syntax.CommonTable, query: syntax.Query, number: int, outer: QueryBinder, parent: Scope | None
@@ -165,7 +167,7 @@ class CommonTables:
         union = self._checked_union(cte.name, query)
         queries = self.define(union.with_, outer, parent).nested()
         base = settle(self.context, queries.bind(union.left, parent))
-        columns = self._columns(cte, output_columns(base), nullable=True)
+        columns = self._columns(cte, [replace(c, origin=None) for c in output_columns(base)], nullable=True)
         table_rel = self.context.new_rel()
         queries.ctes[cte.name] = CommonTable(number, columns, table_rel)
         step = self._matching(union, cte.name, columns, queries.bind(union.right, parent))

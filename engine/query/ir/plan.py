@@ -17,14 +17,18 @@ from exdbsql.engine.query.ir.expressions import Column, Expr
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.types.sql_types import SqlType
 
+Origin = tuple[int, int]
+"""The OID of a table or view, and the number of one of its columns, from 1."""
+
 
 @dataclass(frozen=True, slots=True)
 class OutputColumn:
-    """Name, type and nullability of an output column."""
+    """Name, type and nullability of an output column. It has an origin if it only repeats a column of a relation."""
 
     name: str
     type: SqlType | None
     nullable: bool
+    origin: Origin | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,6 +12,7 @@ from exdbsql.engine.query.ir.plan import (
     Distinct,
     Limit,
     LimitWithTies,
+    Origin,
     OutputColumn,
     Plan,
     Project,
@@ -35,6 +36,7 @@ class Output:
     expr: Expr
     node: syntax.Node
     hidden: bool = False
+    origin: Origin | None = None
 
 
 def settle(context: StatementContext, plan: Plan) -> Plan:

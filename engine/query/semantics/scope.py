@@ -9,7 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 
+from exdbsql.engine.query.catalog.oids import class_oid
 from exdbsql.engine.query.ir.expressions import Column, Expr
+from exdbsql.engine.query.ir.plan import Origin
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.name_log import referent
 from exdbsql.schema import sqlstate
@@ -29,6 +31,7 @@ class Source:
         optional: an outer join may find no row of it, which makes all its columns nullable.
         is_scalar: it is a function of single values. Its alias then stands for the value instead of a row.
         joined: the columns, if it is the alias of a join. No plan node provides its `rel` then.
+        origins: those of the columns, unless it is a stored table.
     """
 
     alias: str
@@ -42,6 +45,7 @@ class Source:
     on_read: Callable[[], None] | None = None
     is_scalar: bool = False
     joined: Sequence[Visible] | None = None
+    origins: Sequence[Origin | None] = ()
 
     def __post_init__(self) -> None:
         if self.table is not None:
@@ -54,6 +58,12 @@ class Source:
         if self.on_read is not None:
             self.on_read()
         return self.implicit_column(index)
+
+    def origin(self, index: int) -> Origin | None:
+        """The column of a table or view that a column repeats."""
+        if self.table is not None:
+            return (class_oid(self.table.name), index + 1) if index < len(self.table.columns) else None
+        return self.origins[index] if index < len(self.origins) else None
 
     def implicit_column(self, index: int) -> Column:
         """The expression for a column that only the executor reads, which needs no privilege."""
@@ -166,6 +176,15 @@ class Scope:
             message = f'missing FROM-clause entry for table "{alias}"'
             hint = did_you_mean(alias, {s.alias for s in self.sources})
         raise self.context.error(node, message, sqlstate.UNDEFINED_TABLE, hint)
+
+    def origin(self, expr: Expr) -> Origin | None:
+        """The origin of an expression that is an unconverted column of this scope or an enclosing one."""
+        if isinstance(expr, Column):
+            for scope in self.outwards():
+                for source in scope.relations:
+                    if source.rel == expr.rel and expr.index < len(source.types):
+                        return source.origin(expr.index) if source.types[expr.index] == expr.type else None
+        return None
 
     def has_column(self, name: str) -> bool:
         """Whether an unqualified name is a column of this scope alone."""

@@ -273,6 +273,10 @@ FLOWS = {
         + query("CREATE SCHEMA IF NOT EXISTS x; DROP SCHEMA IF EXISTS x; DROP TABLE IF EXISTS w"),
         "C C C ZT C ZT C C C ZT",
     ),
+    "long names": (
+        query(f"SELECT 1 AS {'a' * 64}") + run(f"SELECT 2 AS {'é' * 32}") + query(f"ALTER TABLE w ADD {'B' * 64} int"),
+        "N:42622 T D:1 C ZI N:42622 1 2 D:2 C N:42622 C ZI",
+    ),
     "end of an implicit block": (
         query(f"{INSERT}; COMMIT; DELETE FROM w; ROLLBACK") + COUNT,
         "C N:25P01 C C N:25P01 C ZI" + ONE,
