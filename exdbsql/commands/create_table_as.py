@@ -15,7 +15,7 @@ from exdbsql.schema.changes.ownership import require_schema
 from exdbsql.schema.changes.type_rules import enum_of
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.errors import ProgrammingError
-from exdbsql.schema.sqlstate import SYNTAX_ERROR
+from exdbsql.schema.sqlstate import INVALID_TABLE_DEFINITION, SYNTAX_ERROR
 
 
 def create_table_as(
@@ -31,6 +31,9 @@ def create_table_as(
     if len(statement.columns) > len(columns):
         raise ProgrammingError("too many column names were specified", sqlstate=SYNTAX_ERROR)
     names = [*statement.columns, *[column.name for column in columns[len(statement.columns) :]]]
+    for name, column in zip(names, columns, strict=True):
+        if column.sql_type is not None and (column.sql_type.element or column.sql_type).is_record:
+            raise ProgrammingError(f'column "{name}" has pseudo-type record', sqlstate=INVALID_TABLE_DEFINITION)
     if statement.on_commit is None:
         schema = require_schema(transaction.below, schema_of(statement.name))
         transaction.below.access.require(session.settings.current_user, schema, "CREATE")

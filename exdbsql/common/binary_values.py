@@ -5,7 +5,7 @@ import struct
 from collections.abc import Callable
 from datetime import UTC, date, datetime, time, timedelta
 from decimal import Decimal
-from functools import partial
+from functools import lru_cache, partial
 from struct import Struct
 from typing import Any, Final, NamedTuple
 from uuid import UUID
@@ -19,6 +19,7 @@ from exdbsql.schema.types.sql_types import OID, REGPROC, SqlType
 from exdbsql.schema.values.array import MAX_DIMENSIONS, Array
 from exdbsql.schema.values.infinity import Infinite
 from exdbsql.schema.values.interval import MICROSECONDS_PER_DAY, Interval
+from exdbsql.schema.values.record import Record
 
 INT16: Final = Struct("!h")
 INT32: Final = Struct("!i")
@@ -87,6 +88,8 @@ def _codec(kind: SqlType, encoding: str) -> Codec:
         return Codec(partial(_encode_array, element, oid), partial(_decode_array, element, oid))
     if kind.is_text or kind.is_enum or kind.name == "json":
         return Codec(lambda value: str(value).encode(encoding), partial(decode_text, encoding=encoding))
+    if kind.is_record:
+        return Codec(partial(_encode_record, encoding), lambda data: kind.parse(""))
     if kind == REGPROC:
         number = _codec(OID, encoding)
         return Codec(lambda name: number.encode(routine_oid(name)), lambda data: routine_name(number.decode(data)))
@@ -186,6 +189,19 @@ def _encode_array(element: Codec, oid: int, array: Array) -> bytes:
     parts += [_DIMENSION.pack(length, 1) for length in dimensions]
     parts += [NULL if value is None else INT32.pack(len(data := element.encode(value))) + data for value in values]
     return b"".join(parts)
+
+
+def _encode_record(encoding: str, record: Record) -> bytes:
+    parts = [INT32.pack(len(record))]
+    for value, (_, kind) in zip(record.values, record.attributes, strict=True):
+        oid, encode = _field_encoder(kind, encoding)
+        parts += [oid, NULL if value is None else INT32.pack(len(data := encode(value))) + data]
+    return b"".join(parts)
+
+
+@lru_cache(256)
+def _field_encoder(kind: SqlType, encoding: str) -> tuple[bytes, Callable[[Any], bytes]]:
+    return struct.pack("!I", type_oid(kind)), _codec(kind, encoding).encode
 
 
 def _decode_array(element: Codec, oid: int, data: bytes) -> Array:

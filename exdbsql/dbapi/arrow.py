@@ -10,9 +10,11 @@ from exdbsql.common.result import ColumnInfo, Row
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.errors import DataError, InterfaceError, NotSupportedError
+from exdbsql.schema.types.text_types import value_to_text
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.infinity import any_infinite
 from exdbsql.schema.values.interval import Interval
+from exdbsql.schema.values.record import Record
 
 try:
     import pyarrow as pa
@@ -94,7 +96,7 @@ def _for_arrow(values: Sequence[Any], kind: Any) -> Sequence[Any]:
     if pa.types.is_list(kind):
         return _each(lambda array: _elements(array, kind.value_type), values)
     if pa.types.is_string(kind):
-        return _each(str, values)
+        return _each(lambda value: value_to_text(value) if type(value) is Record else str(value), values)
     if pa.types.is_duration(kind):
         return _each(Interval.as_timedelta, values)
     if pa.types.is_temporal(kind) and any_infinite(values):

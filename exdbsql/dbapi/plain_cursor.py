@@ -15,6 +15,7 @@ from exdbsql.schema.values.enum_value import EnumValue
 from exdbsql.schema.values.inet import Inet
 from exdbsql.schema.values.interval import DAYS_PER_MONTH, MONTHS_PER_YEAR, Interval
 from exdbsql.schema.values.jsonb import Jsonb
+from exdbsql.schema.values.record import Record
 
 JsonLoads = Callable[[str], Any]
 
@@ -23,7 +24,7 @@ _JSON_TEXT: Final = ("json", "json[]")
 _DECIMAL_DIGITS: Final = 38
 """The precision of the decimal type of data frames."""
 _BUILT_IN: Final = frozenset(kind.name for kind in vars(sql_types).values() if isinstance(kind, sql_types.SqlType))
-_ALREADY_PLAIN: Final = _BUILT_IN - {"json", "jsonb", "interval", "inet", "cidr"}
+_ALREADY_PLAIN: Final = _BUILT_IN - {"json", "jsonb", "interval", "inet", "cidr", "record"}
 
 
 class PlainCursor(FactoryCursor):
@@ -74,6 +75,8 @@ def _plain(value: Any, is_json: bool, loads: JsonLoads | None) -> Any:
     kind = type(value)
     if kind is Array:
         return [_plain(element, is_json, loads) for element in value.elements]
+    if kind is Record:
+        return tuple(_plain(field, False, loads) for field in value.values)
     if kind is Jsonb:
         return _document(value.root) if loads is None else loads(str(value))
     if kind is EnumValue or kind is Inet:

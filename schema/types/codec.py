@@ -19,6 +19,7 @@ extension Python class          bytes
 11        EnumValue             position and label as a msgpack array
 12        Inet                  PostgreSQL's binary format
 13        Infinite              ``infinity``, then 1, 1, signed: the extension of the type, the sign
+14        Record                field names and values as a msgpack array; only in results
 ========= ===================== =====================================================================
 
 Multi-byte integers are big-endian. Extension numbers are never reused, because different versions share the format. A
@@ -43,6 +44,7 @@ from exdbsql.schema.values.inet import ADDRESS_CLASSES, Inet
 from exdbsql.schema.values.infinity import INFINITE_DATE, INFINITE_TIMESTAMP, INFINITE_TIMESTAMPTZ, Infinite
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.jsonb import Jsonb
+from exdbsql.schema.values.record import Record, Shape
 from exdbsql.schema.values.special_numbers import ordered_float, special
 
 DECIMAL: Final = 1
@@ -58,6 +60,7 @@ ARRAY: Final = 10
 ENUM_VALUE: Final = 11
 INET: Final = 12
 INFINITE: Final = 13
+RECORD: Final = 14
 
 _INFINITE_BYTES: Final = b"\xc7\x0a\x0dinfinity"
 _INFINITE_VALUES: Final[dict[int, Any]] = {
@@ -189,6 +192,8 @@ def _extend(value: object) -> Any:
         value = Inet.of(value)
     if isinstance(value, Inet):
         return _extension(INET, value.to_bytes())
+    if isinstance(value, Record):
+        return _extension(RECORD, pack([value.names, value.values]))
     if isinstance(value, int):
         size = value.bit_length() // 8 + 1
         if size > _BIG_INTEGER_MAX_BYTES:
@@ -235,6 +240,13 @@ def _restore_array(data: bytes) -> Array:
     return Array.of_elements(elements)
 
 
+def _restore_record(data: bytes) -> Record:
+    names, values = unpack(data, None, use_list=False)
+    if type(names) is not tuple or type(values) is not tuple or len(names) != len(values):
+        raise ProtocolError("malformed record")
+    return Record(values, Shape(tuple((str(name), None) for name in names)))
+
+
 def _restore_enum_value(data: bytes) -> EnumValue:
     position, label = unpack(data, None, use_list=False)
     if type(position) is not int or type(label) is not str:
@@ -256,6 +268,7 @@ _RESTORERS: Final = {
     JSONB: lambda data: Jsonb.parse(data.decode()),
     ARRAY: _restore_array,
     INET: Inet.from_bytes,
+    RECORD: _restore_record,
     INFINITE: _restore_infinite,
     ENUM_VALUE: _restore_enum_value,
 }

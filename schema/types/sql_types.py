@@ -25,6 +25,7 @@ interval[(p)]         interval.Interval              months, days, microseconds;
 json                  str                            the text as written; no equality, no order
 jsonb                 jsonb.Jsonb                    immutable document
 any[]                 array.Array                    immutable sequence, of any number of dimensions
+record                record.Record                  a row value; never stored
 enum types            enum_value.EnumValue           equals its label, orders by declaration
 ===================== ============================== =====================================================
 
@@ -41,7 +42,15 @@ from typing import Any, Final
 
 from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.errors import InternalError
-from exdbsql.schema.types import array_types, enum_types, identifier_types, network_types, number_types, standard_types
+from exdbsql.schema.types import (
+    array_types,
+    enum_types,
+    identifier_types,
+    network_types,
+    number_types,
+    record_types,
+    standard_types,
+)
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.values.adaptation import NATIVE_CLASSES, adapt
 from exdbsql.schema.values.array import Array
@@ -51,7 +60,7 @@ from exdbsql.schema.values.inet import ADDRESS_CLASSES, Inet
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.jsonb import Jsonb
 
-for _module in (standard_types, identifier_types, network_types):
+for _module in (standard_types, identifier_types, network_types, record_types):
     TYPES.register(_module.TYPES)
 
 GUARD_NAMES: Final[dict[str, object]] = {
@@ -84,6 +93,7 @@ class SqlType:
         labels: the labels of an enum type, in their order; None for the others.
         fields: what an interval is restricted to, e.g. ``day to second``; None where it is not, and for the others.
         trimmed: whether values are stored without trailing spaces; true for a bpchar column without a length.
+        attributes: the names and types of the fields of a record type, if they are known.
         exact: Python class whose values need no conversion where the guard holds; None where all need it.
         coerce: assignment conversion of a Python value to the stored form; None passes. Raises DataError
             (22003 out of range, 22001 too long, 22P02, 22007, 22008 unreadable text) and ProgrammingError (42804).
@@ -99,6 +109,7 @@ class SqlType:
     labels: tuple[str, ...] | None = None
     fields: str | None = None
     trimmed: bool = False
+    attributes: "tuple[tuple[str, SqlType], ...] | None" = None
     exact: type | None = field(init=False, compare=False, repr=False)
     coerce: Callable[[Any], Any] = field(init=False, compare=False, repr=False)
     parse: Callable[[str], Any] = field(init=False, compare=False, repr=False)
@@ -113,7 +124,7 @@ class SqlType:
 
     def __reduce__(self) -> tuple[object, ...]:
         sizes = self.length, self.precision, self.scale
-        return SqlType, (self.name, *sizes, self.element, self.labels, self.fields, self.trimmed)
+        return SqlType, (self.name, *sizes, self.element, self.labels, self.fields, self.trimmed, self.attributes)
 
     def guard(self, variable: str) -> str | None:
         """Python source of a test that holds only for values of `variable` that need no conversion.
@@ -163,8 +174,22 @@ class SqlType:
         return self.labels is None and self.name in ("json", "jsonb")
 
     @property
+    def is_record(self) -> bool:
+        """Whether this is the type of row values."""
+        return self.labels is None and self.name == "record"
+
+    @property
+    def scalar_types(self) -> "list[SqlType]":
+        """The types of the elements or fields at any depth, or else this type."""
+        if self.attributes is not None:
+            return [scalar for _, kind in self.attributes for scalar in kind.scalar_types]
+        return [self] if self.element is None else self.element.scalar_types
+
+    @property
     def has_order(self) -> bool:
-        """Whether values can be compared, as keys, sorting and grouping require. False only for json and json[]."""
+        """Whether values can be compared, as keys, sorting and grouping require. False only if they contain json."""
+        if self.attributes is not None:
+            return all(kind.has_order for _, kind in self.attributes)
         return self.element.has_order if self.element is not None else self.is_enum or self.name != "json"
 
     @property
@@ -242,6 +267,7 @@ INET: Final = SqlType("inet")
 CIDR: Final = SqlType("cidr")
 JSON: Final = SqlType("json")
 JSONB: Final = SqlType("jsonb")
+RECORD: Final = SqlType("record")
 NAME: Final = SqlType("name")
 OID: Final = SqlType("oid")
 REGPROC: Final = SqlType("regproc")
@@ -265,6 +291,11 @@ def numeric(precision: int, scale: int = 0) -> SqlType:
 def array_of(element: SqlType) -> SqlType:
     """``element[]``; for an array type itself, as the number of dimensions is no part of a type."""
     return element if element.is_array else SqlType(f"{element.name}[]", element=element)
+
+
+def record_of(attributes: Iterable[tuple[str, SqlType]]) -> SqlType:
+    """The type of rows with these field names and types."""
+    return SqlType("record", attributes=tuple(attributes))
 
 
 def enum_type(name: str, labels: Iterable[str]) -> SqlType:

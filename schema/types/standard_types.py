@@ -58,7 +58,6 @@ TYPES: Final = (
     _T("jsonb", "jsonb", 3802, 3807, -1, "Uix", lambda _: json_types.jsonb_conversions(), ("jsonb",),
        io_prefix="jsonb_"),
     _T("unknown", "unknown", 705, 0, -2, "Xcp"),
-    _T("record", "record", 2249, 2287, -1, "Pdx", io_prefix="record_"),
     _T("cstring", "cstring", 2275, 1263, -2, "Pcp", io_prefix="cstring_"),
     _T('"any"', "any", 2276, 0, 4, "Pip", io_prefix="any_"),
     _T("anyarray", "anyarray", 2277, 0, -1, "Pdx", io_prefix="anyarray_"),

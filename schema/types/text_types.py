@@ -26,6 +26,7 @@ from exdbsql.schema.values.inet import Inet
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.jsonb import Jsonb
 from exdbsql.schema.values.numbers import format_double, format_numeric, integer_to_numeric
+from exdbsql.schema.values.record import Record, format_record
 
 MAX_LENGTH = 10_485_760  # PostgreSQL's bound for varchar(n) and char(n)
 
@@ -61,7 +62,13 @@ _TEXT_BY_CLASS: tuple[tuple[type | tuple[type, ...], Callable[[Any], str]], ...]
     ((UUID, Interval, Jsonb, EnumValue, Inet), str),
     (timedelta, lambda value: str(Interval.from_timedelta(value))),
     (Array, lambda value: format_array(value, _element_to_text)),
+    (Record, lambda value: format_record(map(_field_to_text, value.values, value.attributes))),
 )
+
+
+def _field_to_text(value: Any, attribute: tuple[str, Any]) -> str | None:
+    kind = attribute[1]
+    return None if value is None else _element_to_text(value) if kind is None else kind.format(value)
 
 
 def _element_to_text(value: Any) -> str:

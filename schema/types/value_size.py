@@ -19,6 +19,7 @@ from exdbsql.schema.base.size_limits import (
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.json_text import MAX_DEPTH, too_deep
 from exdbsql.schema.values.jsonb import Jsonb
+from exdbsql.schema.values.record import Record
 
 _SMALL: Final = frozenset((type(None), bool, int, float, Decimal, date, datetime))
 """What most values are, so that those are soon passed over."""
@@ -46,7 +47,7 @@ def room_behind(values: Iterable[Any], room: int) -> int:
             room = room_behind((value.root,), room)
         elif isinstance(value, dict):
             room = room_behind(value.values(), room_behind(value, room - 8 * len(value)))
-        elif isinstance(value, Array):
+        elif isinstance(value, (Array, Record)):
             room = room_behind(value, room - 8 * len(value))
         if room < 0:
             break
@@ -64,7 +65,7 @@ def rows_fit(rows: Sequence[Sequence[Any]], room: int) -> bool:
                 continue
         except TypeError:  # NULL
             pass
-        if first is None or isinstance(first, (str, bytes, Array, Jsonb)):
+        if first is None or isinstance(first, (str, bytes, Array, Jsonb, Record)):
             values = list(filter(None, map(itemgetter(at), rows)))
             if values and isinstance(values[0], (str, bytes)):
                 room -= sum(map(length_hint, values))
@@ -90,7 +91,7 @@ def memory_size(value: Any) -> int:
                 pending += (part, part.values())
             elif isinstance(part, Jsonb):
                 pending.append((part.root,))
-            elif isinstance(part, (list, Array)):
+            elif isinstance(part, (list, Array, Record)):
                 size += OBJECT_BYTES + POINTER_BYTES * len(part)
                 pending.append(part)
             else:
@@ -134,7 +135,7 @@ def _serialized_size(values: Iterable[Any], level: int | None, known: dict[tuple
             size += len(str(value))
         elif kind is Jsonb:
             size += _serialized_size((value.root,), level, known)
-        elif kind in (dict, list, Array):
+        elif kind in (dict, list, Array, Record):
             if level is not None and level >= MAX_DEPTH:
                 raise too_deep()
             inner = known.get((id(value), level)) if known else None

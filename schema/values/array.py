@@ -95,7 +95,7 @@ class Array(Sequence[Any]):
 
     def _order(self) -> tuple[Any, ...]:
         dimensions = self.dimensions
-        return tuple(map(_element_order, self.flat())), len(dimensions), dimensions
+        return tuple(map(element_order, self.flat())), len(dimensions), dimensions
 
     def __repr__(self) -> str:
         return f"Array({list(self._elements)!r})"
@@ -104,7 +104,8 @@ class Array(Sequence[Any]):
         return Array.of_elements, (self._elements,)
 
 
-def _element_order(element: Any) -> tuple[Any, ...]:
+def element_order(element: Any) -> tuple[Any, ...]:
+    """The sort key of an element or a field."""
     if element is None:
         return (2,)
     is_nan = element != element  # noqa: PLR0124 - the only value that differs from itself; the greatest number

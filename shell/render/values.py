@@ -13,6 +13,7 @@ from typing import Any
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.array_text import format_array
 from exdbsql.schema.values.infinity import Infinite
+from exdbsql.schema.values.record import Record, format_record
 from exdbsql.schema.values.session_zone import offset_text
 
 _RIGHT_ALIGNED = ("smallint", "integer", "bigint", "numeric", "real", "double precision")
@@ -34,6 +35,8 @@ def plain_text(value: Any) -> str:
         return _time_text(value)
     if isinstance(value, Array):
         return format_array(value, plain_text)
+    if isinstance(value, Record):
+        return format_record(None if field is None else plain_text(field) for field in value)
     if isinstance(value, dict | list):
         return json.dumps(value, ensure_ascii=False, default=plain_text)
     return str(value)
@@ -69,6 +72,9 @@ def json_text(value: Any) -> str:
         return json.dumps(value, ensure_ascii=False, default=plain_text)
     if isinstance(value, Array):
         return f"[{', '.join(map(json_text, value))}]"
+    if isinstance(value, Record):
+        members = (f"{json_text(name)}: {json_text(field)}" for name, field in zip(value.names, value, strict=True))
+        return f"{{{', '.join(members)}}}"
     if isinstance(value, float) and math.isfinite(value):
         return repr(value)
     if isinstance(value, decimal.Decimal) and value.is_finite():

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
-from exdbsql.engine.query.binder import whole_rows
+from exdbsql.engine.query.binder import records, whole_rows
 from exdbsql.engine.query.functions.aggregates import (
     AGGREGATE_NAMES,
     GENERAL_AGGREGATES,
@@ -17,13 +17,14 @@ from exdbsql.engine.query.functions.aggregates import (
 )
 from exdbsql.engine.query.functions.conversions import convert
 from exdbsql.engine.query.functions.reals import for_output
-from exdbsql.engine.query.ir.expressions import Call, Expr
-from exdbsql.engine.query.ir.plan import AggregateCall, SortKey, used_rels
+from exdbsql.engine.query.ir.expressions import Call, Case, Column, Expr, null, true
+from exdbsql.engine.query.ir.plan import AggregateCall, SortKey, used_rels, walk
 from exdbsql.engine.query.library.json_values import RawJson
 from exdbsql.engine.query.library.number_values import hypothetical_rank
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, BYTEA, DOUBLE, JSON, TEXT, array_of
 
@@ -35,6 +36,27 @@ def sort_key(binder: ExpressionBinder, node: syntax.SortKey) -> SortKey:
     """One key of the ORDER BY of an aggregate or a window."""
     expr = operators.sortable(binder.context, node, binder.typed(node.value))
     return SortKey(expr, node.descending, node.descending if node.nulls_first is None else node.nulls_first)
+
+
+def bind(binder: ExpressionBinder, node: syntax.Call) -> Expr:
+    """The value of an aggregate. It belongs to the innermost query whose columns it uses, or else to its own."""
+    context, scope = binder.context, binder.scope
+    if scope.parent is None and binder.grouping is None:
+        raise binder.misplaced_aggregate(node)
+    call = bound_call(binder.for_clause("an aggregate's arguments"), binder.for_clause("FILTER"), node)
+    used = used_rels((call.args, call.condition, call.order)) if scope.parent is not None else None
+    owner = next((one for one in scope.outwards() if used & one.rels()), None) if used else scope
+    if owner is scope:
+        return binder.add_aggregate(node, call)
+    if owner is None:
+        if any(isinstance(part, Column) and part.rel in (used or ()) for part in walk(call)):
+            raise context.error(node, "aggregate function calls cannot be nested", sqlstate.GROUPING_ERROR)
+        return binder.add_aggregate(node, call)
+    needs_level_2("an aggregate of an outer query")
+    if owner.add_aggregate is None:
+        message = "aggregate functions are not allowed in FROM clause of their own query level"
+        raise context.error(node, message, sqlstate.GROUPING_ERROR)
+    return owner.add_aggregate(node, call)
 
 
 def bound_call(inner: ExpressionBinder, filtering: ExpressionBinder, node: syntax.Call) -> AggregateCall:
@@ -68,15 +90,17 @@ def _arguments(inner: ExpressionBinder, node: syntax.Call, name: str) -> list[Ex
     if name == "count" and len(node.args) == 1 and not node.is_distinct:
         source = whole_rows.source_of(inner, node.args[0])
         if source is not None:
-            return whole_rows.counted(inner, node, source)
+            found = whole_rows.is_present(inner, node, source)
+            return [] if found is None else [Case(BOOLEAN, True, ((found, true()),), null(BOOLEAN))]
     default = BOOLEAN if name in ("bool_and", "bool_or") else TEXT
-    return [whole_rows.document(inner, part, name) or inner.typed(part, default) for part in node.args]
+    args = [(part, records.argument(inner, part, name)) for part in node.args]
+    return [operators.resolved(inner.context, part, arg, default) if arg.type is None else arg for part, arg in args]
 
 
 def _check_distinct(context: StatementContext, node: syntax.Call, args: list[Expr], order: Sequence[SortKey]) -> None:
     if len(args) > 1 and node.name != "string_agg":
         raise context.unsupported(node, f"{node.name}(DISTINCT ...) of several expressions")
-    if args and node.name in GENERAL_AGGREGATES:
+    if args and (node.name in GENERAL_AGGREGATES or args[0].known_type.is_record):
         operators.sortable(context, node, args[0])
     if any(key.expr not in args for key in order):
         raise context.error(
@@ -118,7 +142,7 @@ def _general_call(context: StatementContext, node: syntax.Call, name: str, args:
 
 
 def _raw(arg: Expr) -> Expr:
-    if arg.type != JSON or isinstance(arg, Call) and arg.template.startswith(("RawJson", "RowJson")):
+    if arg.type != JSON:
         return arg
     return Call(JSON, arg.nullable, "json", "RawJson({0})", (arg,), names=(("RawJson", RawJson),))
 

@@ -5,15 +5,28 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.engine.query.binder import conditional, datetimes, special_functions, texts, variadic, whole_rows
+from exdbsql.engine.query.binder import (
+    aggregates,
+    conditional,
+    datetimes,
+    json_records,
+    named_arguments,
+    records,
+    special_functions,
+    texts,
+    variadic,
+)
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
 from exdbsql.engine.query.functions.scalar import FUNCTIONS
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.other_dialects import standard_call
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import needs_level_2
+from exdbsql.schema.base.identifiers import quote_name
 from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.registry import TYPES
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.expressions import ExpressionBinder
@@ -22,6 +35,7 @@ FORMS: Final[dict[str, Callable[[ExpressionBinder, syntax.Call], Expr]]] = {
     **special_functions.FORMS,
     **conditional.FORMS,
     **datetimes.FORMS,
+    **json_records.FORMS,
     **texts.FORMS,
 }
 """The functions that no signature describes. Each is given a call that has nothing but arguments."""
@@ -32,15 +46,15 @@ _VARIADIC_FORMS: Final = frozenset({"concat", "concat_ws", "num_nulls", "num_non
 def bind(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     """Bind a call of any kind."""
     context, clause = binder.context, binder.clause
-    node = identified(context, node)
+    if _is_cast(context, node):
+        return binder.bind(_as_cast(node))
+    node = named_arguments.positional(context, identified(context, node))
     if node.over is not None:
         if binder.windows is None:
             raise context.error(node, f"window functions are not allowed in {clause}", sqlstate.WINDOWING_ERROR)
         return binder.windows.add(binder, node)
     if is_aggregate(context, node):
-        if binder.grouping is None:
-            raise context.error(node, f"aggregate functions are not allowed in {clause}", sqlstate.GROUPING_ERROR)
-        return binder.grouping.aggregate(binder, node)
+        return aggregates.bind(binder, node)
     if node.name in WINDOW_FUNCTIONS:
         raise context.error(node, f"window function {node.name} requires an OVER clause", sqlstate.WRONG_OBJECT_TYPE)
     require_plain(binder, node)
@@ -49,9 +63,7 @@ def bind(binder: ExpressionBinder, node: syntax.Call) -> Expr:
         return variadic.call(binder, node)
     if form is not None:
         return form(binder, node)
-    return binder.call(
-        node, node.name, [whole_rows.document(binder, a, node.name) or binder.bind(a) for a in node.args]
-    )
+    return binder.call(node, node.name, [records.argument(binder, a, node.name) for a in node.args])
 
 
 def identified(context: StatementContext, node: syntax.Call) -> syntax.Call:
@@ -88,6 +100,30 @@ def require_function(binder: ExpressionBinder, node: syntax.Call) -> None:
     """Raise 42883 unless a scalar function has the call's name."""
     if node.name not in FORMS and node.name not in FUNCTIONS:
         binder.overloads(node, node.name)
+
+
+def _is_cast(context: StatementContext, node: syntax.Call) -> bool:
+    """Whether a call has one plain argument and the name of a type, as ``float8(x)``, and no function has that name."""
+    name = node.name
+    if name in FUNCTIONS or name in FORMS or name in context.functions or len(node.args) != 1:
+        return False
+    if node.is_distinct or node.is_variadic or node.order or node.filter or node.over or is_aggregate(context, node):
+        return False
+    if name in TYPES.by_short_name:
+        return node.schema in (None, "pg_catalog") and not TYPES.by_short_name[name].is_pseudo
+    return context.names.type(list(filter(None, (node.schema, name)))) in context.dictionary.types
+
+
+def _as_cast(node: syntax.Call) -> syntax.Cast:
+    needs_level_2("a type name as a function")
+    parts = tuple(filter(None, (node.schema, node.name)))
+    is_built_in = node.name in TYPES.by_short_name and node.name != "char"
+    text = node.name if is_built_in else ".".join(map(_quoted, parts))
+    return syntax.Cast(node.start, node.args[0], syntax.TypeName(node.start, text, parts, (), False))
+
+
+def _quoted(name: str) -> str:
+    return '"char"' if name == "char" else quote_name(name)
 
 
 def _is_user_defined(context: StatementContext, node: syntax.Call) -> bool:

@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from exdbsql.engine.query.binder import catalog_functions, domain_casts
+from exdbsql.engine.query.binder import catalog_functions, domain_casts, records, structures
 from exdbsql.engine.query.functions.catalog_functions import TYPE_ALIASES
 from exdbsql.engine.query.ir.expressions import Const, Expr
 from exdbsql.engine.query.semantics import operators, other_dialects
 from exdbsql.engine.query.semantics.context import StatementContext
-from exdbsql.schema.base.coercion_rules import uses_old_rules
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import needs_level_2, uses_old_rules
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.domain_types import base_and_domain
-from exdbsql.schema.types.sql_types import BPCHAR, INTERVAL, SqlType, array_of
+from exdbsql.schema.types.sql_types import BPCHAR, INTERVAL, RECORD, SqlType, array_of
 from exdbsql.schema.types.type_names import parse_declared_type
 from exdbsql.schema.values.array import Array
 
@@ -31,6 +33,10 @@ def cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr:
     if alias is not None:
         return alias
     target, domain = base_and_domain(declared_type(context, node.type))
+    if target.attributes is not None:
+        return records.cast(binder, node, target)
+    if (target.element or target).is_record:
+        return _to_records(binder, node, target)
     value: Expr
     if isinstance(operand, syntax.Array) and not operand.elements and target.is_array:
         value = Const(target, False, Array())
@@ -39,6 +45,20 @@ def cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr:
     else:
         value = operators.cast(context, node, binder.bind(operand), target)
     return value if domain is None else domain_casts.checked(context.dictionary, domain, value)
+
+
+def _to_records(binder: ExpressionBinder, node: syntax.Cast, target: SqlType) -> Expr:
+    """A cast to ``record`` keeps the fields. One to an array of a table's rows converts the elements of ARRAY[...]."""
+    operand, element = node.operand, target.element
+    if isinstance(operand, syntax.Array) and element is not None and (element.attributes or not operand.elements):
+        items = [records.cast(binder, replace(node, operand=item), element) for item in operand.elements]
+        return structures.array_of_elements(binder, node, items) if items else Const(target, False, Array())
+    value = binder.bind(operand)
+    if value.type is None or value.type.name != target.name:
+        return operators.cast(binder.context, node, value, target)
+    if (element or target).attributes is not None and value.type != target:
+        raise binder.context.unsupported(node, "a cast between arrays of different row types")
+    return value
 
 
 def _interval_literal(context: StatementContext, node: syntax.String, target: SqlType) -> Expr:
@@ -69,6 +89,11 @@ def declared_type(context: StatementContext, node: syntax.TypeName) -> SqlType:
     try:
         found = parse_declared_type(text, context.names.types)
     except DatabaseError as error:
+        if error.sqlstate == sqlstate.UNDEFINED_OBJECT:
+            row = RECORD if name.removesuffix("[]") == "record" else records.row_type(context, node)
+            if row is not None:
+                needs_level_2(records.FEATURE)
+                return array_of(row) if node.is_array else row
         error.position = error.statement = None
         context.located(error, node)
     if len(_BUILT_IN) < 256 and not context.dictionary.types:

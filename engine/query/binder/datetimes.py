@@ -10,12 +10,11 @@ from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
 from exdbsql.engine.query.library.datetime_values import age_today
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.datetime_types import MAX_SECOND_DIGITS
 from exdbsql.schema.types.sql_types import (
     DATE,
-    DOUBLE,
-    INTEGER,
     INTERVAL,
     TEXT,
     TIME,
@@ -34,7 +33,6 @@ CLOCKS: Final = {
     "localtime": TIME,
     "localtimestamp": TIMESTAMP,
 }
-_INTERVAL_ARGUMENTS: Final = ("years", "months", "weeks", "days", "hours", "mins", "secs")
 
 
 def clock(binder: ExpressionBinder, node: syntax.ValueKeyword) -> Expr:
@@ -91,30 +89,16 @@ def _overlaps(binder: ExpressionBinder, node: syntax.Call) -> Expr:
         raise operators.no_function(context, node, "overlaps", ends)
     for i in (1, 3):
         if (kind := ends[i].type) is not None and kind.name == INTERVAL.name:
+            if ends[i - 1].type is None:
+                needs_level_2("OVERLAPS of a string and an interval")
+                ends[i - 1] = operators.resolved(context, node, ends[i - 1], TIMESTAMPTZ)
             ends[i] = operators.arithmetic(context, node, "+", ends[i - 1], ends[i])
     unified, target = operators.unify(context, node, ends, "OVERLAPS")
     if target is None or target == DATE:
-        target = TIMESTAMP
+        target = TIMESTAMPTZ if target is None and follows_level_2() else TIMESTAMP
     if target.name not in (TIMESTAMP.name, TIMESTAMPTZ.name, TIME.name):
         raise operators.no_operator(context, node, "OVERLAPS", (unified[0], unified[2]))
     return binder.call(node, "overlaps", [operators.coerced(context, node, e, target) for e in unified])
-
-
-def _make_interval(binder: ExpressionBinder, node: syntax.Call) -> Expr:
-    """``make_interval(days => 1)``."""
-    args: dict[int, Expr] = {}
-    for i, part in enumerate(node.args):
-        if not isinstance(part, syntax.NamedArgument):
-            args[i] = binder.bind(part)
-        elif part.name in _INTERVAL_ARGUMENTS:
-            args[_INTERVAL_ARGUMENTS.index(part.name)] = binder.bind(part.value)
-        else:
-            message = f"function make_interval has no argument {part.name}"
-            raise binder.context.error(part, message, sqlstate.UNDEFINED_FUNCTION)
-    zeros = [
-        Const(DOUBLE, False, 0.0) if i == 6 else Const(INTEGER, False, 0) for i in range(max(args, default=-1) + 1)
-    ]
-    return binder.call(node, "make_interval", [args.get(i, zero) for i, zero in enumerate(zeros)])
 
 
 def _date(binder: ExpressionBinder, node: syntax.Call) -> Expr:
@@ -132,7 +116,6 @@ FORMS: Final = {
     "date": _date,
     "date_trunc": _of_moments,
     "extract": _extract,
-    "make_interval": _make_interval,
     "overlaps": _overlaps,
     "timezone": _of_moments,
 }

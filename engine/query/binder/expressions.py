@@ -16,6 +16,7 @@ from exdbsql.engine.query.binder import (
     conditional,
     datetimes,
     operator_calls,
+    records,
     role_functions,
     rows,
     structures,
@@ -29,8 +30,9 @@ from exdbsql.engine.query.binder.system_relations import table_oid
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES
 from exdbsql.engine.query.functions.conversions import common_type, convert, retyped
 from exdbsql.engine.query.functions.scalar import FUNCTIONS, find_overload
-from exdbsql.engine.query.functions.signatures import Function, takes
+from exdbsql.engine.query.functions.signatures import Function, Resolved, takes
 from exdbsql.engine.query.ir.expressions import (
+    Call,
     Const,
     Exists,
     Expr,
@@ -44,7 +46,7 @@ from exdbsql.engine.query.ir.expressions import (
     ScalarSubquery,
     null,
 )
-from exdbsql.engine.query.ir.plan import Plan, output_columns, used_rels
+from exdbsql.engine.query.ir.plan import AggregateCall, Plan, output_columns, used_rels
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics import single_evaluation as once
 from exdbsql.engine.query.semantics.context import COMPARE, StatementContext
@@ -52,9 +54,10 @@ from exdbsql.engine.query.semantics.in_literals import stranger
 from exdbsql.engine.query.semantics.outputs import comparable_with_query
 from exdbsql.engine.query.semantics.scope import Scope
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import uses_old_rules
+from exdbsql.schema.base.coercion_rules import needs_level_2, uses_old_rules
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.recursion import recursive
+from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.domain_types import base_and_domain
 from exdbsql.schema.types.sql_types import (
@@ -113,11 +116,28 @@ class ExpressionBinder:
         expr = self.bind(node)
         return operators.resolved(self.context, node, expr, default) if expr.type is None else expr
 
+    def for_clause(self, clause: str) -> ExpressionBinder:
+        """A binder of the same scope that allows no aggregates, windows or sets."""
+        return ExpressionBinder(self.context, self.scope, self.queries, clause)
+
+    def query(self, node: syntax.Query) -> Plan:
+        """The plan of a subquery of this clause."""
+        scope, outer = self.scope, self.scope.add_aggregate
+        scope.add_aggregate = self.add_aggregate
+        try:
+            return self.queries.bind(node, scope)
+        finally:
+            scope.add_aggregate = outer
+
     # leaves
 
-    def column(self, node: syntax.ColumnRef) -> Expr:
-        if whole_rows.source_of(self, node) is not None:
-            raise self.context.unsupported(node, "a row as a value")
+    def column(self, node: syntax.ColumnRef | syntax.Star) -> Expr:
+        source = whole_rows.source_of(self, node)
+        if source is not None:
+            needs_level_2(records.FEATURE)
+            return records.whole_row(self, node, source)
+        if isinstance(node, syntax.Star):
+            return self.misplaced(node)
         return table_oid(self.scope, node) if node.parts[-1] == "tableoid" else self.scope.resolve(node)
 
     def literal(self, node: syntax.String | syntax.Number) -> Expr:
@@ -146,8 +166,8 @@ class ExpressionBinder:
             node, f"{_MISPLACED[type(node)]} is not allowed in this context", sqlstate.SYNTAX_ERROR
         )
 
-    def unsupported(self, node: syntax.Expression) -> Expr:
-        raise self.context.unsupported(node, _UNSUPPORTED[type(node)])
+    def bit_string(self, node: syntax.BitString) -> Expr:
+        raise self.context.unsupported(node, "the type bit")
 
     # predicates
 
@@ -162,7 +182,9 @@ class ExpressionBinder:
     def is_null(self, node: syntax.IsNull) -> Expr:
         if rows.has_fields(self, node.operand):
             return rows.is_null(self, node)
-        return IsNull(BOOLEAN, False, self.typed(node.operand), node.negated)
+        arg = self.typed(node.operand)
+        is_record = arg.known_type.is_record
+        return records.is_null(arg, node.negated) if is_record else IsNull(BOOLEAN, False, arg, node.negated)
 
     def is_truth(self, node: syntax.IsTruth) -> Expr:
         if node.value is None:  # Releases read UNKNOWN as NULL, and so accept an operand of any type.
@@ -209,7 +231,9 @@ class ExpressionBinder:
             for part in node.operand.fields if isinstance(node.operand, syntax.Row) else [node.operand]:
                 self.bind(part)
             return Const(BOOLEAN, False, False)  # PostgreSQL has no empty list; SQLite's meaning is taken
-        if rows.is_row(node.operand):
+        if rows.is_row(node.operand) and all(
+            rows.has_fields(self, i) or isinstance(i, syntax.Subquery) for i in node.items
+        ):
             return rows.in_list(self, node)
         run = runs.find(self.context, node.items, is_list=True)
         arg = self.bind(node.operand)
@@ -259,15 +283,22 @@ class ExpressionBinder:
         return once.evaluated_once(arg, any_of)
 
     def in_query(self, node: syntax.Expression, operand: syntax.Expression, query: syntax.Query) -> Expr:
-        plan = self.queries.bind(query, self.scope)
+        plan = self.query(query)
         columns = output_columns(plan)
+        values = (
+            rows.values(self, operand, None)
+            if isinstance(operand, syntax.Row) and any(map(_is_star, operand.fields))
+            else None
+        )
         nodes = operand.fields if isinstance(operand, syntax.Row) else [operand]
-        if len(nodes) != len(columns):
-            many = "many" if len(columns) > len(nodes) else "few"
+        if len(values or nodes) != len(columns):
+            many = "many" if len(columns) > len(values or nodes) else "few"
             raise self.context.error(node, f"subquery has too {many} columns", sqlstate.SYNTAX_ERROR)
-        strangers = [stranger(self.context, part, c.type or TEXT) for part, c in zip(nodes, columns, strict=True)]
-        values = [found or self.bind(part) for found, part in zip(strangers, nodes, strict=True)]
-        skip = {i for i, found in enumerate(strangers) if found is not None}
+        skip: set[int] = set()
+        if values is None:
+            strangers = [stranger(self.context, part, c.type or TEXT) for part, c in zip(nodes, columns, strict=True)]
+            values = [found or self.bind(part) for found, part in zip(strangers, nodes, strict=True)]
+            skip = {i for i, found in enumerate(strangers) if found is not None}
         args, plan = comparable_with_query(self.context, node, "=", values, plan, skip)
         nullable = any(a.nullable for a in args) or any(c.nullable for c in columns)
         return InSubquery(BOOLEAN, nullable, args, plan)
@@ -280,14 +311,14 @@ class ExpressionBinder:
         return Const(columns[0].type or TEXT, True, None)
 
     def subquery(self, node: syntax.Subquery) -> Expr:
-        plan = self.queries.bind(node.query, self.scope)
+        plan = self.query(node.query)
         return ScalarSubquery(self.one_column(plan, node).type, True, plan)
 
     def exists(self, node: syntax.Exists) -> Expr:
         query = node.query
         if isinstance(query, syntax.Select) and not query.targets:
             query = replace(query, targets=[syntax.Target(query.start, syntax.Null(query.start), None, 0, 0)])
-        return Exists(BOOLEAN, False, self.queries.bind(query, self.scope))
+        return Exists(BOOLEAN, False, self.query(query))
 
     # types and functions
 
@@ -315,6 +346,10 @@ class ExpressionBinder:
         if found.function.rows is None:
             absent = any(isinstance(a, Const) and a.value is None for a in made.args)
             return null(made.type) if made.strict and absent else made
+        return self.set_call(node, made, found)
+
+    def set_call(self, node: syntax.Expression, made: Call, found: Resolved) -> Expr:
+        """The value of a set-returning function."""
         if self.sets is None:
             raise self.context.error(
                 node,
@@ -324,21 +359,34 @@ class ExpressionBinder:
             )
         return self.sets.add(node, made, found)
 
+    def add_aggregate(self, node: syntax.Call, call: AggregateCall) -> Expr:
+        """The value of an aggregate over the rows of this clause's query."""
+        if self.grouping is None:
+            raise self.misplaced_aggregate(node)
+        return self.grouping.add(node, call)
+
+    def misplaced_aggregate(self, node: syntax.Call) -> DatabaseError:
+        return self.context.error(
+            node, f"aggregate functions are not allowed in {self.clause}", sqlstate.GROUPING_ERROR
+        )
+
+
+def _is_star(node: syntax.Expression) -> bool:
+    return isinstance(node, syntax.Star) or (isinstance(node, syntax.Field) and node.name is None)
+
 
 _MISPLACED: Final[dict[type[syntax.Expression], str]] = {
     syntax.Default: "DEFAULT",
     syntax.Star: '"*"',
     syntax.GroupingSet: "a grouping set",
-}
-_UNSUPPORTED: Final[dict[type[syntax.Expression], str]] = {
-    syntax.BitString: "the type bit",
-    syntax.Row: "a row as a value",
-    syntax.NamedArgument: "a named argument of this function",
+    syntax.NamedArgument: "a named argument",
 }
 _B: Final = ExpressionBinder
 _METHODS: Final[dict[type[syntax.Expression], Callable[[ExpressionBinder, Any], Expr]]] = {
     **dict.fromkeys(_MISPLACED, _B.misplaced),
-    **dict.fromkeys(_UNSUPPORTED, _B.unsupported),
+    syntax.BitString: _B.bit_string,
+    syntax.Star: _B.column,
+    syntax.Row: records.constructor,
     syntax.ColumnRef: _B.column,
     syntax.String: _B.literal,
     syntax.Number: _B.literal,
@@ -367,6 +415,6 @@ _METHODS: Final[dict[type[syntax.Expression], Callable[[ExpressionBinder, Any], 
     syntax.Cast: casts.cast,
     syntax.Collate: texts.collate,
     syntax.Subscript: structures.subscript,
-    syntax.Field: whole_rows.field,
+    syntax.Field: records.field,
     syntax.Call: calls.bind,
 }

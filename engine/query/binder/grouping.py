@@ -11,7 +11,6 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import TypeGuard, TypeVar
 
-from exdbsql.engine.query.binder import aggregates
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.plan import AggregateCall, rewrite, used_rels
@@ -45,13 +44,10 @@ class Grouping:
     nullable_keys: bool = False
     partial_keys: Collection[int] = ()
 
-    def aggregate(self, binder: ExpressionBinder, node: syntax.Call) -> Expr:
+    def add(self, node: syntax.Call, call: AggregateCall) -> Expr:
         """The column for one aggregate call."""
-        inner = ExpressionBinder(self.context, binder.scope, binder.queries, "an aggregate's arguments")
-        filtering = ExpressionBinder(self.context, binder.scope, binder.queries, "FILTER")
-        call = aggregates.bound_call(inner, filtering, node)
-        if not binder.scope.rels() & used_rels((call.args, call.condition)) and used_rels((call.args, call.condition)):
-            raise self.context.unsupported(node, "an aggregate over columns of an outer query only")
+        if self.rel in used_rels(call):
+            raise self.context.error(node, "aggregate function calls cannot be nested", sqlstate.GROUPING_ERROR)
         if call not in self.calls:
             self.calls.append(call)
         nullable = call.name not in ("count", "regr_count")

@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
+from exdbsql.engine.query.binder.whole_rows import with_markers
 from exdbsql.engine.query.functions.conversions import common_type, convert
 from exdbsql.engine.query.ir.expressions import Coalesce, Expr, conjuncts
 from exdbsql.engine.query.ir.plan import Join, Plan, used_rels
@@ -58,10 +59,10 @@ class JoinBinder:
         scope.check_names(first.sources, middle.sources, node.right)
         conditions = self._using(node, middle) if node.is_natural or node.using else self._on(node.on)
         if node.kind in ("left", "full"):
-            _make_optional([*scope.relations[middle.relations :], *scope.sources[middle.sources :]])
+            right = _made_optional(scope, right, scope.relations[middle.relations :], scope.sources[middle.sources :])
         if node.kind in ("right", "full"):
             relations = scope.relations[first.relations : middle.relations]
-            _make_optional([*relations, *scope.sources[first.sources : middle.sources]])
+            left = _made_optional(scope, left, relations, scope.sources[first.sources : middle.sources])
             if used_rels(right) & {source.rel for source in relations}:
                 message = "a LATERAL subquery cannot be the right side of this join"
                 raise self._context.error(node.right, message, sqlstate.INVALID_COLUMN_REFERENCE)
@@ -146,7 +147,10 @@ class JoinBinder:
         return Visible(a.name, None, 0, convert(replace(chosen.expr(), nullable=True), target))
 
 
-def _make_optional(sources: Sequence[Source]) -> None:
-    for source in sources:
+def _made_optional(scope: Scope, plan: Plan, relations: Sequence[Source], sources: Sequence[Source]) -> Plan:
+    """The plan of a side for which the join may find no row."""
+    plan = with_markers(scope, plan, relations, sources)
+    for source in (*relations, *sources):
         source.nullable = [True] * len(source.nullable)
         source.optional = True
+    return plan

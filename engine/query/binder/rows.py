@@ -1,29 +1,33 @@
 """Binds row comparisons: ``(a, b) < (c, d)``, ``= (SELECT ...)``, IN, ANY, IS NULL and IS DISTINCT FROM.
 
-There is no row type. Each operation is expanded column by column. See PostgreSQL's manual, section 9.24.
+A comparison of row constructors is expanded column by column, so that a NULL can make it unknown. Other rows are compared
+as records, in which NULLs are equal. See PostgreSQL's manual, sections 9.24.5 and 9.24.6.
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from exdbsql.engine.query.binder import whole_rows
+from exdbsql.engine.query.binder import records, whole_rows
 from exdbsql.engine.query.ir.expressions import (
     Call,
+    Compare,
     Expr,
     IsDistinct,
     IsNull,
     Logical,
     Not,
     RowSubquery,
+    ScalarSubquery,
     conjunction,
     true,
 )
-from exdbsql.engine.query.ir.plan import output_columns
+from exdbsql.engine.query.ir.plan import Plan, output_columns
 from exdbsql.engine.query.library.row_order import ordered_as
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.single_evaluation import all_evaluated_once, may_be_repeated
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
 
@@ -44,13 +48,16 @@ def has_fields(binder: ExpressionBinder, node: syntax.Expression) -> bool:
 def values(binder: ExpressionBinder, node: syntax.Expression, width: int | None) -> list[Expr]:
     """The bound values of a row, or of the one row of a subquery."""
     if isinstance(node, syntax.Row):
-        return [binder.bind(part) for part in node.fields]
+        return records.constructor_fields(binder, node)
     source = whole_rows.source_of(binder, node)
     if source is not None:
-        return [source.column(i) for i in range(len(source.names))]
+        return whole_rows.columns(source)
     if not isinstance(node, syntax.Subquery):
         raise binder.context.unsupported(node, "comparing a row with a non-row value")
-    plan = binder.queries.bind(node.query, binder.scope)
+    return _of_subquery(binder, node, binder.query(node.query), width)
+
+
+def _of_subquery(binder: ExpressionBinder, node: syntax.Expression, plan: Plan, width: int | None) -> list[Expr]:
     columns = output_columns(plan)
     if width is not None and len(columns) != width:
         many = "many" if len(columns) > width else "few"
@@ -60,11 +67,54 @@ def values(binder: ExpressionBinder, node: syntax.Expression, width: int | None)
 
 
 def comparison(binder: ExpressionBinder, node: syntax.Operator, op: str) -> Expr:
-    """A comparison of two rows."""
-    a = values(binder, node.left, None)
-    b = values(binder, node.right, len(a))
-    _check_widths(binder, node, a, b)
-    return compared(binder, node, op, a, b)
+    """A comparison in which at least one side `has_fields`."""
+    sides = [_side(binder, side) for side in (node.left, node.right)]
+    left, right = sides
+    if isinstance(left, list) and isinstance(right, list):
+        is_subquery = isinstance(node.right, syntax.Subquery)
+        if is_subquery and len(left) != len(right):
+            message = f"subquery has too {'many' if len(right) > len(left) else 'few'} columns"
+            raise binder.context.error(node.right, message, sqlstate.SYNTAX_ERROR)
+        has_whole_row = any(whole_rows.source_of(binder, side) for side in (node.left, node.right))
+        if not has_whole_row or not follows_level_2():
+            _check_widths(binder, node, left, right)
+            return compared(binder, node, op, left, right)
+    if not (isinstance(left, list) and isinstance(right, list)):
+        needs_level_2(records.FEATURE)
+    a, b = _as_records(binder, node, op, sides)
+    return Compare(BOOLEAN, a.nullable or b.nullable, op, a, b)
+
+
+def _side(binder: ExpressionBinder, node: syntax.Expression) -> list[Expr] | Expr:
+    """The fields of an operand, or its value if the syntax shows no fields."""
+    if not isinstance(node, syntax.Subquery):
+        return values(binder, node, None) if has_fields(binder, node) else binder.bind(node)
+    plan = binder.query(node.query)
+    types = [column.type for column in output_columns(plan)]
+    if len(types) == 1 and types[0] is not None and types[0].is_record:
+        return ScalarSubquery(types[0], True, plan)
+    return _of_subquery(binder, node, plan, None)
+
+
+def _as_records(
+    binder: ExpressionBinder, node: syntax.Operator | syntax.IsDistinct, op: str, sides: list[list[Expr] | Expr]
+) -> tuple[Expr, Expr]:
+    """Both operands as records. Fields that are given separately take the types of the other side."""
+    context, (left, right) = binder.context, sides
+    if isinstance(left, list) and isinstance(right, list) and len(left) == len(right):
+        pairs = [operators.comparable(context, node, op, a, b) for a, b in zip(left, right, strict=True)]
+        sides = [[a for a, _ in pairs], [b for _, b in pairs]]
+    made: list[Expr] = []
+    for side, other, operand in zip(sides, sides[::-1], (node.left, node.right), strict=True):
+        if isinstance(side, list):
+            wanted = None if isinstance(other, list) or other.type is None else other.type.attributes
+            for i, (field, (_, kind)) in enumerate(zip(side, wanted or (), strict=False)):
+                side[i] = operators.resolved(context, operand, field, kind) if field.type is None else field
+            source = whole_rows.source_of(binder, operand)
+            present = None if source is None else whole_rows.is_present(binder, operand, source)
+            side = records.only_if(present, records.of_fields(context, side))
+        made.append(side)
+    return operators.comparable(context, node, op, *made)
 
 
 def _check_widths(binder: ExpressionBinder, node: syntax.Expression, left: list[Expr], right: list[Expr]) -> None:
@@ -133,7 +183,12 @@ def is_null(binder: ExpressionBinder, node: syntax.IsNull) -> Expr:
 def distinct_from(binder: ExpressionBinder, node: syntax.IsDistinct) -> Expr:
     """``row IS [NOT] DISTINCT FROM row``."""
     if not (is_row(node.left) and is_row(node.right)):
-        raise binder.context.unsupported(node, "comparing a row with a non-row value")
+        needs_level_2(records.FEATURE)
+        sides = [
+            values(binder, one, None) if has_fields(binder, one) else binder.bind(one)
+            for one in (node.left, node.right)
+        ]
+        return IsDistinct(BOOLEAN, False, *_as_records(binder, node, "=", sides), node.negated)
     left, right = values(binder, node.left, None), values(binder, node.right, None)
     if len(left) != len(right):
         raise binder.context.error(node, "unequal number of entries in row expressions", sqlstate.SYNTAX_ERROR)

@@ -2,13 +2,12 @@
 
 from collections.abc import Sequence
 
-from exdbsql.engine.query.binder import whole_rows
+from exdbsql.engine.query.binder import records
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.semantics.column_names import column_name
 from exdbsql.engine.query.semantics.name_log import referent
 from exdbsql.engine.query.semantics.outputs import Output
-from exdbsql.engine.query.semantics.scope import Scope, Visible
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
 
@@ -43,23 +42,14 @@ def _names_column(node: syntax.Expression) -> bool:
 
 
 def expanded_star(binder: ExpressionBinder, node: syntax.Expression) -> list[Output] | None:
-    """The columns of ``*``, ``t.*`` or ``(t).*``. None for any other expression."""
+    """The columns of ``*``, ``t.*`` or ``(row).*``. None for any other expression."""
     scope = binder.scope
     if isinstance(node, syntax.Star) and not node.parts:
         if not scope.sources:
             raise binder.context.error(node, "SELECT * with no tables specified is not valid", sqlstate.SYNTAX_ERROR)
-        return _star_outputs(scope, node, scope.visible)
-    source = None
-    if isinstance(node, syntax.Star):
-        source = scope.qualifier(node.parts, node)
-    elif isinstance(node, syntax.Field) and node.name is None:
-        source = whole_rows.source_of(binder, node.operand)
-    if source is None:
-        return None
-    return _star_outputs(scope, node, [Visible(name, source, i) for i, name in enumerate(source.names)])
-
-
-def _star_outputs(scope: Scope, node: syntax.Expression, columns: Sequence[Visible]) -> list[Output]:
-    if scope.context.name_log is not None:
-        scope.context.name_log.stars[node] = [referent(scope, column) for column in columns]
-    return [Output(column.name, expr := column.expr(), node, origin=scope.origin(expr)) for column in columns]
+        if scope.context.name_log is not None:
+            scope.context.name_log.stars[node] = [referent(scope, column) for column in scope.visible]
+        fields: list[tuple[str, Expr]] | None = [(column.name, column.expr()) for column in scope.visible]
+    else:
+        fields = records.star_fields(binder, node)
+    return None if fields is None else [Output(name, expr, node, origin=scope.origin(expr)) for name, expr in fields]

@@ -11,9 +11,12 @@ from dataclasses import dataclass, field, replace
 from exdbsql.engine.query.functions.signatures import Resolved
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.plan import Plan, ProjectSet, rewrite, walk
+from exdbsql.engine.query.library.record_values import as_records
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.sql_types import record_of
+from exdbsql.schema.values.record import Shape
 
 
 @dataclass(slots=True)
@@ -26,10 +29,14 @@ class SetCalls:
 
     def add(self, node: syntax.Node, call: Call, found: Resolved) -> Expr:
         """Register a call and return its result column."""
-        if len(found.columns) != 1:
-            raise self.context.unsupported(node, f"{call.name} outside of FROM")
         if any(isinstance(arg, Column) and arg.rel == self.rel for arg in call.args):
             needs_level_2("a nested set-returning function")
+        if len(found.columns) != 1:
+            needs_level_2(f"{call.name} outside of FROM")
+            names = ("as_records", as_records), ("shape", Shape(found.columns))
+            call = Call(
+                record_of(found.columns), call.nullable, call.name, "as_records(shape, {0})", (call,), names=names
+            )
         if call not in self.calls:
             self.calls.append(call)
         return Column(call.type, True, self.rel, self.calls.index(call), call.name)

@@ -8,7 +8,6 @@ from uuid import uuid4
 
 from exdbsql.engine.query.binder import catalog_functions as catalog
 from exdbsql.engine.query.binder import variadic
-from exdbsql.engine.query.binder.whole_rows import to_document
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr
 from exdbsql.engine.query.ir.volatility import differs_per_call
 from exdbsql.engine.query.semantics import operators
@@ -112,20 +111,11 @@ FORMS: Final[dict[str, Callable[[Any, Any], Expr]]] = {
     **catalog.FORMS,
     "grouping": grouping,
     "gen_random_uuid": gen_random_uuid,
-    "to_json": to_document,
-    "to_jsonb": to_document,
-    "row_to_json": to_document,
     "pg_typeof": pg_typeof,
     "num_nulls": count_nulls,
     "num_nonnulls": count_nulls,
     "enum_first": enum_function,
     "enum_last": enum_function,
     "enum_range": enum_function,
-    **dict.fromkeys(
-        (
-            *("jsonb_to_recordset", "jsonb_to_record", "json_to_recordset", "json_to_record"),
-            *("jsonb_populate_record", "jsonb_populate_recordset", "json_populate_record", "json_populate_recordset"),
-        ),
-        only_in_from,
-    ),
+    **dict.fromkeys(("jsonb_to_recordset", "jsonb_to_record", "json_to_recordset", "json_to_record"), only_in_from),
 }

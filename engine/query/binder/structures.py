@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from operator import eq, ge, gt, le, lt, ne
 from typing import TYPE_CHECKING, Any, Final
@@ -13,15 +14,17 @@ from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Quantified, ScalarSubquery
 from exdbsql.engine.query.library import array_values as arrays
 from exdbsql.engine.query.library.json_texts import is_json as text_is_json
+from exdbsql.engine.query.library.jsonb_reading import jsonb_path
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import COMPARE
 from exdbsql.engine.query.semantics.outputs import comparable_with_query
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import uses_old_rules
+from exdbsql.schema.base.coercion_rules import follows_level_2, uses_old_rules
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import (
     BOOLEAN,
     INTEGER,
+    JSONB,
     TEXT,
     array_of,
 )
@@ -29,6 +32,7 @@ from exdbsql.schema.types.sql_types import (
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.expressions import ExpressionBinder
 
+_INTEGER: Final = re.compile(r"\s*[+-]?[0-9]+")
 _COMPARE: Final[dict[str, Callable[[Any, Any], Any]]] = {"==": eq, "!=": ne, "<": lt, "<=": le, ">": gt, ">=": ge}
 
 
@@ -68,7 +72,7 @@ def array_query(binder: ExpressionBinder, node: syntax.ArrayQuery) -> Expr:
 
 
 def _array_of_query(binder: ExpressionBinder, query: syntax.Query) -> Expr:
-    plan = binder.queries.bind(query, binder.scope)
+    plan = binder.query(query)
     column = binder.one_column(plan, query)
     return ScalarSubquery(array_of(column.known_type.unconstrained), False, plan, whole=True)
 
@@ -137,11 +141,16 @@ def _index(binder: ExpressionBinder, node: syntax.Expression, of: Expr | None = 
 
 def _member(binder: ExpressionBinder, arg: Expr, keys: Sequence[syntax.Expression]) -> Expr:
     for node in keys:
+        # A subscript is a step of a path, so '0' finds an element and 0 a member. For other constants it is ->.
+        is_name = isinstance(node, syntax.String) and not _INTEGER.fullmatch(binder.context.literal_value(node))
         found = operators.find_operator(binder.context, node, "->", arg, binder.bind(node))
         if found is None:
             raise binder.context.error(
                 node, "subscript type is not supported", sqlstate.DATATYPE_MISMATCH, "use a text or integer subscript"
             )
+        if not is_name and isinstance(found, Call) and follows_level_2():
+            names = (("jsonb_path", jsonb_path),)
+            found = Call(JSONB, True, "subscript", "jsonb_path({0}, [str({1})])", found.args, names=names)
         arg = found
     return arg
 
@@ -164,7 +173,7 @@ def quantified(binder: ExpressionBinder, node: syntax.Quantified) -> Expr:
     if isinstance(right, syntax.Query):
         if rows.is_row(node.left):
             return rows.quantified(binder, node, right)
-        plan = binder.queries.bind(right, binder.scope)
+        plan = binder.query(right)
         binder.one_column(plan, right)
         (arg,), plan = comparable_with_query(context, node, op, [binder.bind(node.left)], plan)
         return Quantified(BOOLEAN, True, op, arg, plan, every)

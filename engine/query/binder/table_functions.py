@@ -8,22 +8,22 @@ from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.set_returning import SetCalls
-from exdbsql.engine.query.binder.whole_rows import table_columns
 from exdbsql.engine.query.functions.signatures import Resolved
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.plan import FunctionScan, OutputColumn, Plan
 from exdbsql.engine.query.library import jsonb_reading
+from exdbsql.engine.query.library.record_values import record_fields
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.column_names import column_name
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import BIGINT, JSONB, TEXT, SqlType
+from exdbsql.schema.values.record import Shape
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.from_clause import FromBinder
 
-_POPULATE = ("json_populate_record", "json_populate_recordset", "jsonb_populate_record", "jsonb_populate_recordset")
 _RECORDS = ("jsonb_to_recordset", "jsonb_to_record", "json_to_recordset", "json_to_record")
 
 
@@ -45,7 +45,7 @@ class _OutermostCall(SetCalls):
     columns: tuple[OutputColumn, ...] = ()
 
     def add(self, node: syntax.Node, call: Call, found: Resolved) -> Expr:
-        if node is not self.node:
+        if self.node is None or node.start != self.node.start:
             message = "set-returning functions must appear at top level of FROM"
             raise self.context.error(node, message, sqlstate.FEATURE_NOT_SUPPORTED)
         self.calls.append(call)
@@ -91,62 +91,61 @@ class FunctionsInFrom:
 
     def _function(self, node: syntax.Expression, definitions: Sequence[syntax.ColumnDefinition]) -> _Function:
         binder = ExpressionBinder(self.context, self.owner.scope, self.owner.queries, "functions in FROM")
-        if isinstance(node, syntax.Call) and _is_plain(node):
-            if node.name in _RECORDS:
-                return self._records(binder, node, definitions)
-            if node.name in _POPULATE and not definitions:
-                return self._populated(binder, node)
+        if isinstance(node, syntax.Call) and _is_plain(node) and node.name in _RECORDS:
+            return self._records(binder, node, definitions)
         sets = _OutermostCall(self.context, self.context.new_rel(), node=node)
         binder.sets = sets
         expr = binder.bind(node)
+        name = column_name(node, expr)
+        if sets.calls:
+            function = _Function(name, sets.calls[0], sets.columns, len(sets.columns) == 1)
+        else:
+            expr = operators.resolved(self.context, node, expr, TEXT) if expr.type is None else expr
+            call = Call(expr.type, False, name, "[({0},)]", (expr,), strict=False)
+            function = _Function(name, call, (OutputColumn(name, expr.type, expr.nullable),), is_scalar=True)
+        if function.is_scalar and expr.known_type.is_record:
+            return self._expanded(binder, node, function, definitions)
         if definitions:
             message = "a column definition list is only allowed for functions returning record"
             raise self.context.error(definitions[0], message, sqlstate.SYNTAX_ERROR)
-        name = column_name(node, expr)
-        if sets.calls:
-            return _Function(name, sets.calls[0], sets.columns, len(sets.columns) == 1)
-        if expr.type is None:
-            expr = operators.resolved(self.context, node, expr, TEXT)
-        call = Call(expr.type, False, name, "[({0},)]", (expr,), strict=False)
-        return _Function(name, call, (OutputColumn(name, expr.type, expr.nullable),), is_scalar=True)
+        return function
+
+    def _expanded(
+        self,
+        binder: ExpressionBinder,
+        node: syntax.Node,
+        function: _Function,
+        definitions: Sequence[syntax.ColumnDefinition],
+    ) -> _Function:
+        """A function of records has their fields as its columns."""
+        kind = function.call.known_type
+        is_known = kind.attributes is not None and not definitions
+        shape = Shape((kind.attributes or ()) if is_known else self._defined(binder, node, definitions))
+        names = ("record_fields", record_fields), ("shape", shape)
+        call = Call(
+            kind, function.call.nullable, function.name, "record_fields(shape, {0})", (function.call,), names=names
+        )
+        return _Function(function.name, call, tuple(OutputColumn(name, t, True) for name, t in shape.attributes))
+
+    def _defined(
+        self, binder: ExpressionBinder, node: syntax.Node, definitions: Sequence[syntax.ColumnDefinition]
+    ) -> tuple[tuple[str, SqlType], ...]:
+        columns = tuple((d.name, binder.type_of(d.type)) for d in definitions if d.type is not None)
+        if not definitions or len(columns) < len(definitions):
+            message = "a column definition list is required for functions returning record"
+            raise self.context.error(node, message, sqlstate.SYNTAX_ERROR, "AS x (name type, ...)")
+        return columns
 
     def _records(
         self, binder: ExpressionBinder, node: syntax.Call, definitions: Sequence[syntax.ColumnDefinition]
     ) -> _Function:
-        types = tuple(binder.type_of(d.type) for d in definitions if d.type is not None)
-        if not definitions or len(types) < len(definitions):
-            raise self.context.error(
-                node,
-                "a column definition list is required for functions returning record",
-                sqlstate.SYNTAX_ERROR,
-                "AS x (name type, ...)",
-            )
+        shape = Shape(self._defined(binder, node, definitions))
         if len(node.args) != 1:
             message = f"function {node.name} takes one document, not {len(node.args)}"
             raise self.context.error(node, message, sqlstate.UNDEFINED_FUNCTION)
-        names = tuple(d.name for d in definitions)
-        return self._of_document(binder, node, node.args[0], node.name.replace("json_", "jsonb_"), names, types)
-
-    def _populated(self, binder: ExpressionBinder, node: syntax.Call) -> _Function:
-        """``jsonb_populate_record(NULL::t, document)``: the columns are those of the table."""
-        columns = table_columns(binder, node.args[0]) if len(node.args) == 2 else None
-        if columns is None:
-            raise self.context.unsupported(node, f"{node.name}() of anything but NULL::table and a document")
-        function = f"jsonb_to_{'recordset' if node.name.endswith('set') else 'record'}"
-        return self._of_document(binder, node, node.args[1], function, *columns)
-
-    def _of_document(
-        self,
-        binder: ExpressionBinder,
-        node: syntax.Call,
-        document: syntax.Expression,
-        function_name: str,
-        names: tuple[str, ...],
-        types: tuple[SqlType, ...],
-    ) -> _Function:
-        name = node.name
-        arg = operators.cast(self.context, node, binder.bind(document), JSONB)
-        function = getattr(jsonb_reading, function_name)
+        name, names, types = node.name, shape.names, shape.types
+        arg = operators.cast(self.context, node, binder.bind(node.args[0]), JSONB)
+        function = getattr(jsonb_reading, name.replace("json_", "jsonb_"))
         called = function.__name__
         made = (("record_names", names), ("record_types", types), (called, function))
         call = Call(JSONB, arg.nullable, name, f"{called}({{0}}, record_names, record_types)", (arg,), names=made)

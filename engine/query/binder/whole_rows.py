@@ -1,119 +1,98 @@
-"""Binds whole-row references: ``t IS NULL``, ``count(t)``, ``(t).column``, ``row_to_json(t)``, ``json_agg(t)``.
+"""Finds the references to whole rows (``t``, ``t.*``), and tells a missing row of an outer join from a row of NULLs.
 
-There is no row type (see `rows`). A reference is expanded into columns or converted directly to JSON. Other uses, such
-as ``SELECT t FROM t``, are reported as unsupported.
+A column that is never NULL shows whether the join found a row. A relation without one gets a constant column for this
+purpose, but only if the statement may refer to its whole row.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING
 
-from exdbsql.engine.query.catalog.catalog_types import NUMBERED_ELEMENT
-from exdbsql.engine.query.functions.conversions import convert
-from exdbsql.engine.query.functions.reals import for_output
-from exdbsql.engine.query.ir.expressions import Call, Expr
-from exdbsql.engine.query.library.json_values import RawJson, Record, RowJson, json_text, to_jsonb
-from exdbsql.engine.query.semantics.scope import Source
-from exdbsql.schema import sqlstate
+from exdbsql.engine.query.ir.expressions import Column, Expr, IsNull, Logical, true
+from exdbsql.engine.query.ir.plan import (
+    CteScan,
+    Derived,
+    FunctionScan,
+    Join,
+    OutputColumn,
+    Plan,
+    Project,
+    Scan,
+    used_rels,
+)
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.scope import Scope, Source
+from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.sql_types import INTEGER, JSON, JSONB
+from exdbsql.schema.syntax.tree import walk
+from exdbsql.schema.types.sql_types import BOOLEAN, TEXT
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.expressions import ExpressionBinder
 
 
 def source_of(binder: ExpressionBinder, node: syntax.Expression) -> Source | None:
-    """The relation whose whole row a node names (``t``, ``t.*``); None where it names something else."""
+    """The relation whose whole row a node names, or None if it names something else."""
     if isinstance(node, syntax.Star) and node.parts:
-        return binder.scope.source(node.parts[-1], *node.parts[-2:-1])
+        return binder.scope.qualifier(node.parts, node)
     if isinstance(node, syntax.ColumnRef) and len(node.parts) == 1 and not binder.scope.sees(node.parts[0]):
         return binder.scope.source(node.parts[0])
     return None
 
 
-def field(binder: ExpressionBinder, node: syntax.Field) -> Expr:
-    """``(row).name``, for a table's row or a result of ``_pg_expandarray``."""
-    source = source_of(binder, node.operand)
-    if source is not None and node.name is not None:
-        return binder.scope.resolve(syntax.ColumnRef(node.start, (source.alias, node.name), node.start))
-    if node.name in ("x", "n") and (record := binder.bind(node.operand)).type is NUMBERED_ELEMENT:
-        return Call(INTEGER, True, node.name, "{0}[0]" if node.name == "x" else "{0}[1]", (record,))
-    raise binder.context.unsupported(node, "a field of a row other than (table).column")
+def columns(source: Source) -> list[Expr]:
+    """The values of a whole row."""
+    return [source.column(i) for i in range(len(source.names))]
 
 
-def counted(binder: ExpressionBinder, node: syntax.Expression, source: Source) -> list[Expr]:
-    """The arguments of ``count(t)``: none for all rows, or a column that is NULL if an outer join found no row."""
+def is_present(binder: ExpressionBinder, node: syntax.Node, source: Source) -> Expr | None:
+    """The condition that an outer join found a row of `source`, or None if there always is one."""
     if not source.optional:
-        return []
-    table = source.table
-    for i, column in enumerate(table.columns if table is not None else ()):
-        in_key = table is not None and table.primary_key is not None and column.name in table.primary_key.columns
-        if column.not_null or in_key:
-            return [source.column(i)]
-    raise binder.context.unsupported(node, "count() of a row on the nullable side of an outer join")
-
-
-def document(binder: ExpressionBinder, node: syntax.Expression, name: str) -> Expr | None:
-    """A whole row as an argument of the function `name` of documents; None where the node is something else."""
-    if "json" not in name:
         return None
-    source = source_of(binder, node)
-    if source is None:
-        return None
-    columns = [source.column(i) for i in range(len(source.names))]
-    slots = "".join(f"{{{i}}}, " for i in range(len(columns)))
-    # a document made of the row at once: its type says which of the two kinds it is in
-    make, result = (to_jsonb, JSONB) if name.startswith(("jsonb", "to_jsonb")) else (json_text, JSON)
-    template = f"{make.__name__}(Record.of(columns, ({slots})))"
-    args = [_as_json(column) if column.type == JSON else for_output(column) for column in columns]
-    if result == JSON:
-        template = f"RowJson({template})"
-    names: tuple[tuple[str, Any], ...] = (
-        ("Record", Record),
-        (make.__name__, make),
-        ("RowJson", RowJson),
-        ("columns", source.names),
-    )
-    return Call(result, False, "row", template, tuple(args), strict=False, names=names)
+    rels = {source.rel} if source.joined is None else used_rels(tuple(columns(source)))
+    markers = [one.marker for scope in binder.scope.outwards() for one in scope.relations if one.rel in rels]
+    tests = tuple(IsNull(BOOLEAN, False, marker, True) for marker in dict.fromkeys(markers) if marker is not None)
+    if not tests or None in markers:
+        raise binder.context.unsupported(node, f'the whole row of "{source.alias}" in an outer join')
+    return tests[0] if len(tests) == 1 else Logical(BOOLEAN, False, "or", tests)
 
 
-def _as_json(expr: Expr) -> Expr:
-    return Call(JSON, expr.nullable, "json", "RawJson({0})", (expr,), names=(("RawJson", RawJson),))
+def with_markers(scope: Scope, plan: Plan, relations: Sequence[Source], sources: Sequence[Source]) -> Plan:
+    """One side of an outer join, whose `relations` are given a `Source.marker`. Call it before they become nullable."""
+    for one in relations:
+        if one.marker is None and not all(one.nullable):
+            one.marker = replace(one.implicit_column(one.nullable.index(False)), nullable=True)
+    unmarked = {one.rel: one for one in relations if one.marker is None}
+    if not unmarked or _whole_row_names(scope.context).isdisjoint(source.alias for source in sources):
+        return plan
+    return _with_constant_columns(scope, plan, unmarked)
 
 
-def to_document(binder: ExpressionBinder, node: syntax.Call) -> Expr:
-    """``to_json``, ``to_jsonb``, ``row_to_json``."""
-    name = node.name
-    if len(node.args) == 1:
-        found = document(binder, node.args[0], name)
-        if found is not None:
-            return found
-        if isinstance(node.args[0], syntax.Row):
-            return _unnamed_row(binder, node.args[0], name)
-    if name == "row_to_json":
-        raise binder.context.error(
-            node,
-            "row_to_json takes a row",
-            sqlstate.UNDEFINED_FUNCTION,
-            "pass the name of a table in FROM, or ROW(...)",
-        )
-    return binder.call(node, name, [binder.bind(a) for a in node.args])
+def _whole_row_names(context: StatementContext) -> frozenset[str]:
+    """All names in the statement that may stand for a whole row."""
+    if "whole rows" not in context.made:
+        nodes = [] if context.tree is None else list(walk(context.tree))
+        expanded = {node.value for node in nodes if isinstance(node, syntax.Target)}
+        stars = [node for node in nodes if isinstance(node, syntax.Star) and node.parts and node not in expanded]
+        names = [node for node in nodes if isinstance(node, syntax.ColumnRef) and len(node.parts) == 1]
+        context.made["whole rows"] = frozenset([star.parts[-1] for star in stars] + [name.parts[0] for name in names])
+    found: frozenset[str] = context.made["whole rows"]
+    return found
 
 
-def _unnamed_row(binder: ExpressionBinder, node: syntax.Row, name: str) -> Expr:
-    """``ROW(...)``, whose columns are f1, f2 and so on."""
-    parts = [binder.typed(part) for part in node.fields]
-    names = tuple(f"f{i + 1}" for i in range(len(parts)))
-    slots = "".join(f"{{{i}}}, " for i in range(len(parts)))
-    args = tuple(_as_json(p) if p.type == JSON else for_output(p) for p in parts)
-    made: tuple[tuple[str, Any], ...] = (("Record", Record), ("json_text", json_text), ("columns", names))
-    text = Call(JSON, False, "row", f"json_text(Record.of(columns, ({slots})))", args, strict=False, names=made)
-    return convert(text, JSONB) if name == "to_jsonb" else text
-
-
-def table_columns(binder: ExpressionBinder, node: syntax.Expression) -> tuple[tuple[str, ...], tuple[Any, ...]] | None:
-    """Names and types of the columns of ``NULL::t``, the row type of a table; None where the node is something else."""
-    if not isinstance(node, syntax.Cast) or not isinstance(node.operand, syntax.Null) or node.type.is_array:
-        return None
-    table = binder.context.dictionary.tables.get(binder.context.names.relation(node.type.parts))
-    return None if table is None else (table.column_names, table.column_types)
+@recursive
+def _with_constant_columns(scope: Scope, plan: Plan, sources: dict[int, Source]) -> Plan:
+    if isinstance(plan, Join):
+        left, right = (_with_constant_columns(scope, side, sources) for side in (plan.left, plan.right))
+        return replace(plan, left=left, right=right)
+    if not isinstance(plan, (Scan, Derived, CteScan, FunctionScan)) or plan.rel not in sources:
+        return plan
+    source, rel = sources[plan.rel], scope.context.new_rel()
+    types = (*source.types, *[TEXT] * (plan.width - len(source.types)))
+    exprs = (*(Column(kind, True, rel, i, f"column{i + 1}") for i, kind in enumerate(types)), true())
+    outputs = tuple(OutputColumn(f"column{i + 1}", expr.type, expr.nullable) for i, expr in enumerate(exprs))
+    source.marker = Column(BOOLEAN, True, plan.rel, len(types), "*")
+    project = Project(replace(plan, rel=rel), exprs, outputs, len(exprs))
+    return Derived(plan.rel, project, source.alias, len(exprs), bool(used_rels(plan) & scope.rels()))

@@ -37,7 +37,7 @@ class _BoundQuery:
 
     def __init__(self, text: str, dictionary: Dictionary) -> None:
         self.text, self.tree, self.log = text, parse_query(text), NameLog()
-        context = StatementContext(text, dictionary, Placeholders(), (), only_checks=True, name_log=self.log)
+        context = StatementContext(text, dictionary, Placeholders(), (), self.tree, only_checks=True, name_log=self.log)
         self.outputs = [column.name for column in output_columns(QueryBinder(context).bind(self.tree, None))]
 
     def referents(self) -> Iterator[Referent]:
@@ -88,6 +88,10 @@ def resolved_query(query: str, dictionary: Dictionary) -> str:
             edits[target.start, target.end] = listed
         elif (keyword := next(scan(query, target.start))).is_word("table"):
             edits[keyword.start, keyword.end] = f"SELECT {listed} FROM"
+    for star in (field for row in find_all(bound.tree, syntax.Row) for field in row.fields):
+        columns = bound.log.stars.get(star, ())
+        if isinstance(star, syntax.Star) and columns and all(one.qualifier for one in columns):
+            edits[star.start, star.end] = ", ".join(_dotted(*one.qualifier, one.name) for one in columns)
     for join, common in bound.log.joins.items():
         if join.is_natural:
             edits[join.start, join.start + len("natural")] = ""

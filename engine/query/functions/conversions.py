@@ -22,6 +22,7 @@ from exdbsql.schema.types.sql_types import (
     NAME,
     NUMERIC,
     OID,
+    RECORD,
     TEXT,
     SqlType,
     array_of,
@@ -54,10 +55,12 @@ def common_type(types: Iterable[SqlType | None]) -> SqlType | None:
             result = _wider_number(result, t)
         elif t.is_text and result.is_text:
             result = TEXT if t.name != result.name or t.name == BPCHAR.name else result.unconstrained
+        elif t.is_record and result.is_record:
+            result = _common_record(result, t)
+        elif t.element is not None and result.element is not None and (t.name != result.name or t.element.is_record):
+            result = array_of(common_type((result.element, t.element)) or TEXT)
         elif t.name == result.name:
             result = t.unconstrained
-        elif t.element is not None and result.element is not None:
-            result = array_of(common_type((result.element, t.element)) or TEXT)
         elif can_convert_implicitly(t, result):
             result = result.unconstrained
         elif can_convert_implicitly(result, t):
@@ -65,6 +68,12 @@ def common_type(types: Iterable[SqlType | None]) -> SqlType | None:
         else:
             raise TypeError(f"{result} and {t}")
     return result
+
+
+def _common_record(left: SqlType, right: SqlType) -> SqlType:
+    """Rows are not converted. The fields of the first type are valid for both if their types agree."""
+    first, second = ([kind.name for _, kind in t.attributes or ()] for t in (left, right))
+    return left if first == second and (left.attributes is None) == (right.attributes is None) else RECORD
 
 
 def comparison_types(left: SqlType, right: SqlType) -> tuple[SqlType, SqlType]:

@@ -45,7 +45,6 @@ _SPECIAL_FORMS: Final = (
     Signature("pg_typeof", (_ANY,), "regtype", volatility="s", strict=False),
     Signature("to_json", ("anyelement",), "json", volatility="s"),
     Signature("to_jsonb", ("anyelement",), "jsonb", volatility="s"),
-    Signature("row_to_json", ("record",), "json", volatility="s"),
     Signature("concat", (_ANY,), "text", volatility="s", strict=False, variadic=True),
     Signature("concat_ws", ("text", _ANY), "text", volatility="s", strict=False, variadic=True),
     *(Signature(name, (_ANY,), "integer", strict=False, variadic=True) for name in ("num_nulls", "num_nonnulls")),

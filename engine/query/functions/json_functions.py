@@ -9,7 +9,7 @@ from exdbsql.engine.query.library import json_values as j
 from exdbsql.engine.query.library import jsonb_changing as c
 from exdbsql.engine.query.library import jsonb_reading as r
 from exdbsql.engine.query.library import jsonpath as p
-from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, JSON, JSONB, TEXT, array_of
+from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, JSON, JSONB, RECORD, TEXT, array_of
 from exdbsql.schema.values.jsonb import kind
 
 _TEXTS: Final = array_of(TEXT)
@@ -53,7 +53,9 @@ _operator("-", (JSONB, _TEXTS), JSONB, c.jsonb_delete_keys)
 _add("to_json", (Poly.ANY,), JSON, j.json_text)
 _add("to_jsonb", (Poly.ANY,), JSONB, j.to_jsonb)
 _add("array_to_json", (Poly.ARRAY,), JSON, j.json_text)
-_add("array_to_json", (Poly.ARRAY, BOOLEAN), JSON, j.array_to_json, is_level_2=True)
+_add("array_to_json", (Poly.ARRAY, BOOLEAN), JSON, j.json_lines, is_level_2=True)
+_add("row_to_json", (RECORD,), JSON, j.json_text)
+_add("row_to_json", (RECORD, BOOLEAN), JSON, j.json_lines, is_level_2=True)
 _add("json_build_object", (Poly.ANY,), JSON, j.json_build_object, variadic=True, strict=False)
 _add("jsonb_build_object", (Poly.ANY,), JSONB, j.jsonb_build_object, variadic=True, strict=False)
 _add("json_build_array", (Poly.ANY,), JSON, j.json_build_array, variadic=True, strict=False)

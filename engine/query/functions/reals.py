@@ -12,15 +12,19 @@ from typing import Any
 from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.library.array_values import map_array
 from exdbsql.schema.base.coercion_rules import uses_old_rules
-from exdbsql.schema.types.sql_types import REAL, SqlType
+from exdbsql.schema.types.sql_types import REAL, RECORD, SqlType
 from exdbsql.schema.values.array import Array
 from exdbsql.schema.values.float_digits import real_digits
+from exdbsql.schema.values.record import Record
 
 
 def shortest_real(value: Any) -> Any:
-    """The output form of a real, an array of reals or NULL."""
+    """The output form of a value whose type `holds_reals`."""
     if type(value) is float:
         return _shortest(value) if value and isfinite(value) else value
+    if isinstance(value, Record):
+        fields = zip(value.values, value.attributes, strict=True)
+        return Record(tuple(shortest_real(v) if holds_reals(kind) else v for v, (_, kind) in fields), value.shape)
     return map_array(value, shortest_real) if isinstance(value, Array) else value
 
 
@@ -30,8 +34,8 @@ def _shortest(value: float) -> float:
 
 
 def holds_reals(t: SqlType | None) -> bool:
-    """Whether a type is real or real[]."""
-    return t is not None and (t.element or t) == REAL
+    """Whether a type is real, or may contain one."""
+    return t is not None and any(scalar in (REAL, RECORD) for scalar in t.scalar_types)
 
 
 def for_output(expr: Expr) -> Expr:

@@ -1,7 +1,8 @@
 """Function signatures (fixed, polymorphic and variadic) and overload resolution.
 
 Resolution is a simplified form of PostgreSQL's (manual, section 10.3). Among the overloads to which all arguments
-convert implicitly, the one with the most exact matches wins. Table order breaks ties, as for literals of unknown type.
+convert implicitly, the one with the most exact matches wins. A tie between timestamp types goes to timestamptz, which is the
+preferred type of its category. Table order breaks other ties, as for literals of unknown type.
 """
 
 from __future__ import annotations
@@ -12,8 +13,8 @@ from enum import Enum
 from typing import Any, Final, TypeAlias
 
 from exdbsql.engine.query.functions.conversions import can_convert_implicitly, common_type
-from exdbsql.schema.base.coercion_rules import needs_level_2
-from exdbsql.schema.types.sql_types import DOUBLE, TEXT, SqlType, array_of
+from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
+from exdbsql.schema.types.sql_types import DOUBLE, TEXT, TIMESTAMP, TIMESTAMPTZ, SqlType, array_of
 
 
 class Poly(Enum):
@@ -76,17 +77,26 @@ class Resolved:
 
 def resolve(candidates: Sequence[Function], types: Sequence[SqlType | None]) -> Resolved | None:
     """The overload for arguments of these types (None: unknown); None where no one fits."""
-    best: Resolved | None = None
+    tied: list[Resolved] = []
     best_score = (-1, 0)
     for function in candidates:
         found = _fitted(function, types)
-        if found is not None:
-            score = _score(types, found.args)
-            if score > best_score:
-                best, best_score = found, score
-    if best is not None and best.function.is_level_2:
+        if found is not None and (score := _score(types, found.args)) >= best_score:
+            tied, best_score = [*tied, found] if score == best_score else [found], score
+    if not tied:
+        return None
+    best = tied[0] if len(tied) == 1 else _preferred(tied)
+    if best.function.is_level_2:
         needs_level_2(f"the function {best.function.name}()")
     return best
+
+
+def _preferred(tied: list[Resolved]) -> Resolved:
+    """The first overload, or its timestamptz variant if an argument can only be one of the timestamp types."""
+    for i, first in enumerate(tied[0].args):
+        if first == TIMESTAMP and {one.args[i] for one in tied} == {TIMESTAMP, TIMESTAMPTZ} and follows_level_2():
+            return next(one for one in tied if one.args[i] == TIMESTAMPTZ)
+    return tied[0]
 
 
 def _score(types: Sequence[SqlType | None], args: Sequence[SqlType | None]) -> tuple[int, int]:

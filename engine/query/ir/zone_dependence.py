@@ -13,7 +13,7 @@ def _reads_zone(call: Call) -> bool:
         return False
     if call.template.startswith(("moment_difference(", "trunc_in_zone(")):
         return False
-    types = [part.type.element or part.type for part in (call, *call.args) if part.type is not None]
+    types = [t for part in (call, *call.args) if part.type is not None for t in part.type.scalar_types]
     names = {t.name for t in types}
     return TIMESTAMPTZ.name in names or ("interval" in names and (types[0].is_text or types[0].is_json))
 

@@ -21,6 +21,7 @@ from exdbsql.schema.values.infinity import Infinite
 from exdbsql.schema.values.json_text import ordered, write
 from exdbsql.schema.values.jsonb import Jsonb
 from exdbsql.schema.values.numbers import format_double
+from exdbsql.schema.values.record import Record
 from exdbsql.schema.values.session_zone import (
     displayed,
     offset_text,
@@ -33,25 +34,6 @@ class RawJson(str):
     """A json value whose text is embedded unchanged in another document."""
 
     __slots__ = ()
-
-
-class RowJson(RawJson):
-    """The JSON text of a row. An aggregate starts a new line for each."""
-
-    __slots__ = ()
-
-
-class Record(tuple[Any, ...]):
-    """A table row to be converted to JSON."""
-
-    names: tuple[str, ...]
-
-    @classmethod
-    def of(cls, names: tuple[str, ...], values: tuple[Any, ...]) -> Record:
-        """A row with the names of its columns."""
-        made = cls(values)
-        made.names = names
-        return made
 
 
 # making documents
@@ -71,8 +53,20 @@ def node_of(value: Any) -> Any:
     if isinstance(value, Array):
         return [node_of(element) for element in value]
     if isinstance(value, Record):
-        return ordered((name, node_of(v)) for name, v in zip(value.names, value, strict=True))
+        return ordered((name, node_of(v)) for name, v in _fields(value))
     return scalar_text(value)
+
+
+def _fields(record: Record) -> Iterator[tuple[str, Any]]:
+    for value, (name, kind) in zip(record.values, record.attributes, strict=True):
+        yield name, embedded(value) if kind.name in ("json", "json[]") and not kind.is_enum else value
+
+
+def embedded(value: Any) -> Any:
+    """A json value, or an array of them, as a part of another document."""
+    if isinstance(value, Array):
+        return Array.of_elements(tuple(map(embedded, value)))
+    return None if value is None else RawJson(value)
 
 
 def scalar_text(value: Any) -> str:
@@ -102,19 +96,18 @@ def json_text(value: Any) -> str:
     if isinstance(value, Array):
         return "[" + checked_join(",", map(json_text, value)) + "]"
     if isinstance(value, Record):
-        return (
-            "{"
-            + checked_join(",", (f"{quoted(n)}:{json_text(v)}" for n, v in zip(value.names, value, strict=True)))
-            + "}"
-        )
+        return "{" + checked_join(",", (f"{quoted(name)}:{json_text(v)}" for name, v in _fields(value))) + "}"
     if isinstance(value, float) and isfinite(value) and follows_level_2():
         return format_double(value)
     return write(node_of(value))
 
 
-def array_to_json(array: Array, pretty: bool) -> str:
-    """``array_to_json(array, pretty)``. With `pretty`, each element of the first dimension has its own line."""
-    return "[" + checked_join(",\n " if pretty else ",", map(json_text, array)) + "]"
+def json_lines(value: Array | Record, pretty: bool) -> str:
+    """``array_to_json`` and ``row_to_json``, which can put each element or field on a line."""
+    separator = ",\n " if pretty else ","
+    if isinstance(value, Array):
+        return "[" + checked_join(separator, map(json_text, value)) + "]"
+    return "{" + checked_join(separator, (f"{quoted(name)}:{json_text(v)}" for name, v in _fields(value))) + "}"
 
 
 def quoted(text: str) -> str:
@@ -201,7 +194,7 @@ def json_agg(values: Sequence[Any]) -> str | None:
 
 def json_element(value: Any) -> str:
     """The text of a value in what ``json_agg`` gives, where it is not the first one; arrays and rows begin a line."""
-    return f"\n {json_text(value)}" if isinstance(value, (Array, RowJson)) else json_text(value)
+    return f"\n {json_text(value)}" if isinstance(value, (Array, Record)) else json_text(value)
 
 
 def jsonb_agg(values: Sequence[Any]) -> Jsonb | None:

@@ -6,6 +6,7 @@ point order. Equality is the same in all collations.
 
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final, TypeVar
 
 from exdbsql.engine.query.functions.aggregates import find_aggregate
@@ -74,6 +75,10 @@ def _call(function: Callable[[Any, str], Any], arg: Expr, collation: str | None)
     return Call(arg.type, arg.nullable, name, f"{name}({{0}}, {{1}})", args, names=((name, function),))
 
 
+def _sort_key(collation: str, value: Any) -> Any:
+    return icu.collation_key(value, collation)
+
+
 class _Rewriter:
     """Derives collations from the original nodes (`old`), and changes the rewritten ones (`new`)."""
 
@@ -123,6 +128,11 @@ class _Rewriter:
     def _function(self, old: Call, new: Call) -> Expr:
         if old.name == COLLATE:
             return new.args[0]
+        if old.name == "record":
+            keys = [(i, partial(_sort_key, name)) for i, arg in enumerate(old.args) if (name := self._name(arg))]
+            return replace(
+                new, names=tuple((label, replace(shape, sort_keys=tuple(keys))) for label, shape in new.names)
+            )
         if old.name.partition(" ")[0] in _INEQUALITIES:
             return replace(new, args=self._pairs(old.args, new.args))
         if old.name not in ("greatest", "least", "lower", "upper", "ILIKE") or not (name := self._name(*old.args)):

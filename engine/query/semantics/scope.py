@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 
 from exdbsql.engine.query.catalog.oids import class_oid
 from exdbsql.engine.query.ir.expressions import Column, Expr
-from exdbsql.engine.query.ir.plan import Origin
+from exdbsql.engine.query.ir.plan import AggregateCall, Origin
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.name_log import referent
 from exdbsql.schema import sqlstate
@@ -29,6 +29,7 @@ class Source:
 
     Attributes:
         optional: an outer join may find no row of it, which makes all its columns nullable.
+        marker: a column that is NULL exactly if the outer join found no row.
         is_scalar: it is a function of single values. Its alias then stands for the value instead of a row.
         joined: the columns, if it is the alias of a join. No plan node provides its `rel` then.
         origins: those of the columns, unless it is a stored table.
@@ -43,6 +44,7 @@ class Source:
     optional: bool = False
     schemas: tuple[str, ...] = ("public", TEMPORARY_SCHEMA)
     on_read: Callable[[], None] | None = None
+    marker: Column | None = None
     is_scalar: bool = False
     joined: Sequence[Visible] | None = None
     origins: Sequence[Origin | None] = ()
@@ -108,6 +110,7 @@ class Scope:
         sources: what a qualified name can refer to. The alias of a join replaces the relations of that join.
         visible: what an unqualified name can refer to.
         out_of_reach: sources of the same statement that this clause must not use, for error messages.
+        add_aggregate: takes the aggregates over this scope's columns from the subquery that is being bound.
     """
 
     context: StatementContext
@@ -116,6 +119,7 @@ class Scope:
     sources: list[Source] = field(default_factory=list)
     visible: list[Visible] = field(default_factory=list)
     out_of_reach: Sequence[Source] = ()
+    add_aggregate: Callable[[syntax.Call, AggregateCall], Expr] | None = None
 
     def copy(self) -> Scope:
         """A scope that later additions to this one do not change."""

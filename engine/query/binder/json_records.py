@@ -1,0 +1,48 @@
+"""Binds ``jsonb_populate_record`` and its kin, whose result has the row type of the first argument."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from exdbsql.engine.query.binder import records
+from exdbsql.engine.query.functions.signatures import Function, Resolved
+from exdbsql.engine.query.ir.expressions import Call, Expr, null
+from exdbsql.engine.query.library.record_values import populate_record, populate_recordset
+from exdbsql.engine.query.semantics import operators
+from exdbsql.schema import sqlstate
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.sql_types import JSONB
+from exdbsql.schema.values.record import Shape
+
+if TYPE_CHECKING:
+    from exdbsql.engine.query.binder.expressions import ExpressionBinder
+
+
+def _populate(binder: ExpressionBinder, node: syntax.Call) -> Expr:
+    context, name = binder.context, node.name
+    if len(node.args) != 2:
+        raise operators.no_function(context, node, name, [binder.bind(arg) for arg in node.args])
+    base = _base(binder, node.args[0])
+    if base.type is None or base.type.attributes is None:
+        message = f"first argument of {name} must be a row type"
+        raise context.error(node.args[0], message, sqlstate.DATATYPE_MISMATCH, "pass NULL::table")
+    args = base, operators.cast(context, node, binder.bind(node.args[1]), JSONB)
+    is_set = name.endswith("set")
+    names = ("populate", populate_recordset if is_set else populate_record), ("shape", Shape(base.type.attributes))
+    call = Call(base.type, not is_set, name, "populate(shape, {0}, {1})", args, strict=False, names=names)
+    if not is_set:
+        return call
+    function = Function(name, (base.type, JSONB), base.type, call.template)
+    return binder.set_call(node, call, Resolved(function, (None, None), base.type, ((name, base.type),)))
+
+
+def _base(binder: ExpressionBinder, node: syntax.Expression) -> Expr:
+    """``NULL::table`` in FROM is valid at every feature level, unlike other rows."""
+    if isinstance(node, syntax.Cast) and isinstance(node.operand, syntax.Null) and not node.type.is_array:
+        kind = records.row_type(binder.context, node.type) if binder.clause == "functions in FROM" else None
+        if kind is not None:
+            return null(kind)
+    return binder.bind(node)
+
+
+FORMS: Final = {f"{kind}_populate_{what}": _populate for kind in ("json", "jsonb") for what in ("record", "recordset")}

@@ -1,0 +1,163 @@
+"""Binds row values: constructors, whole rows, their fields, and the row types of tables.
+
+A row value has the type ``record``. The type lists the fields where they are known, which field selection requires.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
+
+from exdbsql.engine.query.binder import whole_rows
+from exdbsql.engine.query.catalog.catalog_types import NUMBERED_ELEMENT
+from exdbsql.engine.query.ir.expressions import Call, Case, Expr, IsNull, null
+from exdbsql.engine.query.library.record_values import has_no_nulls, has_only_nulls
+from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.name_log import referent
+from exdbsql.engine.query.semantics.scope import Source, Visible
+from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import needs_level_2
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, TEXT, SqlType, record_of
+from exdbsql.schema.values.record import Shape
+
+if TYPE_CHECKING:
+    from exdbsql.engine.query.binder.expressions import ExpressionBinder
+
+FEATURE: Final = "a row as a value"
+
+
+def of_fields(context: StatementContext, fields: Sequence[Expr], names: Sequence[str] | None = None) -> Expr:
+    """A row of bound fields. Their default names are f1, f2 and so on."""
+    args = tuple(operators.resolved(context, None, field, TEXT) if field.type is None else field for field in fields)
+    attributes = tuple((f"f{i + 1}" if names is None else names[i], arg.known_type) for i, arg in enumerate(args))
+    template = f"make_record({', '.join(f'{{{i}}}' for i in range(len(args)))})"
+    maker = (("make_record", Shape(attributes)),)
+    return Call(record_of(attributes), False, "record", template, args, strict=False, names=maker)
+
+
+def only_if(condition: Expr | None, record: Expr) -> Expr:
+    """`record`, or NULL unless the condition holds."""
+    return record if condition is None else Case(record.type, True, ((condition, record),), null(record.type))
+
+
+def constructor(binder: ExpressionBinder, node: syntax.Row) -> Expr:
+    """``ROW(...)`` or ``(a, b)``."""
+    needs_level_2(FEATURE)
+    return of_fields(binder.context, constructor_fields(binder, node))
+
+
+def constructor_fields(binder: ExpressionBinder, node: syntax.Row) -> list[Expr]:
+    """The fields of a row constructor, in which ``t.*`` stands for the columns of t."""
+    fields: list[Expr] = []
+    for part in node.fields:
+        expanded = star_fields(binder, part)
+        if expanded is not None:
+            needs_level_2("a star in a row constructor")
+        fields += [binder.bind(part)] if expanded is None else [expr for _, expr in expanded]
+    return fields
+
+
+def whole_row(binder: ExpressionBinder, node: syntax.Node, source: Source) -> Expr:
+    """The current row of a relation. It is NULL if an outer join found none."""
+    record = of_fields(binder.context, whole_rows.columns(source), source.names)
+    return only_if(whole_rows.is_present(binder, node, source), record)
+
+
+def argument(binder: ExpressionBinder, node: syntax.Expression, function: str) -> Expr:
+    """An argument of a function. The JSON functions take rows at every feature level."""
+    if "json" in function:
+        if (source := whole_rows.source_of(binder, node)) is not None:
+            return whole_row(binder, node, source)
+        if isinstance(node, syntax.Row) and node.is_explicit and function in ("to_json", "to_jsonb", "row_to_json"):
+            return of_fields(binder.context, constructor_fields(binder, node))
+    return binder.bind(node)
+
+
+# fields
+
+
+def field(binder: ExpressionBinder, node: syntax.Field) -> Expr:
+    """``(row).name``. ``(row).*`` is the row itself where no list of values is expected."""
+    source = whole_rows.source_of(binder, node.operand)
+    if source is not None and node.name is not None:
+        return binder.scope.resolve(syntax.ColumnRef(node.start, (source.alias, node.name), node.start))
+    record = binder.bind(node.operand)
+    matches = [expr for name, expr in _fields(binder.context, node, record) if name == node.name]
+    if node.name is None:
+        return record
+    if len(matches) > 1:
+        raise binder.context.error(node, f'column reference "{node.name}" is ambiguous', sqlstate.AMBIGUOUS_COLUMN)
+    if not matches:
+        message = f'could not identify column "{node.name}" in record data type'
+        raise binder.context.error(node, message, sqlstate.UNDEFINED_COLUMN)
+    return matches[0]
+
+
+def star_fields(binder: ExpressionBinder, node: syntax.Expression) -> list[tuple[str, Expr]] | None:
+    """The names and values of ``t.*`` or ``(row).*``. None for any other expression."""
+    if isinstance(node, syntax.Field) and node.name is None:
+        source = whole_rows.source_of(binder, node.operand)
+        if source is None:
+            record = binder.bind(node.operand)
+            if record.type is not None and record.type.is_record and record.type.attributes is None:
+                raise binder.context.error(node, "the fields of this record are not known", sqlstate.WRONG_OBJECT_TYPE)
+            return _fields(binder.context, node, record)
+    else:
+        source = whole_rows.source_of(binder, node) if isinstance(node, syntax.Star) else None
+    if source is None:
+        return None
+    columns = [Visible(name, source, i) for i, name in enumerate(source.names)]
+    if binder.context.name_log is not None:
+        binder.context.name_log.stars[node] = [referent(binder.scope, column) for column in columns]
+    return [(column.name, column.expr()) for column in columns]
+
+
+def _fields(context: StatementContext, node: syntax.Node, record: Expr) -> list[tuple[str, Expr]]:
+    if record.type is NUMBERED_ELEMENT:
+        attributes: Sequence[tuple[str, SqlType]] = (("x", INTEGER), ("n", INTEGER))
+    elif record.type is not None and record.type.is_record:
+        attributes = record.type.attributes or ()
+    else:
+        message = f"column notation applied to type {operators.type_name(record.type)}, which is not a composite type"
+        raise context.error(node, message, sqlstate.WRONG_OBJECT_TYPE)
+    return [(name, Call(kind, True, "field", f"{{0}}[{i}]", (record,))) for i, (name, kind) in enumerate(attributes)]
+
+
+def is_null(record: Expr, negated: bool) -> Expr:
+    """``record IS NULL`` holds if all fields are NULL, and IS NOT NULL if none is."""
+    label, names = "IS NOT NULL" if negated else "IS NULL", (("test", has_no_nulls if negated else has_only_nulls),)
+    return Call(BOOLEAN, False, label, "test({0})", (record,), strict=False, names=names)
+
+
+# the row types of tables
+
+
+def row_type(context: StatementContext, node: syntax.TypeName) -> SqlType | None:
+    """The type of the rows of the table that a type name refers to, or of an array of them."""
+    table = None if node.modifiers else context.dictionary.tables.get(context.names.relation(node.parts))
+    return None if table is None else record_of(zip(table.column_names, table.column_types, strict=True))
+
+
+def cast(binder: ExpressionBinder, node: syntax.Cast, target: SqlType) -> Expr:
+    """A cast to a `row_type`, which converts each field."""
+    context, attributes = binder.context, target.attributes or ()
+
+    def converted(fields: Sequence[Expr]) -> Expr:
+        if len(fields) != len(attributes):
+            message = f"cannot cast type record to {node.type.text}: the number of columns differs"
+            raise context.error(node, message, sqlstate.CANNOT_COERCE)
+        values = [operators.cast(context, node, expr, kind) for expr, (_, kind) in zip(fields, attributes, strict=True)]
+        return of_fields(context, values, [name for name, _ in attributes])
+
+    def of_record(record: Expr) -> Expr:
+        fields = [expr for _, expr in _fields(context, node, record)]
+        return only_if(IsNull(BOOLEAN, False, record, True), converted(fields))
+
+    if isinstance(node.operand, syntax.Row):
+        return converted(constructor_fields(binder, node.operand))
+    value = binder.bind(node.operand)
+    is_record = value.type is not None and value.type.is_record
+    return evaluated_once(value, of_record) if is_record else operators.cast(context, node, value, target)

@@ -1,0 +1,25 @@
+"""The type ``record`` of row values. No column can have it, and it has no input function."""
+
+from typing import Any, Final, NoReturn
+
+from exdbsql.schema.errors import NotSupportedError
+from exdbsql.schema.types.registry import Modifiers, TypeDefinition
+from exdbsql.schema.types.text_types import value_to_text
+from exdbsql.schema.values.conversion import Conversions
+from exdbsql.schema.values.record import Record
+
+
+def _refuse_input(value: object) -> NoReturn:
+    raise NotSupportedError("input of anonymous composite types is not implemented", hint="Write ROW(...).")
+
+
+def _coerce(value: Any) -> Record | None:
+    is_typed = isinstance(value, Record) and all(kind is not None for _, kind in value.attributes)
+    return value if value is None or is_typed else _refuse_input(value)
+
+
+def _conversions(t: Modifiers) -> Conversions:
+    return Conversions(None, None, _coerce, _refuse_input, value_to_text)
+
+
+TYPES: Final = (TypeDefinition("record", "record", 2249, 2287, -1, "Pdx", _conversions, io_prefix="record_"),)
