@@ -92,6 +92,9 @@ def _arguments(inner: ExpressionBinder, node: syntax.Call, name: str) -> list[Ex
         if source is not None:
             found = whole_rows.is_present(inner, node, source)
             return [] if found is None else [Case(BOOLEAN, True, ((found, true()),), null(BOOLEAN))]
+    if name == "string_agg" and len(node.args) == 2:
+        value = inner.typed(node.args[0], TEXT)
+        return [value, inner.typed(node.args[1], BYTEA if value.type == BYTEA else TEXT)]
     default = BOOLEAN if name in ("bool_and", "bool_or") else TEXT
     args = [(part, records.argument(inner, part, name)) for part in node.args]
     return [operators.resolved(inner.context, part, arg, default) if arg.type is None else arg for part, arg in args]
@@ -117,13 +120,14 @@ def _plain_call(context: StatementContext, node: syntax.Call, name: str, args: l
         return AggregateCall(name, (), BIGINT, False, None, ())
     if name == "string_agg" and len(args) == 1:
         raise operators.no_function(context, node, name, args, "give a separator")
-    if name == "string_agg" and args and args[0].type == BYTEA:
-        raise context.unsupported(node, "string_agg of bytea")
     found = find_aggregate(name, args[0].type) if len(args) == 1 + (name == "string_agg") else None
     if found is None:
         raise _missing(context, node, node.name, args)
     if name == "string_agg":
-        args = [convert(args[0], TEXT), operators.implicit(context, node, args[1], TEXT, "the separator")]
+        args = [
+            convert(args[0], found.result),
+            operators.implicit(context, node, args[1], found.result, "the separator"),
+        ]
     return AggregateCall(name, tuple(args), found.result, False, None, ())
 
 

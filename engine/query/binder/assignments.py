@@ -10,13 +10,15 @@ from exdbsql.engine.query.binder.definitions import bound_default
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.binder.jsonb_assignment import assign_member
 from exdbsql.engine.query.binder.select_list import expanded
-from exdbsql.engine.query.ir.expressions import Call, Expr, null
+from exdbsql.engine.query.ir.expressions import Call, Const, Expr, null
+from exdbsql.engine.query.library.array_blocks import assigned_block, assigned_cell
 from exdbsql.engine.query.library.array_values import assigned_element, assigned_slice
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Source
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.model.table import Column as TableColumn
 from exdbsql.schema.model.table import Identity, Table
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import INTEGER, SqlType
@@ -192,7 +194,7 @@ def _assigned(
         message = f"cannot subscript type {column.type} because it does not support subscripting"
         raise context.error(index, message, sqlstate.DATATYPE_MISMATCH)
     if len(indexes) > 1:
-        raise context.unsupported(index, "SET of a part of an array other than one element or slice")
+        return _assigned_in_dimensions(binder, column, indexes, old, value.expr)
     if index.is_slice:
         new = operators.assigned(context, node, value.expr, column.type, column.name)
         template, args = "assigned_slice({0}, {1}, {2}, {3})", (old, *structures.slice_bounds(binder, index), new)
@@ -202,3 +204,18 @@ def _assigned(
     new = operators.assigned(context, node, value.expr, column.type.element, column.name)
     template, names = "assigned_element({0}, {1}, {2})", (("assigned_element", assigned_element),)
     return Call(column.type, False, "assignment", template, (old, at, new), strict=False, names=names)
+
+
+def _assigned_in_dimensions(
+    binder: ExpressionBinder, column: TableColumn, indexes: Sequence[syntax.Index], old: Expr, value: Expr
+) -> Expr:
+    """``c[i][j] = v`` or ``c[i:j][k:l] = v``. Beside a slice, ``[j]`` means ``[1:j]``."""
+    is_block = any(index.is_slice for index in indexes)
+    function, target = (assigned_block, column.type) if is_block else (assigned_cell, column.type.element)
+    assert target is not None
+    args = [old, operators.assigned(binder.context, indexes[0], value, target, column.name)]
+    for index in indexes:
+        low, high = structures.slice_bounds(binder, index)
+        args += (low if index.is_slice else Const(INTEGER, False, 1), high) if is_block else (high,)
+    template = f"{function.__name__}({', '.join(f'{{{i}}}' for i in range(len(args)))})"
+    return Call(column.type, True, "assignment", template, tuple(args), False, names=((function.__name__, function),))

@@ -7,11 +7,12 @@ from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.binder import catalog_functions, domain_casts, records, structures
 from exdbsql.engine.query.functions.catalog_functions import TYPE_ALIASES
+from exdbsql.engine.query.functions.relative_dates import is_relative_constant
 from exdbsql.engine.query.ir.expressions import Const, Expr
 from exdbsql.engine.query.semantics import operators, other_dialects
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import needs_level_2, uses_old_rules
+from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2, uses_old_rules
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.domain_types import base_and_domain
@@ -40,6 +41,8 @@ def cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr:
     value: Expr
     if isinstance(operand, syntax.Array) and not operand.elements and target.is_array:
         value = Const(target, False, Array())
+    elif isinstance(operand, syntax.Array) and target.is_array:
+        value = operators.cast(context, node, _array_for(binder, operand, target), target)
     elif node.is_literal and target.fields is not None and isinstance(operand, syntax.String):
         value = _interval_literal(context, operand, target)
     else:
@@ -59,6 +62,20 @@ def _to_records(binder: ExpressionBinder, node: syntax.Cast, target: SqlType) ->
     if (element or target).attributes is not None and value.type != target:
         raise binder.context.unsupported(node, "a cast between arrays of different row types")
     return value
+
+
+def _array_for(binder: ExpressionBinder, node: syntax.Array, target: SqlType) -> Expr:
+    """``ARRAY[...]`` under a cast. Each element is cast by itself, so the elements need no common type."""
+    assert target.element is not None
+    elements = [
+        _array_for(binder, e, target) if isinstance(e, syntax.Array) and e.elements else binder.bind(e)
+        for e in node.elements
+    ]
+    is_uniform = len({e.type for e in elements}) == 1 and not any(map(is_relative_constant, elements))
+    if not is_uniform and follows_level_2():
+        nested = any(e.type is not None and e.type.is_array for e in elements)
+        elements = [operators.cast(binder.context, node, e, target if nested else target.element) for e in elements]
+    return structures.array_of_elements(binder, node, elements)
 
 
 def _interval_literal(context: StatementContext, node: syntax.String, target: SqlType) -> Expr:

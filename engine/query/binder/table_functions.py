@@ -11,14 +11,14 @@ from exdbsql.engine.query.binder.set_returning import SetCalls
 from exdbsql.engine.query.functions.signatures import Resolved
 from exdbsql.engine.query.ir.expressions import Call, Column, Expr
 from exdbsql.engine.query.ir.plan import FunctionScan, OutputColumn, Plan
-from exdbsql.engine.query.library import jsonb_reading
+from exdbsql.engine.query.library import json_records, jsonb_reading
 from exdbsql.engine.query.library.record_values import record_fields
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.column_names import column_name
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.sql_types import BIGINT, JSONB, TEXT, SqlType
+from exdbsql.schema.types.sql_types import BIGINT, JSON, JSONB, TEXT, SqlType
 from exdbsql.schema.values.record import Shape
 
 if TYPE_CHECKING:
@@ -144,8 +144,9 @@ class FunctionsInFrom:
             message = f"function {node.name} takes one document, not {len(node.args)}"
             raise self.context.error(node, message, sqlstate.UNDEFINED_FUNCTION)
         name, names, types = node.name, shape.names, shape.types
-        arg = operators.cast(self.context, node, binder.bind(node.args[0]), JSONB)
-        function = getattr(jsonb_reading, name.replace("json_", "jsonb_"))
+        is_json = name.startswith("json_")
+        arg = operators.cast(self.context, node, binder.bind(node.args[0]), JSON if is_json else JSONB)
+        function = getattr(json_records if is_json else jsonb_reading, name)
         called = function.__name__
         made = (("record_names", names), ("record_types", types), (called, function))
         call = Call(JSONB, arg.nullable, name, f"{called}({{0}}, record_names, record_types)", (arg,), names=made)

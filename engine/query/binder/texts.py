@@ -16,10 +16,10 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.collation_derivation import with_collation
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import uses_old_rules
+from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2, uses_old_rules
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.collations import is_collation
-from exdbsql.schema.types.sql_types import BOOLEAN, INET, TEXT, array_of
+from exdbsql.schema.types.sql_types import BOOLEAN, BYTEA, INET, TEXT, array_of
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.expressions import ExpressionBinder
@@ -57,6 +57,11 @@ def match_operator(context: StatementContext, node: syntax.Operator, left: Expr,
 
 
 def _match(context: StatementContext, node: syntax.Node, name: str, operands: list[Expr], negated: bool) -> Expr:
+    if name == "like" and any(arg.type == BYTEA for arg in operands):
+        needs_level_2("LIKE of bytea")
+        operands = [
+            _as_characters(operators.implicit(context, node, arg, BYTEA, "argument of LIKE")) for arg in operands
+        ]
     args = tuple(
         _text(context, node, arg, name if i < 2 else "ESCAPE", padded=i == 0) for i, arg in enumerate(operands)
     )
@@ -64,6 +69,11 @@ def _match(context: StatementContext, node: syntax.Node, name: str, operands: li
     names = (("similar_to", similar_to),) if name == "similar_to" else ()
     found = Call(BOOLEAN, any(a.nullable for a in args), name.upper(), template, args, names=names)
     return Not(BOOLEAN, found.nullable, found) if negated else found
+
+
+def _as_characters(data: Expr) -> Expr:
+    """A text with one character for each byte."""
+    return Call(TEXT, data.nullable, "convert_from", "{0}.decode('latin-1')", (data,))
 
 
 def match_quantified(context: StatementContext, node: syntax.Quantified, left: Expr, patterns: Expr) -> Expr:
@@ -91,7 +101,10 @@ def collate(binder: ExpressionBinder, node: syntax.Collate) -> Expr:
 
 def _substring(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     """String constants after the first argument select the forms that take a pattern."""
-    has_pattern = all(isinstance(part, syntax.String) for part in node.args[1:])
+    constants = [part for part in node.args[1:] if not isinstance(part, syntax.Null)]
+    has_pattern = bool(constants) and all(isinstance(part, syntax.String) for part in constants)
+    if has_pattern and len(constants) < len(node.args) - 1:
+        has_pattern = follows_level_2()
     args = [binder.typed(part) if i and has_pattern else binder.bind(part) for i, part in enumerate(node.args)]
     return binder.call(node, "substring", args)
 

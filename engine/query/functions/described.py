@@ -132,7 +132,7 @@ def _aggregates() -> Iterator[Signature]:
     yield from (_aggregate(name, (t,), t) for name in ("min", "max") for t in ("anyarray", "anyenum"))
     yield from (_aggregate("count", args, "bigint") for args in ((), (_ANY,)))
     yield from (_aggregate(name, ("anyelement",), "anyelement") for name in ("mode", "any_value"))
-    yield _aggregate("string_agg", ("text", "text"), "text")
+    yield from (_aggregate("string_agg", (name, name), name) for name in ("text", "bytea"))
     yield _aggregate("array_agg", ("anyelement",), "anyarray")
     for document in ("json", "jsonb"):
         yield _aggregate(f"{document}_agg", ("anyelement",), document)

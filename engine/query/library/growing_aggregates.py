@@ -67,13 +67,13 @@ def _pieces(values: Sequence[Any], counts: Sequence[int]) -> Iterator[Sequence[A
     return (values[a:b] for a, b in pairwise((0, *counts)))
 
 
-def _texts(pairs: list[Any], counts: list[int]) -> Iterator[str]:
-    text = ""
+def _texts(pairs: list[Any], counts: list[int]) -> Iterator[str | bytes]:
+    text = empty = pairs[0][0][:0] if pairs else ""
     pairs = pairs[: max(counts, default=0)]
     check_size(sum(len(value) + len(separator or "") for value, separator in pairs))
-    parts = [pairs[0][0], *[(separator or "") + value for value, separator in pairs[1:]]] if pairs else []
+    parts = [pairs[0][0], *[(separator or empty) + value for value, separator in pairs[1:]]] if pairs else []
     for piece in _pieces(parts, counts):
-        text += "".join(piece)
+        text += empty.join(piece)
         yield text
 
 

@@ -12,7 +12,7 @@ import re
 from decimal import Decimal
 from typing import Any, Final, NamedTuple
 
-from exdbsql.engine.query.functions.relative_dates import RELATIVE_DATES
+from exdbsql.engine.query.functions.relative_dates import is_relative
 from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.base.tokens import TokenKind, scan
 from exdbsql.schema.types.number_types import read_numeric
@@ -86,7 +86,7 @@ def _lift_carefully(text: str) -> LiftedText:
     for kind, value, start, end in scan(text):
         if kind is TokenKind.STRING or kind is TokenKind.NUMBER:
             start += text[start] in "nN"
-            if _LITERAL.fullmatch(text, start, end) and value.lower() not in RELATIVE_DATES:
+            if _LITERAL.fullmatch(text, start, end) and not is_relative(value):
                 parts.append(text[last:start])
                 literals.append(read_literal(text[start:end], start))
                 last = end

@@ -5,7 +5,7 @@ from collections import deque
 from collections.abc import Sequence
 from decimal import Decimal, getcontext, localcontext
 from operator import mul, ne
-from typing import Any, Final
+from typing import Any, AnyStr, Final
 
 from exdbsql.engine.query.runtime.arithmetic import (
     INT_LIMITS,
@@ -120,15 +120,16 @@ def bool_or(values: Sequence[bool]) -> bool | None:
     return any(values) if values else None
 
 
-def string_agg(pairs: Sequence[tuple[str, str | None]]) -> str | None:
-    """Texts joined, each but the first with its own separator before it."""
+def string_agg(pairs: Sequence[tuple[AnyStr, AnyStr | None]]) -> AnyStr | None:
+    """Texts or byte strings joined, each but the first with its own separator before it."""
     if not pairs:
         return None
-    parts = [""] * (2 * len(pairs))
+    empty = pairs[0][0][:0]
+    parts = [empty] * (2 * len(pairs))
     parts[1::2] = [text for text, _ in pairs]
-    parts[2::2] = [separator or "" for _, separator in pairs[1:]]
+    parts[2::2] = [separator or empty for _, separator in pairs[1:]]
     check_size(sum(map(len, parts)))
-    return "".join(parts)
+    return empty.join(parts)
 
 
 def sorted_distinct(values: Sequence[Any], reverse: bool = False, nulls_first: bool | None = None) -> list[Any]:

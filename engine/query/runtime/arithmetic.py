@@ -10,7 +10,7 @@ from decimal import ROUND_CEILING, ROUND_DOWN, ROUND_FLOOR, ROUND_HALF_UP, Decim
 from typing import Any, Final, NoReturn
 
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
+from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.decimal_context import EXACT, new_context
 from exdbsql.schema.errors import DataError, NotSupportedError
 from exdbsql.schema.values.numbers import NUMERIC_MAX_EXPONENT, NUMERIC_MIN_EXPONENT, without_exponent
@@ -75,7 +75,9 @@ def float_divide(a: float, b: float) -> float:
 
 def numeric(value: int | Decimal) -> Decimal:
     """`value` as Decimal."""
-    return value if isinstance(value, Decimal) else Decimal(value)
+    if type(value) is Decimal or (isinstance(value, Decimal) and follows_level_2()):  # NaN must keep its class
+        return value
+    return Decimal(value)
 
 
 def _weight(x: Decimal) -> tuple[int, int]:
@@ -111,9 +113,7 @@ def numeric_divide(left: int | Decimal, right: int | Decimal) -> Decimal:
 
 def special_quotient(a: Decimal, b: Decimal) -> Decimal:
     """The quotient of numerics of which at least one is NaN or infinite."""
-    if a.is_infinite() and b.is_infinite():
-        needs_level_2("the quotient of two infinities")
-    return special(a) / special(b) or Decimal(0)
+    return (special(a) / special(b) or Decimal(0)) if follows_level_2() else a / b
 
 
 def numeric_modulo(left: int | Decimal, right: int | Decimal) -> Decimal:

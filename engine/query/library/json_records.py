@@ -1,0 +1,34 @@
+"""Converts objects of the type json to rows. Unlike in `jsonb_reading`, each member keeps its text."""
+
+from collections.abc import Sequence
+from typing import Any
+
+from exdbsql.engine.query.library.json_texts import json_array_elements, raw_elements, raw_members, raw_text
+from exdbsql.schema import sqlstate
+from exdbsql.schema.errors import DataError
+from exdbsql.schema.types.sql_types import SqlType
+
+
+def json_to_record(document: str, names: Sequence[str], types: Sequence[SqlType]) -> list[tuple[Any, ...]]:
+    """The one row of an object."""
+    return [_record(document, names, types)]
+
+
+def json_to_recordset(document: str, names: Sequence[str], types: Sequence[SqlType]) -> list[tuple[Any, ...]]:
+    """The rows of an array of objects."""
+    return [_record(text, names, types) for (text,) in json_array_elements(document)]
+
+
+def _record(text: str, names: Sequence[str], types: Sequence[SqlType]) -> tuple[Any, ...]:
+    if not text.lstrip().startswith("{"):
+        raise DataError("argument must be an array of objects, or an object", sqlstate=sqlstate.INVALID_PARAMETER_VALUE)
+    members = dict(raw_members(text))
+    return tuple(_typed(members.get(name, "null"), t) for name, t in zip(names, types, strict=True))
+
+
+def _typed(text: str, t: SqlType) -> Any:
+    if t.element is not None and text.startswith("["):
+        nests = not t.element.is_json
+        return t.coerce([_typed(e, t if nests and e.startswith("[") else t.element) for e in raw_elements(text)])
+    plain = raw_text(text)
+    return None if plain is None else t.parse(text if t.is_json else plain)
