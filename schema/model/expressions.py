@@ -12,6 +12,7 @@ from functools import lru_cache
 from typing import Any, Final
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import bind_stored
 from exdbsql.schema.base.decimal_context import negated
 from exdbsql.schema.base.identifiers import did_you_mean, fold, quote_name, quote_text, truncate_name
 from exdbsql.schema.base.stored_names import bare_name
@@ -158,7 +159,7 @@ def _number(text: str) -> int | Decimal:
 def _parse(text: str) -> nodes.Expression:
     if not text.strip():
         raise ProgrammingError("an expression is missing", sqlstate=sqlstate.SYNTAX_ERROR, position=0, statement=text)
-    return parse_expression(text)
+    return bind_stored(parse_expression, text)  # The binder rejects a new definition that only a release could store.
 
 
 def _refuse(root: nodes.Expression, text: str, place: str) -> None:

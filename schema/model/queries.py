@@ -3,6 +3,7 @@
 from functools import lru_cache
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import bind_stored
 from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.canonical import canonical_text
@@ -20,15 +21,20 @@ def canonical_query(text: str) -> str:
     return canonical_text(text)
 
 
+def parse_stored_query(query: str) -> nodes.Query:
+    """The tree of a stored query, which may have syntax that only earlier releases accept."""
+    return bind_stored(parse_query, query)
+
+
 def is_values_list(query: str) -> bool:
     """Whether a canonical query is a bare VALUES list."""
-    return query.startswith("VALUES") and isinstance(parse_query(query), nodes.Values)
+    return query.startswith("VALUES") and isinstance(parse_stored_query(query), nodes.Values)
 
 
 @lru_cache(maxsize=256)
 def read_relations(query: str) -> frozenset[str]:
     """The tables and views that a canonical query reads, other than those that it names with a system schema."""
-    tables = table_nodes(parse_query(query))
+    tables = table_nodes(parse_stored_query(query))
     return frozenset(
         table.parts[-1] for table in tables if len(table.parts) == 1 or table.parts[-2] not in SYSTEM_SCHEMAS
     )
@@ -59,7 +65,7 @@ def table_nodes(root: nodes.Node) -> list[nodes.TableRef]:
 def mentioned_names(query: str) -> frozenset[str]:
     """The names of relations, columns and windows in a canonical query, whatever they refer to."""
     names: set[str | None] = set()
-    for node in walk(parse_query(query)):
+    for node in walk(parse_stored_query(query)):
         match node:
             case nodes.ColumnRef() | nodes.Star() | nodes.TableRef():
                 names.update(node.parts)
@@ -77,4 +83,4 @@ def mentioned_names(query: str) -> frozenset[str]:
 @lru_cache(maxsize=256)
 def types_in_query(query: str) -> frozenset[str]:
     """The types, other than built-in ones, that a canonical query refers to."""
-    return types_below(parse_query(query))
+    return types_below(parse_stored_query(query))

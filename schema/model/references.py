@@ -6,10 +6,9 @@ from typing import Final, NamedTuple
 from exdbsql.schema.base.identifiers import RESERVED_WORDS, quote_name, quote_text
 from exdbsql.schema.base.stored_names import split_name
 from exdbsql.schema.base.tokens import Token, TokenKind, tokenize
-from exdbsql.schema.model.queries import table_nodes
+from exdbsql.schema.model.queries import parse_stored_query, table_nodes
 from exdbsql.schema.model.search_path import STORED_PATH, Names, split_identifiers
 from exdbsql.schema.syntax import nodes
-from exdbsql.schema.syntax.parse import parse_query
 from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.type_names import is_built_in
 
@@ -79,7 +78,7 @@ def expression_references(tokens: Sequence[Token]) -> Iterator[Reference]:
 
 def query_references(text: str, offset: int = 0) -> Iterator[Reference]:
     """The relations and qualifiers of the query that begins at `offset`."""
-    root = parse_query(text[offset:])
+    root = parse_stored_query(text[offset:])
     for table in table_nodes(root):
         yield Reference("relation", table.parts, offset + table.start, offset + table.end)
     for node in walk(root):

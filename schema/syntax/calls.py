@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from typing import Final
 
+from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.identifiers import FUNCTION_NAME_WORDS, RESERVED_WORDS
 from exdbsql.schema.syntax import nodes, operands, operators, queries
 from exdbsql.schema.syntax.nodes import Expression
@@ -201,6 +202,8 @@ def read_sort_key(reader: Reader) -> nodes.SortKey:
         descending = reader.take().value == ">"
     else:
         descending = reader.accept_one_of("asc", "desc") == "desc"
+        if reader.key == "desc" and not follows_level_2():  # Earlier releases took ASC DESC.
+            descending = reader.accept("desc")
     nulls_first = reader.expect_one_of("first", "last") == "first" if reader.accept("nulls") else None
     return nodes.SortKey(start, value, descending, nulls_first)
 

@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.base.identifiers import FUNCTION_NAME_WORDS
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.syntax import nodes, operands, operators, queries, type_names
@@ -9,7 +10,7 @@ from exdbsql.schema.syntax.nodes import FromItem
 from exdbsql.schema.syntax.reader import STRING, Reader
 
 _OUTER: Final[dict[str, nodes.JoinKind]] = {"left": "left", "right": "right", "full": "full"}
-_JOIN_WORDS: Final = frozenset({"join", "inner", "cross", "natural", *_OUTER})
+_JOIN_WORDS: Final = frozenset({"join", "inner", "cross", "natural", "outer", *_OUTER})
 
 
 @recursive
@@ -50,7 +51,7 @@ def _join(reader: Reader, left: FromItem) -> tuple[nodes.Join, bool, bool]:
     is_natural = reader.accept("natural")
     kind = _OUTER.get(reader.key, "inner")
     word = reader.accept_one_of("inner", *_OUTER, *(() if is_natural else ("cross",)))
-    if kind != "inner":
+    if kind != "inner" or (reader.key == "outer" and not follows_level_2()):  # Earlier releases made an inner join.
         reader.accept("outer")
     reader.expect("join")
     return nodes.Join(start, None, kind, left, left, is_natural=is_natural), word == "cross", is_plain

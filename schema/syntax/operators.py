@@ -182,7 +182,7 @@ def _predicate(reader: Reader, operand: Expression) -> Expression:
     if word == "between":
         symmetric = reader.accept_one_of("symmetric", "asymmetric") == "symmetric"
         low = read_expression(reader, NOT)
-        reader.expect("and")
+        reader.expect_unless_stored("and")
         return nodes.Between(start, operand, low, read_expression(reader, PREDICATE), symmetric, negated)
     if word in ("regexp", "rlike", "~"):
         return nodes.Operator(start, "!~" if negated else "~", operand, read_expression(reader, PREDICATE))
@@ -190,7 +190,10 @@ def _predicate(reader: Reader, operand: Expression) -> Expression:
         reader.expect("to")
     if reader.key in _QUANTIFIERS:
         op = {"like": "~~", "ilike": "~~*", "similar": "similar to"}[word]
-        return _quantified(reader, start, "!" * negated + op, operand)
+        match = _quantified(reader, start, "!" * negated + op, operand)
+        if uses_old_rules() and reader.accept("escape"):  # The first release ignored the clause.
+            read_expression(reader, PREDICATE)
+        return match
     pattern = read_expression(reader, PREDICATE)
     has_escape = reader.peek() not in _AFTER_A_LABEL and reader.accept("escape")
     escape = read_expression(reader, PREDICATE) if has_escape else None

@@ -213,7 +213,7 @@ def _common_table(reader: Reader) -> nodes.CommonTable:
     columns: Sequence[str] = ()
     if reader.key != "(" or reader.peek() != "select":
         columns = reader.in_parentheses(Reader.label) if reader.key == "(" else ()
-        reader.expect("as")
+        reader.expect_unless_stored("as")
     materialized = True if reader.accept("materialized") else False if reader.accept("not", "materialized") else None
     reader.expect("(")
     statement = read_statement(reader)

@@ -14,6 +14,7 @@ REFUSED_NOW = {
     "~5 * 1.5": "42883",
     "nullif(1, 2.5::float8) & 1": "42883",
     "a LIKE ANY (ARRAY['app%']) ESCAPE '#'": "42601",
+    "CASE WHEN length(a) BETWEEN 1 9 5 END": "42601",
     "1e-20000 > 0": "22003",
     "'1.5e-16383'::numeric > 0": "22003",
 }

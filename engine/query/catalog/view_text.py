@@ -5,8 +5,8 @@ from collections.abc import Sequence
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import quote_name, quote_names
 from exdbsql.schema.errors import OperationalError
+from exdbsql.schema.model.queries import parse_stored_query
 from exdbsql.schema.syntax import nodes
-from exdbsql.schema.syntax.parse import parse_query
 from exdbsql.schema.syntax.tree import find_all
 
 
@@ -16,7 +16,7 @@ def with_column_names(query: str, own: Sequence[str], declared: Sequence[str]) -
         return query
     if len(own) != len(declared):
         return f"SELECT {quote_names(declared)} FROM ({query}) AS widened"
-    root = parse_query(query)
+    root = parse_stored_query(query)
     if not isinstance(root, nodes.Select) or not _can_relabel(root, own, declared):
         return f"SELECT * FROM ({query}) AS renamed ({quote_names(declared)})"
     for target, old, new in reversed(list(zip(root.targets, own, declared, strict=True))):

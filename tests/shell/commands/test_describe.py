@@ -94,7 +94,7 @@ def test_a_view(bench):
     bench.run("\\sql rough")
     assert bench.written() == "CREATE VIEW rough AS SELECT visits.site, visits.sea AS was FROM visits WHERE visits.sea = 'rough';\n"
     bench.run("\\dv")
-    assert "rough | SELECT site" in bench.written()
+    assert "rough | SELECT visits.site" in bench.written()
 
 
 def test_sequences(bench):
