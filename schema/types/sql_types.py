@@ -15,6 +15,7 @@ text, varchar[(n)]    str                            n counts characters; else D
 char(n)               str                            padded with blanks
 name                  str                            cut to 63 bytes
 oid                   int                            32 bits, unsigned
+tid, xid              int                            of the system columns
 bytea                 bytes
 date, time[(p)]       datetime.date, datetime.time   p counts digits of a second
 timestamp[(p)]        datetime.datetime, naive
@@ -49,6 +50,7 @@ from exdbsql.schema.types import (
     network_types,
     number_types,
     record_types,
+    row_version_types,
     standard_types,
 )
 from exdbsql.schema.types.registry import TYPES
@@ -60,7 +62,7 @@ from exdbsql.schema.values.inet import ADDRESS_CLASSES, Inet
 from exdbsql.schema.values.interval import Interval
 from exdbsql.schema.values.jsonb import Jsonb
 
-for _module in (standard_types, identifier_types, network_types, record_types):
+for _module in (standard_types, identifier_types, network_types, record_types, row_version_types):
     TYPES.register(_module.TYPES)
 
 GUARD_NAMES: Final[dict[str, object]] = {
@@ -271,6 +273,8 @@ RECORD: Final = SqlType("record")
 NAME: Final = SqlType("name")
 OID: Final = SqlType("oid")
 REGPROC: Final = SqlType("regproc")
+TID: Final = SqlType("tid")
+XID: Final = SqlType("xid")
 
 
 def varchar(length: int) -> SqlType:

@@ -13,7 +13,8 @@ from exdbsql.engine.query.binder.from_clause import FromBinder
 from exdbsql.engine.query.binder.query import QueryBinder
 from exdbsql.engine.query.binder.select_list import bind_targets
 from exdbsql.engine.query.binder.set_returning import SetCalls
-from exdbsql.engine.query.ir.expressions import Column, Expr
+from exdbsql.engine.query.binder.system_columns import key_of, scan_of
+from exdbsql.engine.query.ir.expressions import Column, Const, Expr
 from exdbsql.engine.query.ir.plan import (
     Derived,
     Filter,
@@ -22,20 +23,20 @@ from exdbsql.engine.query.ir.plan import (
     OutputColumn,
     Plan,
     Project,
-    Scan,
     Values,
     output_columns,
+    walk,
 )
 from exdbsql.engine.query.ir.statements import CheckedRow, Delete, Insert, OnConflict, Returning, Update
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import convert_outputs
-from exdbsql.engine.query.semantics.scope import Scope, alias_of, target_source
+from exdbsql.engine.query.semantics.scope import Scope, SystemColumns, alias_of, target_source
 from exdbsql.schema import sqlstate
 from exdbsql.schema.model.domains import expanded
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.sql_types import BIGINT, TEXT
+from exdbsql.schema.types.sql_types import TEXT, XID
 
 
 class ChangeBinder:
@@ -43,6 +44,7 @@ class ChangeBinder:
 
     Attributes:
         target: the old rows of the table.
+        scan: the plan that reads them with their keys.
         row: the constraints of the new rows.
     """
 
@@ -51,6 +53,7 @@ class ChangeBinder:
         self.queries = queries
         self.table = context.table(node.table, privilege)
         self.target = target_source(context, self.table, alias_of(node.table), context.new_rel())
+        self.scan = scan_of(self.target, keyed=self.table.primary_key is None)
         self.row = _checked_row(context, self.table)
 
     def binder(self, scope: Scope, clause: str) -> ExpressionBinder:
@@ -61,6 +64,7 @@ class ChangeBinder:
 
     def insert(self, node: syntax.Insert) -> Insert:
         """INSERT INTO ... VALUES, SELECT, or DEFAULT VALUES."""
+        self.target.system = SystemColumns()  # ON CONFLICT finds rows without a scan.
         rows = InsertedRows(self.binder(Scope(self.context), "INSERT"), self.table, node.columns, node.overriding)
         query = node.source
         source: Plan
@@ -134,24 +138,15 @@ class ChangeBinder:
         new_row = updated_row(self.binder(scope, "UPDATE"), node.assignments, self.target)
         source = self._filtered(node.where, scope, source)
         returning = self._returning(node, scope)
-        return Update(self.row, source, self.target.rel, self.key(), new_row, bool(node.from_), returning)
+        return Update(self.row, source, self.target.rel, key_of(self.target), new_row, bool(node.from_), returning)
 
     def delete(self, node: syntax.Delete) -> Delete:
         """DELETE FROM ... [USING ...] [WHERE ...]."""
         scope, source = self._joined(node.from_)
         source = self._filtered(node.where, scope, source)
-        return Delete(self.row, source, self.target.rel, self.key(), bool(node.from_), self._returning(node, scope))
-
-    def scan(self) -> Scan:
-        """The rows of the target, with their keys."""
-        table, keyed = self.table, self.table.primary_key is None
-        return Scan(self.target.rel, table.name, self.target.alias, len(table.columns) + keyed, keyed=keyed)
-
-    def key(self) -> tuple[Expr, ...]:
-        """The key of a row of `scan`."""
-        if self.table.primary_key is None:
-            return (Column(BIGINT, False, self.target.rel, len(self.table.columns), "key"),)
-        return tuple(self.target.implicit_column(i) for i in self.table.key_positions)
+        return Delete(
+            self.row, source, self.target.rel, key_of(self.target), bool(node.from_), self._returning(node, scope)
+        )
 
     def _target_scope(self) -> Scope:
         scope = Scope(self.context)
@@ -161,8 +156,8 @@ class ChangeBinder:
     def _joined(self, from_: Sequence[syntax.FromItem]) -> tuple[Scope, Plan]:
         scope = self._target_scope()
         if not from_:
-            return scope, self.scan()
-        return scope, Join("inner", self.scan(), FromBinder(self.context, scope, self.queries).bind(from_), ())
+            return scope, self.scan
+        return scope, Join("inner", self.scan, FromBinder(self.context, scope, self.queries).bind(from_), ())
 
     def _filtered(self, where: syntax.Expression | None, scope: Scope, source: Plan) -> Plan:
         return source if where is None else Filter(source, (self.binder(scope, "WHERE").condition(where),))
@@ -172,7 +167,12 @@ class ChangeBinder:
         if not node.returning:
             return None
         context, scope = self.context, Scope(self.context)
-        scope.add(target_source(context, self.table, self.target.alias, self.row.row_rel))
+        written = target_source(context, self.table, self.target.alias, self.row.row_rel)
+        is_upsert = isinstance(node, syntax.Insert) and node.conflict is not None and node.conflict.assignments
+        mark = Column(XID, False, written.rel, len(written.names), "xmax")
+        xmax = mark if is_upsert else None if isinstance(node, syntax.Delete) else Const(XID, False, 0)
+        written.system = SystemColumns(None if self.target.system is None else self.target.system.row_id, xmax)
+        scope.add(written)
         if joined is not None:
             scope.relations += joined.relations[1:]
             scope.sources += joined.sources[1:]
@@ -184,7 +184,7 @@ class ChangeBinder:
         columns = (
             OutputColumn(o.name, expr.type, expr.nullable, o.origin) for o, expr in zip(outputs, exprs, strict=True)
         )
-        return Returning(tuple(exprs), tuple(columns))
+        return Returning(tuple(exprs), tuple(columns), bool(is_upsert) and mark in walk(tuple(exprs)))
 
 
 def _checked_row(context: StatementContext, table: Table) -> CheckedRow:

@@ -20,6 +20,7 @@ from exdbsql.engine.query.binder import (
     role_functions,
     rows,
     structures,
+    system_columns,
     texts,
     whole_rows,
 )
@@ -138,6 +139,8 @@ class ExpressionBinder:
             return records.whole_row(self, node, source)
         if isinstance(node, syntax.Star):
             return self.misplaced(node)
+        if node.parts[-1] in system_columns.NAMES:
+            return system_columns.resolve(self.scope, node)
         return table_oid(self.scope, node) if node.parts[-1] == "tableoid" else self.scope.resolve(node)
 
     def literal(self, node: syntax.String | syntax.Number) -> Expr:

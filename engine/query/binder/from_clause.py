@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 from exdbsql.engine.query.binder.joins import JoinBinder
 from exdbsql.engine.query.binder.locking_clauses import InheritedClause, Locking, locked_tables, result_columns
+from exdbsql.engine.query.binder.system_columns import needs_row_ids, scan_of
 from exdbsql.engine.query.binder.system_relations import system_relation
 from exdbsql.engine.query.binder.table_functions import FunctionsInFrom
 from exdbsql.engine.query.catalog.oids import CATALOGS, class_oid
@@ -19,7 +20,6 @@ from exdbsql.engine.query.ir.plan import (
     Origin,
     OutputColumn,
     Plan,
-    Scan,
     output_columns,
     used_rels,
 )
@@ -102,7 +102,7 @@ class FromBinder:
         source = table_source(table, alias, rel)
         source.names = renamed(self.context, source.names, node.alias)
         self.scope.add(source)
-        return Scan(rel, table.name, alias, len(table.columns))
+        return scan_of(source, keyed=needs_row_ids(self.context, table))
 
     def _function_view(self, node: syntax.TableRef, alias: str, rel: int) -> Plan | None:
         """A system view whose rows a function computes."""

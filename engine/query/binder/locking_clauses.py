@@ -242,7 +242,9 @@ def _has_limit(plan: Plan) -> bool:
 def with_row_ids(plan: Plan, locks: tuple[RowLock, ...], context: StatementContext) -> Plan:
     """Make the scans of locked tables without a primary key return their row ids."""
     match plan:
-        case Scan(table=name) if any(lock.table == name for lock in locks) and not context.tables[name].primary_key:
+        case Scan(table=name, keyed=False) if (
+            any(lock.table == name for lock in locks) and not context.tables[name].primary_key
+        ):
             return replace(plan, width=plan.width + 1, keyed=True)
         case Filter() | ProjectSet():
             return replace(plan, child=with_row_ids(plan.child, locks, context))

@@ -3,6 +3,7 @@
 from exdbsql.engine.query.binder.assignments import InsertedRows, updated_row, values_of
 from exdbsql.engine.query.binder.dml import ChangeBinder
 from exdbsql.engine.query.binder.from_clause import FromBinder
+from exdbsql.engine.query.binder.system_columns import key_of
 from exdbsql.engine.query.ir.expressions import conjuncts
 from exdbsql.engine.query.ir.plan import Join
 from exdbsql.engine.query.ir.statements import Merge, MergeWhen
@@ -26,8 +27,8 @@ def bind_merge(changes: ChangeBinder, node: syntax.Merge) -> Merge:
     whens = tuple(_when(changes, when, scope if when.match == "matched" else source_scope) for when in node.whens)
     for when in whens:
         context.require(changes.table, "SELECT" if when.action == "nothing" else when.action.upper())
-    plan = Join("left", source, changes.scan(), condition)
-    return Merge(changes.row, plan, changes.target.rel, changes.key(), whens)
+    plan = Join("left", source, changes.scan, condition)
+    return Merge(changes.row, plan, changes.target.rel, key_of(changes.target), whens)
 
 
 def _when(changes: ChangeBinder, node: syntax.MergeWhen, scope: Scope) -> MergeWhen:

@@ -90,10 +90,10 @@ class ScanCompiler:
         filters: Sequence[Expr] = plan.filters
         if demand.is_changed and (found := self._filtered(plan, frame)):
             filters = ()
-        elif plan.keyed:
-            return self._keyed(plan, frame)
         elif isinstance(access, HashAccess):
             return self._by_hash(plan, access, frame)
+        elif plan.keyed:
+            return self._keyed(plan, frame)
         elif isinstance(access, PointAccess):
             return self._by_key(plan, access, frame)
         elif access is not None:
@@ -189,15 +189,21 @@ class ScanCompiler:
 
     def _keyed(self, plan: Scan, frame: Frame) -> list[str]:
         """Rows with their hidden keys behind them."""
-        if plan.access is None or isinstance(plan.access, (HashAccess, PointAccess)):
-            items = f"txn.items({self.module.store(plan.table)})"
+        if plan.access is None:
+            rows = self._all_keyed_rows(plan.table)
         else:
-            items = self._found(plan, frame, Demand(), items=True)
-        rows = f"[row + (key,) for key, row in {items}]"
-        if not used_rels(plan.access):
-            rows = frame.assign(f"rows_{plan.alias}", rows)
+            rows = f"[row + (key,) for key, row in {self._found(plan, frame, Demand(), items=True)}]"
+            if not used_rels(plan.access):
+                rows = frame.assign(f"rows_{plan.alias}", rows)
         loop = [f"for {self.streams.variable(plan.rel, plan.alias, frame)} in {rows}"]
         return loop + self.streams.conditions(plan.filters, frame)
+
+    def _all_keyed_rows(self, table: str) -> str:
+        key = ("keyed rows", table)
+        if key not in self.module.hoisted:
+            rows = f"[row + (key,) for key, row in txn.items({self.module.store(table)})]"
+            self.module.hoisted[key] = self.module.root.assign(f"rows_{table}", rows)
+        return self.module.hoisted[key]
 
     def _found(self, plan: Scan, frame: Frame, demand: Demand, *, items: bool) -> str:
         """The iterable of the rows that an index finds, or of their items."""
@@ -300,7 +306,8 @@ class ScanCompiler:
         local = [f for f in plan.filters if used_rels(f) <= {plan.rel}]
         outer = [f for f in plan.filters if f not in local]
         table = self.module.name(f"hash_{plan.alias}")
-        loop = [f"for {name} in {self.all_rows(plan.table)}", *self.streams.conditions(local, inner)]
+        rows = self._all_keyed_rows(plan.table) if plan.keyed else self.all_rows(plan.table)
+        loop = [f"for {name} in {rows}", *self.streams.conditions(local, inner)]
         key = ", ".join(f"{name}[{i}]" for i in access.columns)
         self.streams.fill(table, loop, key if len(access.columns) == 1 else f"({key})", name, self.module.root)
         compiler = self.streams.expressions(frame)

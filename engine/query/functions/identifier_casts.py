@@ -1,4 +1,4 @@
-"""The casts of ``name``, ``oid`` and ``regproc``."""
+"""The casts of ``name``, ``oid``, ``xid`` and ``regproc``."""
 
 from collections.abc import Iterator
 from functools import lru_cache
@@ -6,7 +6,7 @@ from typing import Final
 
 from exdbsql.engine.query.functions.registry import REGISTRY, Cast, CastContext, Module
 from exdbsql.engine.query.functions.standard_casts import STRINGS
-from exdbsql.schema.types.sql_types import BIGINT, INTEGER, NAME, OID, REGPROC, SMALLINT, TEXT
+from exdbsql.schema.types.sql_types import BIGINT, INTEGER, NAME, OID, REGPROC, SMALLINT, TEXT, XID
 from exdbsql.schema.values.conversion import out_of_range
 
 _IMPLICIT, _ASSIGNMENT, _ = CastContext
@@ -36,6 +36,7 @@ def _casts() -> Iterator[Cast]:
         yield Cast(NAME, string, _IMPLICIT if string == TEXT else _ASSIGNMENT)
     for number in (SMALLINT, INTEGER):
         yield Cast(number, OID, _IMPLICIT, "({0} & 0xFFFFFFFF)")
+        yield Cast(number, XID, _IMPLICIT, "({0} & 0xFFFFFFFF)")
     yield Cast.by(BIGINT, OID, _IMPLICIT, "bigint_to_oid", _bigint_to_oid)
     yield Cast(OID, INTEGER, _ASSIGNMENT, "(({0} ^ 0x80000000) - 0x80000000)")
     yield Cast(OID, BIGINT, _ASSIGNMENT)

@@ -99,7 +99,7 @@ Access = PointAccess | SeekAccess | ListAccess | RangeAccess | HashAccess
 class Scan(Plan):
     """The rows of a table that pass `filters`, as relation `rel`. `access` is None for a full scan.
 
-    With `keyed`, each row ends with its hidden key, for UPDATE and DELETE without a primary key.
+    With `keyed`, each row ends with the hidden key of a table without a primary key.
     """
 
     rel: int

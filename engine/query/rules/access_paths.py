@@ -105,11 +105,11 @@ def choose(scan: Scan, statistics: Statistics) -> Scan:
     conditions = Conditions.of(scan, statistics)
     path = best_path(scan, conditions, statistics)
     outer = {i: pair for i, pair in conditions.by_column().items() if used_rels(pair[1])}
-    if path is not None and outer and not used_rels(path.access) and not scan.keyed:
+    if path is not None and outer and not used_rels(path.access):
         path = None  # the same rows again for each row outside: those of one hash table are fewer
     if path is not None:
         return with_path(scan, path)
-    if not outer or scan.keyed:
+    if not outer:
         return scan
     access = HashAccess(tuple(outer), tuple(value for _, value in outer.values()))
     ensured = {condition for condition, _ in outer.values()}

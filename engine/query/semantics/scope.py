@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from exdbsql.engine.query.catalog.oids import class_oid
 from exdbsql.engine.query.ir.expressions import Column, Expr
@@ -23,6 +24,13 @@ from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.sql_types import SqlType
 
 
+class SystemColumns(NamedTuple):
+    """What a clause knows about a table's rows besides their values: the hidden key, if there is one, and ``xmax``."""
+
+    row_id: Column | None = None
+    xmax: Expr | None = None
+
+
 @dataclass(slots=True)
 class Source:
     """A named relation in a query.
@@ -33,6 +41,7 @@ class Source:
         is_scalar: it is a function of single values. Its alias then stands for the value instead of a row.
         joined: the columns, if it is the alias of a join. No plan node provides its `rel` then.
         origins: those of the columns, unless it is a stored table.
+        system: set for a table that has the columns ``ctid``, ``xmin`` and ``xmax``.
     """
 
     alias: str
@@ -48,6 +57,7 @@ class Source:
     is_scalar: bool = False
     joined: Sequence[Visible] | None = None
     origins: Sequence[Origin | None] = ()
+    system: SystemColumns | None = None
 
     def __post_init__(self) -> None:
         if self.table is not None:

@@ -1,0 +1,187 @@
+"""Binds the system columns ``ctid``, ``xmin`` and ``xmax``.
+
+There are no heap pages and no transaction ids. ``ctid`` identifies a row, ``xmin`` changes with the row's values, and
+``xmax`` tells an inserted row from an updated one in RETURNING. A use that needs more than that is rejected.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES
+from exdbsql.engine.query.ir.expressions import Call, Column, Expr
+from exdbsql.engine.query.ir.plan import Scan
+from exdbsql.engine.query.library.row_versions import row_identifier, row_version
+from exdbsql.engine.query.semantics.context import StatementContext
+from exdbsql.engine.query.semantics.scope import Scope, Source, SystemColumns
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import needs_level_2
+from exdbsql.schema.model.table import Table
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.syntax import tree
+from exdbsql.schema.types.sql_types import BIGINT, TID, XID, SqlType
+
+NAMES: Final = ("ctid", "xmin", "xmax")
+_NEED_KEYS: Final = re.compile("ctid|xmin", re.IGNORECASE)
+_TRANSACTION_FUNCTIONS: Final = re.compile("txid|xact|snapshot")
+
+
+def needs_row_ids(context: StatementContext, table: Table) -> bool:
+    """Whether the scans of a table must return its hidden keys."""
+    if table.primary_key is not None:
+        return False
+    if "row ids" not in context.made:
+        columns = (
+            tree.find_all(context.tree, syntax.ColumnRef) if context.tree and _NEED_KEYS.search(context.text) else ()
+        )
+        context.made["row ids"] = any(_NEED_KEYS.fullmatch(column.parts[-1]) for column in columns)
+    return bool(context.made["row ids"])
+
+
+def scan_of(source: Source, *, keyed: bool) -> Scan:
+    """The scan of a table, whose `source` gets the system columns. `keyed` appends the hidden key to each row."""
+    assert source.table is not None
+    width = len(source.names)
+    source.system = SystemColumns(Column(BIGINT, False, source.rel, width, "key") if keyed else None)
+    return Scan(source.rel, source.table.name, source.alias, width + keyed, keyed=keyed)
+
+
+def key_of(source: Source) -> tuple[Expr, ...]:
+    """The key of a table's row. It is empty if the table has a hidden key that the clause cannot read."""
+    assert source.table is not None and source.system is not None
+    if source.system.row_id is not None:
+        return (replace(source.system.row_id, nullable=source.optional),)
+    return tuple(source.implicit_column(i) for i in source.table.key_positions)
+
+
+def resolve(scope: Scope, node: syntax.ColumnRef) -> Expr:
+    """Resolve a reference to one of `NAMES`. An ordinary column of that name takes precedence."""
+    context, name = scope.context, node.parts[-1]
+    source = _owner(scope, node)
+    if source is None or source.system is None:
+        return scope.resolve(node)
+    needs_level_2(f"the column {name}")
+    if source.on_read is not None:
+        source.on_read()
+    if name == "xmax":
+        if source.system.xmax is None:
+            raise context.unsupported(node, "xmax outside the RETURNING clause of INSERT or UPDATE")
+        return source.system.xmax
+    if name == "xmin":
+        _check_version_use(scope, node)
+        values = [source.implicit_column(i) for i in range(len(source.names))]
+        version = _call(XID, name, row_version, values, strict=False)
+        if not source.optional:
+            return version
+        return Call(XID, True, name, "({0}, {1})[0]", (version, key_of(source)[0]))
+    _check_identifier_use(context, node)
+    key = key_of(source)
+    if not key:
+        raise context.unsupported(node, "ctid in an INSERT into a table without a primary key")
+    return _call(TID, name, row_identifier, key, strict=True)
+
+
+def _call(result: SqlType, name: str, function: Callable[..., Any], args: Sequence[Expr], *, strict: bool) -> Call:
+    template = f"{function.__name__}({', '.join(f'{{{i}}}' for i in range(len(args)))})"
+    nullable = strict and any(arg.nullable for arg in args)
+    return Call(result, nullable, name, template, tuple(args), strict, names=((function.__name__, function),))
+
+
+def _owner(scope: Scope, node: syntax.ColumnRef) -> Source | None:
+    """The table whose system column a reference names, if it does."""
+    *qualifier, name = node.parts
+    if qualifier:
+        source = scope.qualifier(qualifier, node)
+        return source if source.system is not None and name not in source.names else None
+    for level in scope.outwards():
+        if level.has_column(name):
+            break
+        found = [source for source in level.sources if source.system is not None]
+        if len(found) > 1:
+            raise scope.context.error(node, f'column reference "{name}" is ambiguous', sqlstate.AMBIGUOUS_COLUMN)
+        if found:
+            return found[0]
+    return None
+
+
+def _enclosing(context: StatementContext, node: syntax.Node) -> Iterator[tuple[syntax.Node, syntax.Node]]:
+    """The nodes around a node, from the inside out, each with its child on that path."""
+    if "parents" not in context.made:
+        nodes = tree.walk(context.tree) if context.tree else ()
+        context.made["parents"] = {child: parent for parent in nodes for child in tree.children(parent)}
+    while (parent := context.made["parents"].get(node)) is not None:
+        yield parent, node
+        node = parent
+
+
+def _check_identifier_use(context: StatementContext, node: syntax.ColumnRef) -> None:
+    """Reject a range of given positions, with which programs divide a table by its pages."""
+    for parent, _ in _enclosing(context, node):
+        orders = isinstance(parent, syntax.Operator) and parent.op in ("<", "<=", ">", ">=")
+        parts = tree.walk(parent, _is_no_query) if orders or isinstance(parent, syntax.Between) else ()
+        if any(isinstance(part, (syntax.String, syntax.Parameter)) for part in parts):
+            raise context.unsupported(node, "a range of ctid values")
+        if not isinstance(parent, syntax.Cast):
+            return
+
+
+def _is_no_query(node: syntax.Node) -> bool:
+    return not isinstance(node, syntax.Query)
+
+
+def _check_version_use(scope: Scope, node: syntax.ColumnRef) -> None:
+    """A version may be returned, stored and tested for equality. It says nothing about time or transactions."""
+    context = scope.context
+    for parent, child in _enclosing(context, node):
+        match parent:
+            case syntax.Cast() | syntax.Row() | syntax.Operator(op="||"):
+                continue
+            case syntax.Call(over=None) if parent.name not in AGGREGATE_NAMES or "json" in parent.name:
+                continue
+            case (
+                syntax.Operator(op="=" | "<>")
+                | syntax.IsDistinct()
+                | syntax.InList()
+                | syntax.Quantified(op="=" | "<>")
+            ):
+                others = [part for part in tree.children(parent) if part is not child]
+                if not any(_is_transaction(scope, part) for other in others for part in tree.walk(other, _is_no_query)):
+                    return
+            case syntax.Target() if _is_key(context, parent):
+                pass
+            case (
+                syntax.Target()
+                | syntax.Assignment()
+                | syntax.IsNull()
+                | syntax.InQuery()
+                | syntax.Values()
+                | syntax.MergeWhen()
+            ):
+                return
+        error = context.unsupported(node, "this use of xmin")
+        error.hint = "xmin is a hash of the row, not a transaction id. Compare it only with a value read from that row."
+        raise error
+
+
+def _is_transaction(scope: Scope, node: syntax.Node) -> bool:
+    """Whether PostgreSQL gives a node the id of a transaction."""
+    if isinstance(node, syntax.Call):
+        return bool(_TRANSACTION_FUNCTIONS.search(node.name))
+    return isinstance(node, syntax.ColumnRef) and node.parts[-1] in ("xmin", "xmax") and bool(_owner(scope, node))
+
+
+def _is_key(context: StatementContext, target: syntax.Target) -> bool:
+    """Whether a query sorts or groups by an item of its select list, or compares the item alone."""
+    query, _ = next(_enclosing(context, target))
+    if not isinstance(query, syntax.Select):
+        return False
+    keys = (*(key.value for key in query.order), *query.group, *query.distinct_on)
+    name, position = (target.label or "xmin",), query.targets.index(target) + 1
+    return (query.is_distinct and len(query.targets) == 1) or any(
+        (isinstance(key, syntax.ColumnRef) and key.parts == name)
+        or (isinstance(key, syntax.Number) and context.literal_value(key) == position)
+        for key in keys
+    )

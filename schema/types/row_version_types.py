@@ -1,0 +1,66 @@
+"""The types of the system columns: ``tid`` for ``ctid``, and ``xid`` for ``xmin`` and ``xmax``. Values are integers."""
+
+import re
+from struct import Struct
+from typing import Any, Final
+
+from exdbsql.schema.types.number_types import integer_conversions
+from exdbsql.schema.types.registry import BinaryForm, Modifiers, TypeDefinition
+from exdbsql.schema.values.conversion import Conversions, mismatch, out_of_range, unreadable
+
+_UINT32: Final = Struct("!I")
+_OFFSETS: Final = 2**16
+_TID_BYTES: Final = 6
+_TID_TEXT: Final = re.compile(r"\s*\(\s*(\d{1,40})\s*,\s*(\d{1,5})\s*\)\s*", re.ASCII)
+
+
+def _tid(t: Modifiers) -> Conversions:
+    """The text is ``(block,offset)``. Unlike in PostgreSQL, a block number can exceed 32 bits."""
+
+    def parse(text: str) -> int:
+        found = _TID_TEXT.fullmatch(text)
+        if found is None or int(found[2]) >= _OFFSETS:
+            raise unreadable("tid", text)
+        return int(found[1]) * _OFFSETS + int(found[2])
+
+    def coerce(value: Any) -> int | None:
+        if isinstance(value, str):
+            return parse(value)
+        if value is None or (type(value) is int and 0 <= value < 10**40):
+            return value
+        raise mismatch("tid", value)
+
+    return Conversions(None, None, coerce, parse, lambda value: f"({value // _OFFSETS},{value % _OFFSETS})")
+
+
+def _tid_bytes(value: int) -> bytes:
+    if value >> 8 * _TID_BYTES:
+        error = out_of_range("tid")
+        error.hint = "The binary format has only 48 bits. Cast the value to text."
+        raise error
+    return value.to_bytes(_TID_BYTES)
+
+
+def _tid_of_bytes(data: bytes) -> int:
+    if len(data) != _TID_BYTES:
+        raise ValueError(data)
+    return int.from_bytes(data)
+
+
+def _xid(t: Modifiers) -> Conversions:
+    bigint = integer_conversions("bigint")
+
+    def coerce(value: Any) -> int | None:
+        number: int | None = bigint.coerce(value)
+        return number and number % 2**32
+
+    return Conversions(None, None, coerce, coerce, str)
+
+
+TYPES: Final = (
+    TypeDefinition("tid", "tid", 27, 1010, 6, "Usp", _tid, ("tid",), 2, None, BinaryForm(_tid_bytes, _tid_of_bytes)),
+    TypeDefinition(
+        "xid", "xid", 28, 1011, 4, "Uip", _xid, ("xid",), 2, "bigint",
+        BinaryForm(_UINT32.pack, lambda data: _UINT32.unpack(data)[0]),
+    ),
+)  # fmt: skip

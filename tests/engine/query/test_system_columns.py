@@ -1,0 +1,70 @@
+"""What ``ctid`` and ``xmin`` promise beyond the recorded PostgreSQL session, and the uses that they refuse."""
+
+from contextlib import closing
+
+import pytest
+
+import exdbsql
+
+
+@pytest.fixture
+def con():
+    with closing(exdbsql.connect()) as con:
+        con.autocommit = True
+        con.execute("CREATE TABLE t (id integer PRIMARY KEY, n integer)")
+        con.execute("CREATE TABLE log (n integer)")
+        con.execute("INSERT INTO t VALUES (1, 0), (-2, 0)")
+        yield con
+
+
+@pytest.mark.parametrize("form", ["xmin", "xmin::text"])
+def test_a_stale_version_updates_nothing(con, form):
+    (version,) = con.execute(f"SELECT {form} FROM t WHERE id = 1").fetchone()
+    update = f"UPDATE t SET n = n + 1 WHERE id = 1 AND xmin = ? RETURNING {form}"
+    (newer,) = con.execute(update, (version,)).fetchone()
+    assert con.execute(update, (version,)).fetchall() == []
+    assert len(con.execute(update, (newer,)).fetchall()) == 1
+
+
+@pytest.mark.parametrize("form", ["ctid", "ctid::text"])
+def test_an_identifier_finds_its_row(con, form):
+    for key, place in con.execute(f"SELECT id, {form} FROM t").fetchall():
+        assert con.execute("SELECT id FROM t WHERE ctid = ?", (place,)).fetchall() == [(key,)]
+
+
+def test_values_survive_encoding(tmp_path):
+    """Other nodes decode their rows as recovery does."""
+    with closing(exdbsql.connect(tmp_path / "db")) as con:
+        con.execute(
+            "CREATE TABLE t (k text PRIMARY KEY, a numeric, b real, c timestamptz, d jsonb, e text[], f interval)"
+        )
+        written = con.execute(
+            """INSERT INTO t VALUES ('k', 1.50, 4.7, now(), '{"b": 1.0, "a": 2}', '{x,NULL}', '1 mon')
+            RETURNING ctid, xmin"""
+        ).fetchall()
+        con.commit()
+    with closing(exdbsql.connect(tmp_path / "db")) as con:
+        assert con.execute("SELECT ctid, xmin FROM t").fetchall() == written
+
+
+@pytest.mark.parametrize(
+    "statement",
+    [
+        "SELECT id FROM t ORDER BY xmin::text::bigint",
+        "SELECT xmin::text AS v FROM t ORDER BY v",
+        "SELECT id, xmin FROM t ORDER BY 2",
+        "SELECT DISTINCT xmin FROM t",
+        "SELECT count(*) FROM t GROUP BY xmin",
+        "SELECT max(xmin::text::bigint) FROM t",
+        "SELECT id FROM t WHERE xmin::text::bigint > 700",
+        "SELECT 1 FROM t a, t b WHERE a.xmin = b.xmin",
+        "SELECT id FROM t WHERE xmax = 0",
+        "DELETE FROM t RETURNING xmax",
+        "SELECT id FROM t WHERE ctid BETWEEN '(0,0)' AND '(9,0)'",
+        "SELECT id FROM t WHERE ctid >= '(0,0)'::tid",
+        "INSERT INTO log VALUES (1) RETURNING ctid",
+    ],
+)
+def test_uses_that_need_pages_or_transaction_ids(con, statement):
+    with pytest.raises(exdbsql.NotSupportedError, match=r"xmin|xmax|ctid"):
+        con.execute(statement)
