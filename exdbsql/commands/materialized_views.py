@@ -64,7 +64,8 @@ def _definition(session: CommandSession, statement: Materialize, query: str) -> 
     if len(statement.columns) > len(columns):
         raise ProgrammingError("too many column names were specified", sqlstate=sqlstate.SYNTAX_ERROR)
     names = [*statement.columns, *(column.name for column in columns[len(statement.columns) :])]
-    parts = ", ".join(f"{quote_name(name)} {column.type}" for name, column in zip(names, columns, strict=True))
+    types = (column.type and column.type.represented_as for column in columns)
+    parts = ", ".join(f"{quote_name(name)} {kind}" for name, kind in zip(names, types, strict=True))
     resolved = resolved_ddl(f"CREATE VIEW {'.'.join(map(quote_name, statement.name))} AS {query}", session.names)
     (made,) = parse_ddl(resolved, session.dictionary.types)
     assert isinstance(made, CreateView)

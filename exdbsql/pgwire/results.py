@@ -6,11 +6,11 @@ from typing import Any, Final
 
 from exdbsql.common.binary_values import INT16, INT32, NULL, binary_codec
 from exdbsql.common.result import ColumnInfo, Row
-from exdbsql.engine.query.catalog.catalog_types import CatalogType
 from exdbsql.engine.query.catalog.oids import type_modifier, type_oid
 from exdbsql.pgwire import backend
 from exdbsql.pgwire.frontend import binary_flags
 from exdbsql.pgwire.row_batches import batch_encoder
+from exdbsql.schema.types.catalog_types import CatalogType
 from exdbsql.schema.types.registry import TYPES
 from exdbsql.schema.types.sql_types import SqlType
 from exdbsql.schema.types.value_size import rows_fit

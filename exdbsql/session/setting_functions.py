@@ -7,7 +7,7 @@ from exdbsql.commands.setting_definitions import OF_TRANSACTION, SETTINGS, shown
 from exdbsql.commands.setting_types import number_text
 from exdbsql.commands.settings import Settings
 from exdbsql.common.workers import blocking
-from exdbsql.engine.query.catalog.relations import SETTINGS as PRESET
+from exdbsql.engine.query.functions.preset_settings import SETTINGS as PRESET
 
 if TYPE_CHECKING:
     from exdbsql.session.activity import Activity

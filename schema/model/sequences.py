@@ -110,7 +110,7 @@ def _checked(sequence: Sequence) -> Sequence:
     s = sequence
     low, high = s.type.integer_range or (0, 0)
     for wrong, message in (
-        (not s.type.is_integer, "sequence type must be smallint, integer, or bigint"),
+        (not s.type.is_integer or s.type.name == "oid", "sequence type must be smallint, integer, or bigint"),
         (s.increment == 0, "INCREMENT must not be zero"),
         (not low <= s.minimum <= high, f"MINVALUE ({s.minimum}) is out of range for sequence data type {s.type}"),
         (not low <= s.maximum <= high, f"MAXVALUE ({s.maximum}) is out of range for sequence data type {s.type}"),

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from typing import Any
 
-from exdbsql.engine.query.functions.scalar import FUNCTIONS
+from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.shell.commands.registry import Command
 from exdbsql.shell.connection.database import Result
 from exdbsql.shell.execution import executor
@@ -167,7 +167,7 @@ def list_functions(context: Context, argument: str) -> None:
             "SETOF " * bool(one.rows) + ("record" if len(one.rows or ()) > 1 else _type_name(one.result)),
             ", ".join(map(_type_name, one.args)),
         )
-        for name, overloads in FUNCTIONS.items()
+        for name, overloads in REGISTRY.functions.items()
         if _fits_in(argument, "pg_catalog", name)
         for one in overloads
     }

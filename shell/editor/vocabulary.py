@@ -4,7 +4,7 @@ import re
 
 from exdbsql.engine.query.binder.special_functions import FORMS
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
-from exdbsql.engine.query.functions.scalar import FUNCTIONS as _SCALAR
+from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.shell.execution.sql_help import STATEMENTS
 
 _KEYWORDS = """
@@ -34,7 +34,9 @@ FUNCTIONS = tuple(
         (
             *_FUNCTIONS.split(),
             *sorted(
-                name for name in {*_SCALAR, *AGGREGATE_NAMES, *WINDOW_FUNCTIONS, *FORMS} if not name.startswith("pg_")
+                name
+                for name in {*REGISTRY.functions, *AGGREGATE_NAMES, *WINDOW_FUNCTIONS, *FORMS}
+                if not name.startswith("pg_")
             ),
         )
     )

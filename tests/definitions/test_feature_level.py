@@ -9,7 +9,7 @@ import exdbsql
 import loopback
 from exdbsql.engine.query.definitions.new_expressions import new_expression
 from exdbsql.engine.query.functions.old_functions import ADDED
-from exdbsql.engine.query.functions.scalar import FUNCTIONS
+from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.schema.ddl.features import new_feature
 from exdbsql.schema.ddl.parser import parse_ddl
 from exdbsql.schema.model.dictionary import Dictionary, dictionary_to_wire
@@ -95,7 +95,9 @@ def test_exactly_the_statements_that_the_release_rejects_need_the_level():
 
 def test_functions_that_the_release_lacks_are_listed():
     known = released.run("from exdbsql.engine.query.functions import FUNCTIONS; print(*FUNCTIONS)").split()
-    at_level_1 = {name for name, overloads in FUNCTIONS.items() if not all(one.is_level_2 for one in overloads)}
+    at_level_1 = {
+        name for name, overloads in REGISTRY.functions.items() if not all(one.is_level_2 for one in overloads)
+    }
     assert at_level_1 - set(known) == ADDED
 
 

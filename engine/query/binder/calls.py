@@ -17,7 +17,7 @@ from exdbsql.engine.query.binder import (
     variadic,
 )
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
-from exdbsql.engine.query.functions.scalar import FUNCTIONS
+from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.other_dialects import standard_call
@@ -98,14 +98,14 @@ def require_plain(binder: ExpressionBinder, node: syntax.Call) -> None:
 
 def require_function(binder: ExpressionBinder, node: syntax.Call) -> None:
     """Raise 42883 unless a scalar function has the call's name."""
-    if node.name not in FORMS and node.name not in FUNCTIONS:
+    if node.name not in FORMS and node.name not in REGISTRY.functions:
         binder.overloads(node, node.name)
 
 
 def _is_cast(context: StatementContext, node: syntax.Call) -> bool:
     """Whether a call has one plain argument and the name of a type, as ``float8(x)``, and no function has that name."""
     name = node.name
-    if name in FUNCTIONS or name in FORMS or name in context.functions or len(node.args) != 1:
+    if name in REGISTRY.functions or name in FORMS or name in context.functions or len(node.args) != 1:
         return False
     if node.is_distinct or node.is_variadic or node.order or node.filter or node.over or is_aggregate(context, node):
         return False

@@ -1,6 +1,6 @@
 """Binds system information functions and casts to object identifier types such as ``regclass``.
 
-A value of such a type is the OID as a bigint where it is compared or passed to a catalog function. It is the object's
+A value of such a type is the OID where it is compared or passed to a catalog function. It is the object's
 name as text where it is a result or is cast to text.
 """
 
@@ -14,27 +14,27 @@ from typing import TYPE_CHECKING, Any, Final
 from exdbsql.engine.query.binder.role_functions import (
     CURRENT_USER,
     INQUIRIES,
-    INQUIRY_ARGUMENTS,
     PrivilegeInquiry,
     role_name,
 )
 from exdbsql.engine.query.binder.system_relations import catalog_source
 from exdbsql.engine.query.catalog.lookups import Lookups, elementwise
+from exdbsql.engine.query.functions.conversions import convert
+from exdbsql.engine.query.functions.information_functions import IDENTIFIER_TYPES, LEVEL_2, SIGNATURES, Overloads
 from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.functions.signatures import Function, resolve
-from exdbsql.engine.query.ir.expressions import Call, Const, Expr
+from exdbsql.engine.query.ir.expressions import Call, Expr
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
 from exdbsql.schema.base.stored_names import SYSTEM_SCHEMAS
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import children, walk
-from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, TEXT, SqlType, array_of
+from exdbsql.schema.types.sql_types import OID, REGPROC, TEXT, SqlType, array_of
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.expressions import ExpressionBinder
-
-_KINDS: Final = ("regclass", "regtype", "regnamespace", "regrole")
 
 
 def alias_cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr | None:
@@ -48,15 +48,17 @@ def alias_cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr | None:
         return operators.cast(binder.context, node, binder.bind(node.operand), TEXT)
     if kind == "oid" and _called(node.operand) == "pg_typeof":
         return _converted(binder.context, binder.bind(node.operand), "regtype", "oid")
-    if kind == "regproc" and isinstance(node.operand, syntax.String):
-        return Const(TEXT, False, binder.context.literal_value(node.operand).removeprefix("pg_catalog."))
-    if kind not in _KINDS:
+    if kind in ("regproc", "regprocedure") and not follows_level_2():
+        return None  # Level 1 takes them for text.
+    if kind not in IDENTIFIER_TYPES:
         return None
     if brackets or kind == "regrole":
         refuse_under_old_rules(f"a cast to {target}")
     arg = binder.bind(node.operand)
     if arg.type is None:
         arg = operators.resolved(binder.context, node, arg, array_of(TEXT) if brackets else TEXT)
+    if arg.type == REGPROC:
+        arg = convert(arg, OID)
     given = arg.known_type.element or arg.known_type
     if not (given.is_integer or given.is_text) or arg.known_type.is_array != bool(brackets):
         raise binder.context.error(node, f"cannot cast type {arg.type} to {target}", sqlstate.CANNOT_COERCE)
@@ -69,7 +71,7 @@ def alias_cast(binder: ExpressionBinder, node: syntax.Cast) -> Expr | None:
 def _optional_oid(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     """``to_regclass`` and the like."""
     kind = node.name.removeprefix("to_")
-    (arg,) = _call(binder, node, ((TEXT,),), BIGINT).args
+    (arg,) = _call(binder, node, ((TEXT,),), OID).args
     oid = replace(_converted(binder.context, arg, kind, "optional_oid"), nullable=True)
     return _converted(binder.context, oid, kind, "name") if _is_printed(binder.context, node, False) else oid
 
@@ -112,7 +114,7 @@ def _is_printed(context: StatementContext, node: syntax.Expression, default: boo
 
 
 def _converted(context: StatementContext, arg: Expr, kind: str, method: str) -> Call:
-    name, result = f"{kind}_{method}", TEXT if method == "name" else BIGINT
+    name, result = f"{kind}_{method}", TEXT if method == "name" else OID
     function = _once(
         context, name, lambda: partial(elementwise, lru_cache(partial(getattr(_lookups(context), method), kind)))
     )
@@ -133,35 +135,14 @@ def _lookups(context: StatementContext) -> Any:
 
 _ADDED_AT_LEVEL_1: Final = ("_size", "_column_privilege", "acldefault", "temp_schema", "regrole", "regnamespace")
 """The endings of function names that logged DDL of the first release cannot use."""
-_Overloads = tuple[tuple[SqlType, ...], ...]
-_SIGNATURES: Final[dict[str, tuple[_Overloads, SqlType]]] = {
-    "format_type": (((BIGINT, INTEGER),), TEXT),
-    "pg_get_expr": (((TEXT, BIGINT), (TEXT, BIGINT, BOOLEAN)), TEXT),
-    "pg_get_indexdef": (((BIGINT,), (BIGINT, INTEGER, BOOLEAN)), TEXT),
-    "pg_get_constraintdef": (((BIGINT,), (BIGINT, BOOLEAN)), TEXT),
-    "pg_get_viewdef": (((BIGINT,), (BIGINT, BOOLEAN), (BIGINT, INTEGER), (TEXT,), (TEXT, BOOLEAN)), TEXT),
-    "obj_description": (((BIGINT,), (BIGINT, TEXT)), TEXT),
-    "shobj_description": (((BIGINT, TEXT),), TEXT),
-    "col_description": (((BIGINT, INTEGER),), TEXT),
-    "pg_get_serial_sequence": (((TEXT, TEXT),), TEXT),
-    "pg_get_userbyid": (((BIGINT,),), TEXT),
-    "pg_table_is_visible": (((BIGINT,),), BOOLEAN),
-    "pg_type_is_visible": (((BIGINT,),), BOOLEAN),
-    "pg_my_temp_schema": (((),), BIGINT),
-    "acldefault": (((TEXT, BIGINT),), array_of(TEXT)),
-    **{f"pg_{of}_size": (((BIGINT,), (TEXT,)), BIGINT) for of in ("relation", "table", "total_relation", "database")},
-    **dict.fromkeys(INQUIRIES, (INQUIRY_ARGUMENTS, BOOLEAN)),
-    "has_column_privilege": (
-        tuple((*a[:2], column, TEXT) for a in INQUIRY_ARGUMENTS for column in (TEXT, INTEGER)),
-        BOOLEAN,
-    ),
-}
 
 
-def _call(binder: ExpressionBinder, node: syntax.Call, overloads: _Overloads, result: SqlType) -> Call:
+def _call(binder: ExpressionBinder, node: syntax.Call, overloads: Overloads, result: SqlType) -> Call:
     name = node.name
     if name.endswith(_ADDED_AT_LEVEL_1):
         refuse_under_old_rules(f"the function {name}")
+    if name in LEVEL_2 or name.startswith("to_regproc") or (name == "pg_relation_size" and len(node.args) == 2):
+        needs_level_2(f"the function {name}")
     args = [binder.bind(a) for a in node.args]
     if name in INQUIRIES and len(args) == len(overloads[0]) - 1:
         args.insert(0, CURRENT_USER)
@@ -188,7 +169,7 @@ def _implementation(context: StatementContext, name: str) -> Any:
 def _information_function(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     name = node.name
     function = _once(binder.context, name, partial(_implementation, binder.context, name))
-    return replace(_call(binder, node, *_SIGNATURES[name]), nullable=True, names=((name, function),))
+    return replace(_call(binder, node, *SIGNATURES[name]), nullable=True, names=((name, function),))
 
 
 TEXT_SEARCH_FUNCTIONS: Final = (
@@ -196,6 +177,6 @@ TEXT_SEARCH_FUNCTIONS: Final = (
     "ts_headline", "setweight",
 )  # fmt: skip
 FORMS: Final[dict[str, Callable[[ExpressionBinder, syntax.Call], Expr]]] = {
-    **dict.fromkeys(_SIGNATURES, _information_function),
-    **{f"to_{kind}": _optional_oid for kind in _KINDS},
+    **dict.fromkeys(SIGNATURES, _information_function),
+    **{f"to_{kind}": _optional_oid for kind in IDENTIFIER_TYPES},
 }

@@ -1,5 +1,6 @@
 """Supplies the parts of the system catalogs that require binding: view columns and printed definitions."""
 
+from collections.abc import Iterator
 from dataclasses import replace
 from functools import cache
 
@@ -12,6 +13,7 @@ from exdbsql.engine.query.ir.plan import output_columns
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.scope import Scope, table_source
 from exdbsql.schema.base.coercion_rules import bind_stored
+from exdbsql.schema.base.tokens import tokenize
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.dictionary import Dictionary
@@ -28,6 +30,17 @@ def _query_columns(query: str, dictionary: Dictionary) -> tuple[Column, ...]:
     context.only_checks = True
     _, plan = QueryBinder(context).bind_text(query, 0)
     return tuple(Column(column.name, column.type or TEXT) for column in output_columns(plan))
+
+
+def _items(text: str) -> Iterator[str]:
+    """The expressions of a list, such as ``pg_index.indexprs``."""
+    depth = start = 0
+    for token in tokenize(text):
+        depth += token.is_symbol("(", "[") - token.is_symbol(")", "]")
+        if depth == 0 and token.is_symbol(","):
+            yield text[start : token.start]
+            start = token.end
+    yield text[start:]
 
 
 class BoundSource(CatalogSource):
@@ -62,7 +75,10 @@ class BoundSource(CatalogSource):
 
     def expression_sql(self, text: str, table: Table | None, pretty: bool = False) -> str:
         binder, nodes = bind_stored(self._parsed, text, table)
-        return shown_text(deparse(binder, nodes[0], text, pretty=pretty) if len(nodes) == 1 else text, self.names)
+        items = list(_items(text))
+        if len(items) == 1:
+            return shown_text(deparse(binder, nodes[0], text, pretty=pretty) if nodes else text, self.names)
+        return ", ".join(self.expression_sql(part, table, pretty) for part in items)
 
     def expression_type(self, text: str, table: Table) -> SqlType:
         binder, nodes = bind_stored(self._parsed, text, table)

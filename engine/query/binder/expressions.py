@@ -1,7 +1,7 @@
 """Binds the expressions of the syntax tree to typed expressions.
 
 `_METHODS` has one function for each node class. The typing rules are in `semantics.operators`, and the functions are in
-`functions.scalar`. The query binder binds subqueries, with the current scope as their parent.
+`functions.registry`. The query binder binds subqueries, with the current scope as their parent.
 """
 
 from __future__ import annotations
@@ -30,8 +30,8 @@ from exdbsql.engine.query.binder.path_functions import under_search_path
 from exdbsql.engine.query.binder.system_relations import table_oid
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES
 from exdbsql.engine.query.functions.conversions import common_type, convert, retyped
-from exdbsql.engine.query.functions.scalar import FUNCTIONS, find_overload
-from exdbsql.engine.query.functions.signatures import Function, Resolved, takes
+from exdbsql.engine.query.functions.registry import REGISTRY
+from exdbsql.engine.query.functions.signatures import Function, Resolved, resolve, takes
 from exdbsql.engine.query.ir.expressions import (
     Call,
     Const,
@@ -331,18 +331,20 @@ class ExpressionBinder:
 
     def overloads(self, node: syntax.Expression, name: str) -> Sequence[Function]:
         """The overloads of a function, including user-defined ones."""
-        found = [*self.context.functions.get(name, ()), *FUNCTIONS.get(name, ())]
+        found = [*self.context.functions.get(name, ()), *REGISTRY.functions.get(name, ())]
         if not found and name in catalog.TEXT_SEARCH_FUNCTIONS:
             raise self.context.unsupported(node, "full-text search")
         if not found:
-            hint = did_you_mean(name, {*FUNCTIONS, *calls.FORMS, *AGGREGATE_NAMES, *self.context.functions, "exists"})
+            hint = did_you_mean(
+                name, {*REGISTRY.functions, *calls.FORMS, *AGGREGATE_NAMES, *self.context.functions, "exists"}
+            )
             raise self.context.error(node, f"function {name} does not exist", sqlstate.UNDEFINED_FUNCTION, hint)
         return found
 
     def call(self, node: syntax.Expression, name: str, args: list[Expr]) -> Expr:
         """A call of a scalar function from the table."""
         overloads = self.overloads(node, name)
-        found = find_overload(overloads, [a.type for a in args])
+        found = resolve(overloads, [a.type for a in args])
         if found is None:
             raise operators.no_function(self.context, node, name, args, takes(name, overloads))
         made = under_search_path(self.context, operators.call_of(self.context, node, found, args))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.binder import rows, texts
-from exdbsql.engine.query.functions.scalar import OPERATOR_FUNCTIONS
+from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import resolve
 from exdbsql.engine.query.ir.expressions import Accumulator, Call, Const, Expr, Fold
 from exdbsql.engine.query.semantics import operators
@@ -82,7 +82,7 @@ def _shift(context: StatementContext, node: syntax.Operator, left: Expr, right: 
         if right.type != INTEGER:
             raise operators.ambiguous(context, node, node.op)
         left = operators.coerced(context, node, left, INTEGER)
-    found = resolve(OPERATOR_FUNCTIONS[node.op], (left.type, right.type)) if left.known_type.is_integer else None
+    found = resolve(REGISTRY.operators[node.op], (left.type, right.type)) if left.known_type.is_integer else None
     if found is None:
         raise operators.no_operator(context, node, node.op, (left, right))
     return operators.call_of(context, node, found, (left, right))

@@ -9,7 +9,6 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.binder import whole_rows
-from exdbsql.engine.query.catalog.catalog_types import NUMBERED_ELEMENT
 from exdbsql.engine.query.ir.expressions import Call, Case, Expr, IsNull, null
 from exdbsql.engine.query.library.record_values import has_no_nulls, has_only_nulls
 from exdbsql.engine.query.semantics import operators
@@ -20,6 +19,7 @@ from exdbsql.engine.query.semantics.single_evaluation import evaluated_once
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.catalog_types import NUMBERED_ELEMENT
 from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, TEXT, SqlType, record_of
 from exdbsql.schema.values.record import Shape
 

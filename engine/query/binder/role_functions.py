@@ -1,6 +1,5 @@
 """Binds ``current_user`` and ``session_user``, and implements the privilege inquiry functions."""
 
-from itertools import product
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.query.catalog import oids
@@ -13,20 +12,19 @@ from exdbsql.schema.errors import DataError, ProgrammingError
 from exdbsql.schema.model.access import PRIVILEGES, PUBLIC, Access, ObjectKey
 from exdbsql.schema.model.search_path import Names, split_identifiers
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.sql_types import BIGINT, TEXT
+from exdbsql.schema.types.sql_types import NAME
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.expressions import ExpressionBinder
 
-CURRENT_USER: Final = Call(TEXT, False, "current_user", "txn.given_values.current_user", ())
-_SESSION_USER: Final = Call(TEXT, False, "session_user", "txn.given_values.session_user", ())
+CURRENT_USER: Final = Call(NAME, False, "current_user", "txn.given_values.current_user", ())
+_SESSION_USER: Final = Call(NAME, False, "session_user", "txn.given_values.session_user", ())
 
 INQUIRIES: Final = {f"has_{kind}_privilege": kind for kind in ("table", "sequence", "schema", "database")} | {
     "pg_has_role": "role",
     "has_column_privilege": "table",
     "has_any_column_privilege": "table",
 }
-INQUIRY_ARGUMENTS: Final = tuple(product((TEXT, BIGINT), (TEXT, BIGINT), (TEXT,)))
 
 
 def user(binder: "ExpressionBinder", node: syntax.ValueKeyword) -> Expr:

@@ -14,6 +14,7 @@ from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
 from exdbsql.schema.changes.type_rules import enum_of
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.catalog_types import CatalogType
 from exdbsql.schema.types.sql_types import (
     INTEGER,
     TEXT,
@@ -57,7 +58,7 @@ def pg_typeof(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     if arg.type is not None and (enum := enum_of(arg.type)) is not None:
         name = binder.context.names.shown(enum.name) + ("" if enum is arg.type else "[]")
     else:
-        name = "unknown" if arg.type is None else arg.type.name
+        name = "unknown" if arg.type is None else arg.type.alias if isinstance(arg.type, CatalogType) else arg.type.name
     result = Const(TEXT, False, name)
     if differs_per_call(arg):
         return Call(TEXT, False, "pg_typeof", "({0}, {1})[1]", (arg, result), strict=False)

@@ -8,7 +8,6 @@ from operator import eq, ge, gt, le, lt, ne
 from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.engine.query.binder import rows, texts
-from exdbsql.engine.query.catalog.catalog_types import CHAR, NAME, is_vector
 from exdbsql.engine.query.functions.conversions import compared_as, convert
 from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Quantified, ScalarSubquery
@@ -21,10 +20,12 @@ from exdbsql.engine.query.semantics.outputs import comparable_with_query
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import follows_level_2, uses_old_rules
 from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.catalog_types import CHAR, is_vector
 from exdbsql.schema.types.sql_types import (
     BOOLEAN,
     INTEGER,
     JSONB,
+    NAME,
     TEXT,
     array_of,
 )

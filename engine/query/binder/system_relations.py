@@ -20,7 +20,7 @@ from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.model.access import ObjectKey, Requirement
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.sql_types import BIGINT, SqlType
+from exdbsql.schema.types.sql_types import BIGINT, OID, SqlType
 
 if TYPE_CHECKING:
     from exdbsql.engine.query.binder.from_clause import FromBinder
@@ -62,13 +62,13 @@ def system_relation(binder: "FromBinder", node: syntax.TableRef, alias: str, rel
         return None
     outputs = tuple(
         OutputColumn(name, t, True, (oid, number) if oid else None)
-        for number, (name, t) in enumerate((*columns, ("tableoid", BIGINT)), 1)
+        for number, (name, t) in enumerate((*columns, ("tableoid", OID)), 1)
     )
     binder.add(node, alias, rel, outputs[:-1]).schemas = (schema or "pg_catalog",)
-    context.made[f"tableoid {rel}"] = Column(BIGINT, True, rel, len(columns), "tableoid")
+    context.made[f"tableoid {rel}"] = Column(OID, True, rel, len(columns), "tableoid")
     inner = context.new_rel()
     call = Call(BIGINT, False, "system_rows", "system_rows(txn)", (), names=(("system_rows", read),))
-    values = *(Column(t, True, inner, i, name) for i, (name, t) in enumerate(columns)), Const(BIGINT, False, oid)
+    values = *(Column(t, True, inner, i, name) for i, (name, t) in enumerate(columns)), Const(OID, False, oid)
     scan = FunctionScan(inner, (call,), (len(columns),), parts[-1], False)
     return Derived(rel, Project(scan, values, outputs, len(outputs)), alias, len(outputs))
 
@@ -121,8 +121,8 @@ def _table_oid(context: StatementContext, source: Source, node: syntax.ColumnRef
     # The value depends on a column, so that it is NULL where an outer join found no row.
     required = [i for i, column in enumerate(table.columns) if is_required(table, column)]
     if required:
-        arguments = Const(BIGINT, False, oids.class_oid(table.name)), source.implicit_column(required[0])
-        return Call(BIGINT, source.optional, "tableoid", "({0}, {1})[0]", arguments)
+        arguments = Const(OID, False, oids.class_oid(table.name)), source.implicit_column(required[0])
+        return Call(OID, source.optional, "tableoid", "({0}, {1})[0]", arguments)
     if source.optional:
         raise context.unsupported(node, "tableoid of an outer-joined table without a NOT NULL column")
-    return Const(BIGINT, False, oids.class_oid(table.name))
+    return Const(OID, False, oids.class_oid(table.name))

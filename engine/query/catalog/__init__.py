@@ -1,5 +1,5 @@
 """The system catalogs: pg_catalog and information_schema.
 
 This package may import `schema` and the storage packages of `engine`. Within `engine/query`, it may import `ir`,
-`runtime`, `library`.
+`runtime`, `library`, `functions`.
 """

@@ -7,6 +7,7 @@ from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.source import CatalogSource
 from exdbsql.schema.base.identifiers import quote_name, quote_names
 from exdbsql.schema.base.stored_names import bare_name
+from exdbsql.schema.base.tokens import TokenKind, tokenize
 from exdbsql.schema.model.expressions import called_function
 from exdbsql.schema.model.printer import timing_sql, unique_key_sql
 from exdbsql.schema.model.table import (
@@ -43,7 +44,8 @@ def domain_constraints(source: CatalogSource) -> Iterator[tuple[int, Table, Chec
 def column_expression(column: Column) -> str | None:
     """The stored default or generation expression. A string literal is cast to the column's type."""
     text = column.generated or column.default
-    is_string = text is not None and re.fullmatch(r"'(?:[^']|'')*'", text)
+    tokens = [token for token in tokenize(text or "") if not token.is_symbol("(", ")")]
+    is_string = len(tokens) == 1 and tokens[0].kind is TokenKind.STRING
     return f"{text}::{column.type if column.type.fields else column.type.unconstrained}" if is_string else text
 
 

@@ -223,7 +223,10 @@ class Lookups:
         name = self._relation(relation)
         if name in self._source.indexes:
             return sizes.index_bytes(transaction, self._source.indexes[name].table, name)
-        return sizes.table_bytes(transaction, name) if name in self._source.tables else 0 if name else None
+        if name in self._source.tables:
+            return sizes.table_bytes(transaction, name)
+        oid = self.oid("regclass", relation) if isinstance(relation, str) else relation
+        return 0 if name or oid in oids.CATALOGS.values() else None
 
     def pg_relation_size(self, transaction: Any, relation: int | str, fork: str = "main") -> int | None:
         """Like `pg_table_size`. A relation has only its main fork."""

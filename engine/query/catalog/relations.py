@@ -228,21 +228,6 @@ def _rules(source: CatalogSource) -> Rows:
         yield oids.oid_of("rule", name), "_RETURN", class_oid(name), "1", "O", True, "<>", None
 
 
-_SETTINGS: Final = (
-    ("server_version", "15.0"),
-    ("server_version_num", "150000"),
-    ("server_encoding", "UTF8"),
-    ("client_encoding", "UTF8"),
-    ("TimeZone", "UTC"),
-    ("DateStyle", "ISO, MDY"),
-    ("IntervalStyle", "postgres"),
-    ("search_path", '"$user", public'),
-    ("standard_conforming_strings", "on"),
-    ("integer_datetimes", "on"),
-    ("max_identifier_length", "63"),
-)
-SETTINGS: Final = {name.lower(): value for name, value in _SETTINGS}
-
 RELATIONS: Final = {
     "pg_class": SystemView(
         "oid:o relname:n relnamespace:o reltype:o reloftype:o relowner:o relam:o relfilenode:o reltablespace:o "

@@ -77,7 +77,7 @@ def _index_operators(source: CatalogSource) -> Rows:
 
 def _casts(source: CatalogSource) -> Rows:
     for oid, cast in enumerate(REGISTRY.casts.values(), _FIRST_OID):
-        is_relabeling = cast.template == "{0}" and not cast.checked and not cast.source.is_numeric
+        is_relabeling = cast.template == "{0}" and not cast.source.is_numeric and cast.source.name != "name"
         types = oids.type_oid(cast.source), oids.type_oid(cast.target)
         yield oid, *types, 0, cast.context.value, "b" if is_relabeling else "f"
 

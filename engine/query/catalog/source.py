@@ -6,10 +6,10 @@ from functools import cache, cached_property
 from typing import Any, Final, NamedTuple, TypeVar
 
 from exdbsql.engine.query.catalog import oids
-from exdbsql.engine.query.catalog.catalog_types import CHAR, INT2VECTOR, OIDVECTOR
 from exdbsql.schema.base.stored_names import TEMPORARY_SCHEMA, bare_name, split_name
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import Column, ForeignKey, IndexColumn, IndexDef, Table
+from exdbsql.schema.types.catalog_types import CHAR, INT2VECTOR, OIDVECTOR
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.sql_types import (
     BIGINT,

@@ -18,8 +18,8 @@ from exdbsql.engine.query.binder.definitions import (
     new_expression,
     stored_expression,
 )
-from exdbsql.engine.query.catalog.relations import SETTINGS
 from exdbsql.engine.query.definitions.index_functions import bound_condition, bound_expression, index_function
+from exdbsql.engine.query.functions.preset_settings import SETTINGS
 from exdbsql.engine.query.ir.expressions import Call, Clock, Const, Expr
 from exdbsql.engine.query.ir.plan import walk
 from exdbsql.engine.query.ir.volatility import VOLATILE

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from decimal import Decimal
 from typing import Any, Final
 
-from exdbsql.engine.query.catalog.catalog_types import CHAR, INT2VECTOR, NUMBERED_ELEMENT, OIDVECTOR
-from exdbsql.engine.query.catalog.relations import SETTINGS
+from exdbsql.engine.query.functions.preset_settings import SETTINGS
 from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind, Signature
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.query.ir.expressions import Call, Expr
@@ -17,6 +17,7 @@ from exdbsql.engine.query.ir.plan import rewrite
 from exdbsql.engine.txn.session_sequences import SessionSettings
 from exdbsql.schema.base.identifiers import NOT_A_NAME, quote_name
 from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
+from exdbsql.schema.types.catalog_types import CHAR, INT2VECTOR, NUMBERED_ELEMENT, OIDVECTOR
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, NAME, NUMERIC, OID, TEXT, SqlType, array_of
 from exdbsql.schema.values.array import Array
 
@@ -89,6 +90,17 @@ def _pretty_size(size: Decimal) -> str:
     rounded = [(((abs(int(size)) >> 10 * n - 1) + 1) // 2, unit) for n, unit in enumerate("kMGTP", 1)]
     count, unit = next((pair for pair in rounded if pair[0] < 10240), rounded[-1])
     return f"{-count if size < 0 else count} {unit}B"
+
+
+def _size_in_bytes(text: str) -> int:
+    found = re.fullmatch(
+        r"\s*([-+]?(?:\d+\.?\d*|\.\d+)(?:e[-+]?\d{1,4})?)\s*(bytes|[kmgtp]b)?\s*", text.lower(), re.ASCII
+    )
+    if found is None:
+        hint = 'Valid units are "bytes", "kB", "MB", "GB", "TB", and "PB".'
+        raise DataError(f'invalid size: "{text}"', sqlstate="22023", hint=hint)
+    size: int = BIGINT.coerce(NUMERIC.parse(found[1]) * 1024 ** "bkmgtp".index((found[2] or "b")[0]))
+    return size
 
 
 def _arguments(routine: Signature) -> str:
@@ -177,13 +189,21 @@ def _functions() -> list[Function]:
         _function("pg_is_other_temp_schema", (BIGINT,), BOOLEAN, "({0} is None)"),
         _function("pg_tablespace_location", (BIGINT,), TEXT, "str()"),
         _function("pg_size_pretty", (NUMERIC,), TEXT, "pretty_size({0})", names=(("pretty_size", _pretty_size),)),
+        _function(
+            "pg_size_bytes",
+            (TEXT,),
+            BIGINT,
+            "size_bytes({0})",
+            names=(("size_bytes", _size_in_bytes),),
+            is_level_2=True,
+        ),
         _set_function("pg_options_to_table", (array_of(TEXT),), _options, option_name=TEXT, option_value=TEXT),
         _set_function("_pg_expandarray", (array_of(BIGINT),), _numbered, _pg_expandarray=NUMBERED_ELEMENT),
         _set_function("pg_get_keywords", (), _keywords, word=TEXT, catcode=CHAR),
         _function(
             "current_schemas",
             (BOOLEAN,),
-            array_of(TEXT),
+            array_of(NAME),
             "search_path({0})",
             names=(("search_path", _search_path),),
         ),

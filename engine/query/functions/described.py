@@ -19,6 +19,7 @@ from exdbsql.schema.types.sql_types import (
     DOUBLE,
     INTERVAL,
     NAME,
+    OID,
     REGPROC,
     TEXT,
     TIMESTAMPTZ,
@@ -50,6 +51,14 @@ _SPECIAL_FORMS: Final = (
     *(Signature(name, (_ANY,), "integer", strict=False, variadic=True) for name in ("num_nulls", "num_nonnulls")),
     *(Signature(name, ("anyenum",), "anyenum", volatility="s", strict=False) for name in ("enum_first", "enum_last")),
     *(Signature("enum_range", ("anyenum",) * n, "anyarray", volatility="s", strict=False) for n in (1, 2)),
+    Signature("gen_random_uuid", (), "uuid", volatility="v"),
+    *(Signature("date", (t,), "date", volatility="s") for t in ("timestamp without time zone", TIMESTAMPTZ.name)),
+    *(Signature("position", (t, t), "integer") for t in ("text", "bytea")),
+    *(
+        Signature(f"{t}_{verb}_record{'set' * is_set}", (*base, t), result, volatility="s", returns_set=is_set)
+        for t, is_set in product(("json", "jsonb"), (False, True))
+        for verb, base, result in (("to", (), "record"), ("populate", ("anyelement",), "anyelement"))
+    ),
     Signature("make_interval", ("integer",) * 6 + (DOUBLE.name,), "interval"),
 )
 
@@ -116,10 +125,14 @@ def _aggregate(name: str, args: tuple[str, ...], result: str, direct_args: int =
 def _aggregates() -> Iterator[Signature]:
     for t in _value_types():
         for name, rule in _SIMPLE_AGGREGATES.items():
-            if t != NAME and (simple := aggregates.find_aggregate(rule, t)) is not None:
+            if (
+                t != NAME
+                and (t != OID or name in ("min", "max"))
+                and (simple := aggregates.find_aggregate(rule, t)) is not None
+            ):
                 yield _aggregate(name, (t.name,), simple.result.name)
         for name in aggregates.BITS:
-            if (general := aggregates.find_general_aggregate(name, (t,))) is not None:
+            if t != OID and (general := aggregates.find_general_aggregate(name, (t,))) is not None:
                 yield _aggregate(name, (t.name,), general.result.name)
     for name in (*aggregates.REGRESSIONS, "regr_count"):
         if (general := aggregates.find_general_aggregate(name, (DOUBLE, DOUBLE))) is not None:

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, Final
 
-from exdbsql.engine.query.functions.registry import Cast, CastContext
+from exdbsql.engine.query.functions.registry import Cast, CastContext, Module
 from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.engine.query.functions.standard_casts import STRINGS
 from exdbsql.schema import sqlstate
@@ -52,7 +52,7 @@ def _call(name: str, args: tuple[SqlType, ...], result: SqlType, function: Calla
     return Function(name, args, result, f"of_inet({slots})", names=(("of_inet", function),))
 
 
-CASTS: Final = [
+_CASTS: Final = [
     Cast.by(CIDR, INET, CastContext.IMPLICIT, "as_inet", INET.coerce),
     Cast.by(INET, CIDR, CastContext.ASSIGNMENT, "as_cidr", CIDR.coerce),
     *(Cast.by(INET, t, CastContext.ASSIGNMENT, "inet_to_text", lambda v: f"{v.host}/{v.prefix}") for t in STRINGS),
@@ -70,7 +70,7 @@ FUNCTIONS: Final = [
     _call("inet_same_family", (INET, INET), BOOLEAN, lambda a, b: a.width == b.width),
     _call("inet_merge", (INET, INET), CIDR, _merge),
 ]
-OPERATORS: Final = [
+_OPERATORS: Final = [
     _call(">>=", (INET, INET), BOOLEAN, _contains),
     _call("<<=", (INET, INET), BOOLEAN, lambda a, b: _contains(b, a)),
     _call(">>", (INET, INET), BOOLEAN, lambda a, b: a.prefix < b.prefix and _contains(a, b)),
@@ -81,3 +81,4 @@ OPERATORS: Final = [
     _call("-", (INET, BIGINT), INET, lambda v, offset: _plus(v, -offset)),
     _call("-", (INET, INET), BIGINT, _difference),
 ]
+MODULE: Final = Module(FUNCTIONS, _OPERATORS, _CASTS)

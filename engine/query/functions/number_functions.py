@@ -10,6 +10,7 @@ from exdbsql.engine.query.library import numeric_functions as exact
 from exdbsql.schema.types.sql_types import BIGINT, DOUBLE, INTEGER, NUMERIC, SMALLINT, TEXT
 
 FUNCTIONS: Final[list[Function]] = []
+OPERATORS: Final[list[Function]] = []
 _INTEGERS: Final = (SMALLINT, INTEGER, BIGINT)
 
 
@@ -72,7 +73,7 @@ _add("width_bucket", (Poly.ELEMENT, Poly.ARRAY), INTEGER, n.width_bucket_of)
 for _t in (SMALLINT, INTEGER, BIGINT):
     _bits = {"smallint": 16, "integer": 32, "bigint": 64}[_t.name]
     for _op, _function in (("<<", n.shift_left), (">>", n.shift_right)):
-        FUNCTIONS.append(
+        OPERATORS.append(
             Function(
                 _op,
                 (_t, INTEGER),

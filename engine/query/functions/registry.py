@@ -107,6 +107,11 @@ class Registry:
         self._modules.append(module)
         self._signatures = None
 
+    def add_alias(self, alias: str, name: str) -> None:
+        """Give a function a second name. A plan has the first name, so that calls by either name are equal."""
+        self.functions[alias] = self.functions[name]
+        self._signatures = None
+
     @property
     def signatures(self) -> dict[int, Signature]:
         """All routines and operators by OID. The OIDs are the same on all nodes of one version."""
@@ -114,11 +119,13 @@ class Registry:
             from exdbsql.engine.query.functions.described import signature_of  # It imports this module.
 
             found: dict[tuple[str, tuple[str, ...]], Signature] = {}
+            for kind, table in ((RoutineKind.FUNCTION, self.functions), (RoutineKind.OPERATOR, self.operators)):
+                for name, overloads in table.items():
+                    for entry in overloads:
+                        one = signature_of(entry, kind)._replace(name=name)
+                        found.setdefault((name, one.args), one)
             for module in self._modules:
-                functions = (signature_of(entry, RoutineKind.FUNCTION) for entry in module.functions)
-                operators = (signature_of(entry, RoutineKind.OPERATOR) for entry in module.operators)
-                for one in (*functions, *operators, *module.declared()):
-                    found.setdefault((one.name, one.args), one)
+                found = {(one.name, one.args): one for one in module.declared()} | found
             self._signatures = {oid: found[key] for oid, key in enumerate(sorted(found), _FIRST_ROUTINE_OID)}
         return self._signatures
 

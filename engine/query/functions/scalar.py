@@ -1,25 +1,13 @@
-"""The table of scalar functions and operators.
+"""The basic functions on numbers, strings, dates and sequences.
 
-Each entry has argument types, a result type and a Python template. To add a function, add an entry. If one Python
-expression is not enough, also add a function to `runtime`. `signatures` describes overload resolution, in which earlier
-entries are preferred.
+Each entry has argument types, a result type and a Python template. If one Python expression is not enough, the template
+calls a function of `runtime`. `signatures` describes overload resolution, in which earlier entries are preferred.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import Final
 
-from exdbsql.engine.query.functions import (
-    array_functions,
-    catalog_functions,
-    coordination_functions,
-    datetime_functions,
-    json_functions,
-    network_functions,
-    number_functions,
-    session_functions,
-    text_functions,
-)
-from exdbsql.engine.query.functions.signatures import Function, Resolved, resolve
+from exdbsql.engine.query.functions.signatures import Function
 from exdbsql.schema.types.sql_types import (
     BIGINT,
     BOOLEAN,
@@ -27,6 +15,7 @@ from exdbsql.schema.types.sql_types import (
     DATE,
     DOUBLE,
     INTEGER,
+    NAME,
     NUMERIC,
     REAL,
     SMALLINT,
@@ -34,19 +23,10 @@ from exdbsql.schema.types.sql_types import (
     TIME,
     TIMESTAMP,
     TIMESTAMPTZ,
-    SqlType,
 )
 
 VERSION_TEXT: Final = "PostgreSQL 15.0 (the dialect of exdbsql)"
 """What version() gives: programs read the number, to know what they may ask for."""
-
-
-def _overloads() -> Iterator[Function]:
-    """The functions that no module of the library has."""
-    yield from _numbers()
-    yield from _texts()
-    yield from _session()
-    yield from _moments()
 
 
 def _numbers() -> Iterator[Function]:
@@ -108,8 +88,8 @@ def _texts() -> Iterator[Function]:
 
 def _session() -> Iterator[Function]:
     yield Function("version", (), TEXT, repr(VERSION_TEXT))
-    yield Function("current_database", (), TEXT, "txn.database_name")
-    yield Function("current_schema", (), TEXT, "'public'")
+    yield Function("current_database", (), NAME, "txn.database_name")
+    yield Function("current_schema", (), NAME, "'public'")
     yield Function("nextval", (TEXT,), BIGINT, "txn.sequences.next({0})")
     yield Function("currval", (TEXT,), BIGINT, "txn.sequences.current({0})")
     yield Function("lastval", (), BIGINT, "txn.sequences.last()")
@@ -127,51 +107,4 @@ def _moments() -> Iterator[Function]:
     yield Function("make_date", (INTEGER, INTEGER, INTEGER), DATE, "make_date({0}, {1}, {2})")
 
 
-def _by_name() -> dict[str, list[Function]]:
-    table: dict[str, list[Function]] = {}
-    library = (
-        coordination_functions,
-        catalog_functions,
-        number_functions,
-        text_functions,
-        datetime_functions,
-        array_functions,
-        json_functions,
-    )
-    for function in (
-        *_overloads(),
-        *network_functions.FUNCTIONS,
-        *session_functions.FUNCTIONS,
-        *(f for module in library for f in module.FUNCTIONS),
-    ):
-        table.setdefault(function.name, []).append(function)
-    for alias, name in (
-        *(("ceiling", "ceil"), ("char_length", "length"), ("character_length", "length"), ("substr", "substring")),
-        *(("pow", "power"), ("trim", "btrim")),
-    ):
-        table[alias] = table[name]
-    return table
-
-
-def _operators_by_name() -> dict[str, list[Function]]:
-    table: dict[str, list[Function]] = {}
-    shifts = list(FUNCTIONS.pop("<<") + FUNCTIONS.pop(">>"))
-    for function in (
-        *shifts,
-        *array_functions.OPERATORS,
-        *json_functions.OPERATORS,
-        *datetime_functions.OPERATORS,
-        *network_functions.OPERATORS,
-    ):
-        table.setdefault(function.name, []).append(function)
-    return table
-
-
-FUNCTIONS: Final = _by_name()
-OPERATOR_FUNCTIONS: Final = _operators_by_name()
-"""Operators beside those of numbers, texts and comparison, by their signs."""
-
-
-def find_overload(candidates: Sequence[Function], types: Sequence[SqlType | None]) -> Resolved | None:
-    """The overload for arguments of these types; None where no one fits."""
-    return resolve(candidates, types)
+FUNCTIONS: Final = [*_numbers(), *_texts(), *_session(), *_moments()]

@@ -4,7 +4,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from exdbsql.engine.query.catalog.catalog_types import CatalogType, cast_result, is_vector
 from exdbsql.engine.query.functions.array_functions import FOR_VECTORS, from_zero
 from exdbsql.engine.query.functions.conversions import (
     apply_modifiers,
@@ -22,7 +21,7 @@ from exdbsql.engine.query.functions.conversions import (
 )
 from exdbsql.engine.query.functions.old_functions import old_version
 from exdbsql.engine.query.functions.reals import for_output
-from exdbsql.engine.query.functions.scalar import OPERATOR_FUNCTIONS
+from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import Function, Resolved, resolve
 from exdbsql.engine.query.ir.expressions import Call, Compare, Const, Expr, Param
 from exdbsql.engine.query.library.json_values import RawJson
@@ -34,6 +33,7 @@ from exdbsql.schema.base.coercion_rules import uses_old_rules
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import leftmost
+from exdbsql.schema.types.catalog_types import CatalogType, cast_result, is_vector
 from exdbsql.schema.types.sql_types import (
     BOOLEAN,
     BYTEA,
@@ -120,7 +120,7 @@ def find_operator(context: StatementContext, node: syntax.Node, op: str, left: E
 
     An operand of unknown type is taken for one of the other's type if there is an operator for it, as in PostgreSQL.
     """
-    candidates = OPERATOR_FUNCTIONS.get(op)
+    candidates = REGISTRY.operators.get(op)
     known = left.type or right.type
     if candidates is None or known is None or (known.is_numeric and left.type and right.type and right.type.is_numeric):
         return None

@@ -9,7 +9,7 @@ import exdbsql
 from exdbsql.engine.database import Database
 from exdbsql.engine.query.binder.calls import FORMS
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
-from exdbsql.engine.query.functions.scalar import FUNCTIONS
+from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.prepare import Planner
 from exdbsql.schema.errors import Error
 from exdbsql.schema.model.dictionary import Dictionary
@@ -25,7 +25,7 @@ WRITTEN_OTHERWISE = {"overlaps", "coalesce", "nullif", "greatest", "least", "gro
 
 
 def test_each_function_that_exists_is_listed() -> None:
-    existing = {*FUNCTIONS, *AGGREGATE_NAMES, *WINDOW_FUNCTIONS, *FORMS} - WRITTEN_OTHERWISE
+    existing = {*REGISTRY.functions, *AGGREGATE_NAMES, *WINDOW_FUNCTIONS, *FORMS} - WRITTEN_OTHERWISE
     assert existing - LISTED == set()
 
 

@@ -81,7 +81,7 @@ def test_a_tool_s_query_returns_the_expected_rows(con: Any, number: int) -> None
         ("SELECT pg_get_indexdef('q_p'::regclass, 1, true)", [("p_id",)]),
         (
             "SELECT pg_get_viewdef('v'::regclass), obj_description('p'::regclass)",
-            [(" SELECT id, name FROM p;", "the p")],
+            [(" SELECT p.id, p.name FROM p;", "the p")],
         ),
         ("SELECT col_description('p'::regclass, 2), col_description('p'::regclass, 1)", [("the name", None)]),
         ("SELECT indkey[0], generate_subscripts(indkey, 1) FROM pg_index WHERE indexrelid = 'q_p'::regclass", [(2, 0)]),

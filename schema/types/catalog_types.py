@@ -1,8 +1,7 @@
-"""The types that only the system catalogs use. Each behaves as an ordinary type unless code asks for its alias."""
+"""The types that only the system catalogs have values of. Each behaves as an ordinary type unless code asks for its alias."""
 
 from typing import Final
 
-from exdbsql.schema.types import sql_types
 from exdbsql.schema.types.sql_types import INTEGER, OID, SMALLINT, TEXT, SqlType, array_of
 
 
@@ -32,7 +31,6 @@ def is_vector(t: SqlType | None) -> bool:
 
 
 CHAR: Final = CatalogType('"char"', 18, TEXT)
-NAME: Final = sql_types.NAME
 INT2VECTOR: Final = CatalogType("int2vector", 22, array_of(SMALLINT))
 OIDVECTOR: Final = CatalogType("oidvector", 30, array_of(OID))
 INT2_FROM_ZERO: Final = CatalogType("smallint[]", 1005, array_of(SMALLINT))
