@@ -12,7 +12,12 @@ from exdbsql.engine.query.ir.expressions import Const, Expr
 from exdbsql.engine.query.semantics import operators, other_dialects
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2, uses_old_rules
+from exdbsql.schema.base.coercion_rules import (
+    LEVEL_2_RULES,
+    follows_level_2,
+    needs_level_2,
+    rules_version,
+)
 from exdbsql.schema.errors import DatabaseError
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.domain_types import base_and_domain
@@ -92,7 +97,7 @@ def declared_type(context: StatementContext, node: syntax.TypeName) -> SqlType:
         if isinstance(constant, (syntax.Number, syntax.String)):
             context.literal_value(constant)
     text = node.text
-    known = None if uses_old_rules() else _BUILT_IN.get(text)
+    known = None if rules_version() < LEVEL_2_RULES else _BUILT_IN.get(text)
     if known is not None:
         return known
     name = catalog_functions.system_type_name(node)
