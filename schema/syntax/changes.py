@@ -1,6 +1,6 @@
 """Reads INSERT, UPDATE, DELETE and MERGE."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 from exdbsql.schema.syntax import from_items, nodes, operands, operators, queries
@@ -117,7 +117,7 @@ def _target_table(reader: Reader) -> nodes.TableRef:
     return table
 
 
-def _contents(reader: Reader, word: str, readers: dict[str, Callable[[Reader], Any]]) -> Contents:
+def _contents(reader: Reader, word: str, readers: Mapping[str, Callable[[Reader], Any]]) -> Contents:
     clauses = [Clause(word, reader.at, _target_table(reader))]
     read_clauses(reader, readers, clauses)
     if word == "update" and not any(clause.word == "set" for clause in clauses):

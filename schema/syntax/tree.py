@@ -2,25 +2,26 @@
 
 from collections.abc import Callable, Iterator
 from dataclasses import fields
-from functools import cache
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
+from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.nodes import Node
 
 N = TypeVar("N", bound=Node)
 
 
-@cache
-def _content(kind: type[Node]) -> tuple[str, ...]:
-    return tuple(
-        field.name for field in fields(kind) if field.name not in ("start", "end", "value_end", "is_parenthesized")
-    )
+_POSITIONS: Final = ("start", "end", "value_end", "is_parenthesized")
+_CONTENT: Final = {
+    kind: tuple(field.name for field in fields(kind) if field.name not in _POSITIONS)
+    for kind in vars(nodes).values()
+    if isinstance(kind, type) and issubclass(kind, Node)
+}
 
 
 def children(node: Node) -> list[Node]:
     """The nodes directly below a node, in the order of its fields."""
     found: list[Node] = []
-    for name in _content(type(node)):
+    for name in _CONTENT[type(node)]:
         value = getattr(node, name)
         if isinstance(value, Node):
             found.append(value)
@@ -55,7 +56,7 @@ def same(first: Node, second: Node) -> bool:
     while todo:
         a, b = todo.pop()
         if isinstance(a, Node) and type(a) is type(b):
-            todo += [(getattr(a, name), getattr(b, name)) for name in _content(type(a))]
+            todo += [(getattr(a, name), getattr(b, name)) for name in _CONTENT[type(a)]]
         elif isinstance(a, (list, tuple)) and isinstance(b, (list, tuple)) and len(a) == len(b):
             todo += zip(a, b, strict=True)
         elif a != b:
