@@ -39,11 +39,24 @@ def sort_key(binder: ExpressionBinder, node: syntax.SortKey) -> SortKey:
 
 
 def bind(binder: ExpressionBinder, node: syntax.Call) -> Expr:
-    """The value of an aggregate. It belongs to the innermost query whose columns it uses, or else to its own."""
+    """The value of an aggregate."""
     context, scope = binder.context, binder.scope
     if scope.parent is None and binder.grouping is None:
         raise binder.misplaced_aggregate(node)
     call = bound_call(binder.for_clause("an aggregate's arguments"), binder.for_clause("FILTER"), node)
+    if not used_rels(call.direct):
+        return _added(binder, node, call)
+    # The direct arguments differ between groups, so the aggregate only collects the values.
+    needs_level_2(f"a direct argument of {call.name} that uses columns")
+    if call.name in HYPOTHETICAL_SETS and any(arg.known_type.is_text for arg in call.direct):
+        raise context.unsupported(node, f"a text argument of {call.name} that uses columns")
+    values = _added(binder, node, replace(call, name="values", type=TEXT, template="list({0})", direct=(), names=()))
+    return Call(call.type, True, call.name, call.template, (values, *call.direct), strict=False, names=call.names)
+
+
+def _added(binder: ExpressionBinder, node: syntax.Call, call: AggregateCall) -> Expr:
+    """An aggregate belongs to the innermost query whose columns it uses, or else to its own."""
+    context, scope = binder.context, binder.scope
     used = used_rels((call.args, call.condition, call.order)) if scope.parent is not None else None
     owner = next((one for one in scope.outwards() if used & one.rels()), None) if used else scope
     if owner is scope:
@@ -173,9 +186,6 @@ def _ordered_set_call(
         raise context.unsupported(node, f"{name} of several expressions")
     key = sort_key(inner, node.order[0])
     direct: list[Expr] = [inner.bind(n) for n in node.args]
-    for part in direct:
-        if used_rels(part):
-            raise context.unsupported(node, f"a fraction of {name} that uses columns")
     fraction = None
     if direct:
         wanted = array_of(DOUBLE) if direct[0].type is not None and direct[0].type.is_array else DOUBLE
@@ -209,8 +219,6 @@ def _hypothetical_call(
     keys = [sort_key(inner, item) for item in node.order]
     for part, key in zip(node.args, keys, strict=True):
         value = inner.bind(part)
-        if used_rels(value):
-            raise context.unsupported(node, f"an argument of {name} that uses columns")
         (value, sorted_by), _ = operators.unify(context, node, [value, key.expr], "WITHIN GROUP")
         args.append(sorted_by)
         direct.append(value)

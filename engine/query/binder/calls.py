@@ -15,6 +15,7 @@ from exdbsql.engine.query.binder import (
     special_functions,
     texts,
     variadic,
+    whole_rows,
 )
 from exdbsql.engine.query.functions.aggregates import AGGREGATE_NAMES, WINDOW_FUNCTIONS
 from exdbsql.engine.query.functions.registry import REGISTRY
@@ -47,7 +48,10 @@ def bind(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     """Bind a call of any kind."""
     context, clause = binder.context, binder.clause
     if _is_cast(context, node):
-        return binder.bind(_as_cast(node))
+        cast = binder.bind(_as_cast(node))
+        if isinstance(node.args[0], syntax.Row) or whole_rows.source_of(binder, node.args[0]) is not None:
+            raise context.error(node, f"function {node.name}(record) does not exist", sqlstate.UNDEFINED_FUNCTION)
+        return cast
     node = named_arguments.positional(context, identified(context, node))
     if node.over is not None:
         if binder.windows is None:

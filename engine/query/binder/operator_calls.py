@@ -39,14 +39,15 @@ def infix(binder: ExpressionBinder, node: syntax.Operator) -> Expr:
     for number, part in enumerate(reversed(chain)):
         right = binder.bind(part.right)
         if number < _SHORT or len(chain) < 2 * _SHORT:
-            first = result = _applied(binder, part, result, right)
+            first = result = applied(binder, part, result, right)
         else:
-            result = _applied(binder, part, Accumulator(result.type, result.nullable), right)
+            result = applied(binder, part, Accumulator(result.type, result.nullable), right)
             steps.append(result)
     return Fold(result.type, result.nullable, first, tuple(steps)) if steps else result
 
 
-def _applied(binder: ExpressionBinder, node: syntax.Operator, left: Expr, right: Expr) -> Expr:
+def applied(binder: ExpressionBinder, node: syntax.Operator, left: Expr, right: Expr) -> Expr:
+    """An operator other than a comparison, with its bound operands."""
     context, op = binder.context, node.op
     if op in _ARITHMETIC:
         return operators.arithmetic(context, node, op, left, right)

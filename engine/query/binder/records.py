@@ -62,7 +62,8 @@ def constructor_fields(binder: ExpressionBinder, node: syntax.Row) -> list[Expr]
 
 def whole_row(binder: ExpressionBinder, node: syntax.Node, source: Source) -> Expr:
     """The current row of a relation. It is NULL if an outer join found none."""
-    record = of_fields(binder.context, whole_rows.columns(source), source.names)
+    names = source.names if source.table is None else source.table.column_names  # An alias does not change the type.
+    record = of_fields(binder.context, whole_rows.columns(source), names)
     return only_if(whole_rows.is_present(binder, node, source), record)
 
 

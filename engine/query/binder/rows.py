@@ -1,4 +1,4 @@
-"""Binds row comparisons: ``(a, b) < (c, d)``, ``= (SELECT ...)``, IN, ANY, IS NULL and IS DISTINCT FROM.
+"""Binds row comparisons: ``(a, b) < (c, d)``, ``= (SELECT ...)``, IN, IS NULL and IS DISTINCT FROM.
 
 A comparison of row constructors is expanded column by column, so that a NULL can make it unknown. Other rows are compared
 as records, in which NULLs are equal. See PostgreSQL's manual, sections 9.24.5 and 9.24.6.
@@ -198,11 +198,3 @@ def distinct_from(binder: ExpressionBinder, node: syntax.IsDistinct) -> Expr:
         same.append(IsDistinct(BOOLEAN, False, a, b, True))
     equal = conjunction(same) or true()
     return equal if node.negated else Not(BOOLEAN, False, equal)
-
-
-def quantified(binder: ExpressionBinder, node: syntax.Quantified, query: syntax.Query) -> Expr:
-    """``row = ANY (SELECT ...)`` and ``row <> ALL (SELECT ...)``."""
-    if (node.op, node.is_all) not in (("=", False), ("<>", True)):
-        raise binder.context.unsupported(node, "a row with ANY or ALL other than = ANY and <> ALL")
-    found = binder.in_query(node, node.left, query)
-    return Not(BOOLEAN, found.nullable, found) if node.is_all else found

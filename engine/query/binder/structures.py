@@ -1,24 +1,19 @@
-"""Binds arrays, subscripts, ANY and ALL, and IS JSON."""
+"""Binds arrays, subscripts and IS JSON."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
-from operator import eq, ge, gt, le, lt, ne
-from typing import TYPE_CHECKING, Any, Final
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Final
 
-from exdbsql.engine.query.binder import rows, texts
-from exdbsql.engine.query.functions.conversions import compared_as, convert
-from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
-from exdbsql.engine.query.ir.expressions import Call, Const, Expr, Quantified, ScalarSubquery
+from exdbsql.engine.query.functions.conversions import convert
+from exdbsql.engine.query.ir.expressions import Call, Const, Expr, ScalarSubquery
 from exdbsql.engine.query.library import array_values as arrays
 from exdbsql.engine.query.library.json_texts import is_json as text_is_json
 from exdbsql.engine.query.library.jsonb_reading import jsonb_path
 from exdbsql.engine.query.semantics import operators
-from exdbsql.engine.query.semantics.context import COMPARE
-from exdbsql.engine.query.semantics.outputs import comparable_with_query
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import follows_level_2, uses_old_rules
+from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.types.catalog_types import CHAR, is_vector
 from exdbsql.schema.types.sql_types import (
@@ -34,7 +29,6 @@ if TYPE_CHECKING:
     from exdbsql.engine.query.binder.expressions import ExpressionBinder
 
 _INTEGER: Final = re.compile(r"\s*[+-]?[0-9]+")
-_COMPARE: Final[dict[str, Callable[[Any, Any], Any]]] = {"==": eq, "!=": ne, "<": lt, "<=": le, ">": gt, ">=": ge}
 
 
 # arrays
@@ -69,10 +63,11 @@ def array_of_elements(binder: ExpressionBinder, node: syntax.Expression, element
 
 def array_query(binder: ExpressionBinder, node: syntax.ArrayQuery) -> Expr:
     """``ARRAY(SELECT ...)``."""
-    return _array_of_query(binder, node.query)
+    return array_of_query(binder, node.query)
 
 
-def _array_of_query(binder: ExpressionBinder, query: syntax.Query) -> Expr:
+def array_of_query(binder: ExpressionBinder, query: syntax.Query) -> Expr:
+    """The values of a query's only column, as an array."""
     plan = binder.query(query)
     column = binder.one_column(plan, query)
     return ScalarSubquery(array_of(column.known_type.unconstrained), False, plan, whole=True)
@@ -156,53 +151,7 @@ def _member(binder: ExpressionBinder, arg: Expr, keys: Sequence[syntax.Expressio
     return arg
 
 
-# ANY and ALL
-
-
-def quantified(binder: ExpressionBinder, node: syntax.Quantified) -> Expr:
-    """``x op ANY (...)`` and ALL, of a subquery or an array."""
-    context, right, every = binder.context, node.right, node.is_all
-    if node.op in texts.MATCH_OPERATORS:
-        left = binder.bind(node.left)
-        if isinstance(right, syntax.Query):
-            refuse_under_old_rules("a pattern match with ANY or ALL of a subquery")
-            return texts.match_quantified(context, node, left, _array_of_query(binder, right))
-        return texts.match_quantified(context, node, left, binder.bind(right))
-    op = operators.COMPARISONS.get(node.op)
-    if op is None:
-        raise context.unsupported(node, f"the operator {node.op} with ANY or ALL")
-    if isinstance(right, syntax.Query):
-        if rows.is_row(node.left):
-            return rows.quantified(binder, node, right)
-        plan = binder.query(right)
-        binder.one_column(plan, right)
-        (arg,), plan = comparable_with_query(context, node, op, [binder.bind(node.left)], plan)
-        return Quantified(BOOLEAN, True, op, arg, plan, every)
-    left, items = _operands(binder, node, right, op)
-    function = _COMPARE[op]
-    names = (("quantified_array", arrays.quantified_array), (f"compare_{function.__name__}", function))
-    template = f"quantified_array({{0}}, {{1}}, compare_{function.__name__}, {every})"
-    return Call(BOOLEAN, True, f"{op} {'ALL' if every else 'ANY'}", template, (left, items), strict=False, names=names)
-
-
-def _operands(
-    binder: ExpressionBinder, node: syntax.Quantified, array_node: syntax.Expression, op: str
-) -> tuple[Expr, Expr]:
-    left, items = binder.bind(node.left), binder.bind(array_node)
-    if items.type is None:
-        element = left.type.unconstrained if left.type is not None else TEXT
-        items = operators.resolved(binder.context, array_node, items, array_of(element))
-    if items.known_type.element is None:
-        raise binder.context.error(
-            array_node, "op ANY/ALL (array) requires array on right side", sqlstate.WRONG_OBJECT_TYPE
-        )
-    element = items.known_type.element
-    if left.type is None:
-        left = operators.resolved(binder.context, node, left, element, COMPARE)
-    a, b = operators.operand_types(binder.context, node, op, left, Const(element, True, None))
-    if uses_old_rules() and element.is_text:
-        return compared_as(left, a), items
-    return compared_as(left, a), compared_as(items, array_of(b))
+# JSON
 
 
 def is_json(binder: ExpressionBinder, node: syntax.IsJson) -> Expr:

@@ -27,9 +27,21 @@ from exdbsql.engine.query.ir.plan import (
 from exdbsql.engine.query.semantics import operators
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.sql_types import BIGINT, DATE, DOUBLE, INTEGER, INTERVAL, TEXT, TIME, TIMESTAMP, SqlType
+from exdbsql.schema.types.sql_types import (
+    BIGINT,
+    DATE,
+    DOUBLE,
+    INTEGER,
+    INTERVAL,
+    NUMERIC,
+    TEXT,
+    TIME,
+    TIMESTAMP,
+    SqlType,
+)
 
 _RANKS: Final = {
     "row_number": BIGINT,
@@ -201,7 +213,10 @@ class WindowCalls:
         kind = key.expr.known_type
         if kind == DATE:
             return (replace(key, expr=convert(key.expr, TIMESTAMP)),)
-        if not (kind.is_numeric or (kind.is_temporal and kind.name != TIME.name) or kind.name == INTERVAL.name):
+        if kind.name == TIME.name:
+            needs_level_2("RANGE with an offset for the type time")
+            return (replace(key, expr=convert(key.expr, INTERVAL)),)
+        if not (kind.is_numeric or kind.is_temporal or kind.name == INTERVAL.name):
             raise self.context.unsupported(node, f"RANGE with an offset for the type {kind}")
         return order
 
@@ -214,6 +229,8 @@ class WindowCalls:
             return operators.implicit(self.context, node, offset, BIGINT, f"argument of {mode.upper()}")
         kind = order[0].expr.known_type
         wanted = INTERVAL if kind.is_temporal or kind.name == INTERVAL.name else kind
+        if offset.type is not None and offset.type.is_float and kind.name == NUMERIC.name and follows_level_2():
+            raise self.context.unsupported(node, f"RANGE with an offset of type {offset.type} for the type numeric")
         if offset.type is not None and offset.type.is_numeric and wanted.is_numeric:
             unified, _ = operators.unify(self.context, node, [offset, Const(wanted, True, None)], "RANGE")
             return unified[0]

@@ -5,9 +5,11 @@ Each bound either advances monotonically or is found by binary search.
 
 from __future__ import annotations
 
+import math
 from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from datetime import date
+from decimal import Decimal
 from typing import Any, Final, NamedTuple
 
 from exdbsql.schema.errors import DataError
@@ -78,10 +80,16 @@ def offset_of(value: Any, which: str) -> Any:
     """A checked offset of a frame; `which` is starting or ending."""
     if value is None:
         raise DataError(f"frame {which} offset must not be null", sqlstate="22004")
+    if _is_nan(value):
+        raise DataError("invalid preceding or following size in window function", sqlstate="22013")
     negative = value.span < 0 if isinstance(value, Interval) else value < 0
     if negative:
         raise DataError(f"frame {which} offset must not be negative", sqlstate="22013")
     return value
+
+
+def _is_nan(value: Any) -> bool:
+    return isinstance(value, (float, Decimal)) and math.isnan(value)
 
 
 def rows_frames(count: int, start: int | None, end: int | None) -> list[tuple[int, int]]:
@@ -121,20 +129,22 @@ def range_frames(
     descending: bool,
     nulls_first: bool,
 ) -> list[tuple[int, int]]:
-    """RANGE with distances in the value of the only sort key; a NULL is near NULLs only.
+    """RANGE with distances in the value of the only sort key; a NULL is near NULLs only, and NaN near NaN.
 
     `start` and `end` are ("unbounded" | "current" | "offset", signed distance or None).
     """
     count = len(values)
     nulls = sum(1 for v in values if v is None)
     first, last = (nulls, count) if nulls_first else (0, count - nulls)
+    while first < last and _is_nan(values[first if descending else last - 1]):
+        first, last = (first + 1, last) if descending else (first, last - 1)
     ordered = values[first:last]
     ascending = [_negated(v) for v in ordered] if descending else ordered
     frames: list[tuple[int, int]] = []
     for n in range(len(groups) - 1):
         low_peer, high_peer = groups[n], groups[n + 1]
         value = values[low_peer]
-        if value is None:
+        if not first <= low_peer < last:
             low = 0 if start[0] == "unbounded" else low_peer
             high = count if end[0] == "unbounded" else high_peer
         else:
@@ -152,6 +162,8 @@ def _bound(
         return unbounded
     if side[0] == "current":
         return current
+    if isinstance(key, (float, Decimal)) and key in (math.inf, -math.inf) and side[1] == -key:
+        return first if search is bisect_left else first + len(ordered)  # Every value is within an infinite distance.
     return first + int(search(ordered, _moved(key, side[1])))
 
 

@@ -1,0 +1,96 @@
+"""Binds ``x op ANY (...)`` and ALL, of a subquery or an array."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from operator import eq, ge, gt, le, lt, ne
+from typing import TYPE_CHECKING, Any, Final
+
+from exdbsql.engine.query.binder import operator_calls, rows, structures, texts
+from exdbsql.engine.query.functions.conversions import compared_as
+from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
+from exdbsql.engine.query.ir.expressions import Call, Case, Column, Const, Expr, IsNull, Not, Quantified, null, true
+from exdbsql.engine.query.ir.plan import Derived, FunctionScan, OutputColumn, Plan, Project, output_columns
+from exdbsql.engine.query.library import array_values as arrays
+from exdbsql.engine.query.semantics import operators
+from exdbsql.engine.query.semantics.context import COMPARE
+from exdbsql.engine.query.semantics.outputs import comparable_with_query, settle
+from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import needs_level_2, uses_old_rules
+from exdbsql.schema.syntax import nodes as syntax
+from exdbsql.schema.types.sql_types import BOOLEAN, TEXT, array_of
+
+if TYPE_CHECKING:
+    from exdbsql.engine.query.binder.expressions import ExpressionBinder
+
+_COMPARE: Final[dict[str, Callable[[Any, Any], Any]]] = {"==": eq, "!=": ne, "<": lt, "<=": le, ">": gt, ">=": ge}
+
+
+def bind(binder: ExpressionBinder, node: syntax.Quantified) -> Expr:
+    """Any operator with ANY or ALL."""
+    if isinstance(node.right, syntax.Query):
+        return _of_query(binder, node, node.right)
+    left, items = binder.bind(node.left), binder.bind(node.right)
+    if node.op in texts.MATCH_OPERATORS:
+        return texts.match_quantified(binder.context, node, left, items)
+    return _of_array(binder, node, left, items)
+
+
+def _of_query(binder: ExpressionBinder, node: syntax.Quantified, query: syntax.Query) -> Expr:
+    context, op = binder.context, operators.COMPARISONS.get(node.op)
+    if node.op in texts.MATCH_OPERATORS:
+        refuse_under_old_rules("a pattern match with ANY or ALL of a subquery")
+        return texts.match_quantified(context, node, binder.bind(node.left), structures.array_of_query(binder, query))
+    if rows.is_row(node.left) and (node.op, node.is_all) in (("=", False), ("<>", True)):
+        found = binder.in_query(node, node.left, query)
+        return Not(BOOLEAN, found.nullable, found) if node.is_all else found
+    plan = binder.query(query)
+    if op is not None and not rows.is_row(node.left):
+        binder.one_column(plan, query)
+        (arg,), plan = comparable_with_query(context, node, op, [binder.bind(node.left)], plan)
+        return Quantified(BOOLEAN, True, op, arg, plan, node.is_all)
+    plan, rel = settle(context, plan), context.new_rel()
+    right: list[Expr] = [Column(c.type, c.nullable, rel, i, c.name) for i, c in enumerate(output_columns(plan))]
+    left = [binder.bind(node.left)] if op is None else rows.values(binder, node.left, None)
+    if len(left) != len(right):
+        message = f"subquery has too {'many' if len(right) > len(left) else 'few'} columns"
+        raise context.error(node, message, sqlstate.SYNTAX_ERROR)
+    test = _applied(binder, node, left[0], right[0]) if op is None else rows.compared(binder, node, op, left, right)
+    return _for_each(node, Derived(rel, plan, "any", len(right)), test)
+
+
+def _of_array(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, items: Expr) -> Expr:
+    context, op = binder.context, operators.COMPARISONS.get(node.op)
+    if items.type is None:
+        items = operators.resolved(context, node.right, items, array_of(left.type.unconstrained if left.type else TEXT))
+    element = items.known_type.element
+    if element is None:
+        raise context.error(node.right, "op ANY/ALL (array) requires array on right side", sqlstate.WRONG_OBJECT_TYPE)
+    if op is None:
+        rel = context.new_rel()
+        elements = Call(element, items.nullable, "unnest", "unnest({0})", (items,), names=(("unnest", arrays.unnest),))
+        test = _applied(binder, node, left, Column(element, True, rel, 0, "element"))
+        found = _for_each(node, FunctionScan(rel, (elements,), (1,), "any", False), test)
+        return Case(BOOLEAN, True, ((IsNull(BOOLEAN, False, items, True), found),), null(BOOLEAN))
+    if left.type is None:
+        left = operators.resolved(context, node, left, element, COMPARE)
+    a, b = operators.operand_types(context, node, op, left, Const(element, True, None))
+    args = compared_as(left, a), items if uses_old_rules() and element.is_text else compared_as(items, array_of(b))
+    function = _COMPARE[op]
+    names = (("quantified_array", arrays.quantified_array), (f"compare_{function.__name__}", function))
+    template = f"quantified_array({{0}}, {{1}}, compare_{function.__name__}, {node.is_all})"
+    return Call(BOOLEAN, True, f"{op} {'ALL' if node.is_all else 'ANY'}", template, args, strict=False, names=names)
+
+
+def _applied(binder: ExpressionBinder, node: syntax.Quantified, left: Expr, right: Expr) -> Expr:
+    test = operator_calls.applied(binder, syntax.Operator(node.start, node.op, node.left, node.left), left, right)
+    if test.type != BOOLEAN:
+        raise binder.context.error(node, "op ANY/ALL requires operator to yield boolean", sqlstate.WRONG_OBJECT_TYPE)
+    return test
+
+
+def _for_each(node: syntax.Quantified, source: Plan, test: Expr) -> Expr:
+    """``true = ANY (SELECT test FROM source)``, or ALL."""
+    needs_level_2(f"this use of {node.op} with ANY or ALL")
+    tests = Project(source, (test,), (OutputColumn("test", BOOLEAN, test.nullable),), 1)
+    return Quantified(BOOLEAN, True, "==", true(), tests, node.is_all)
