@@ -14,8 +14,9 @@ def _refuse_input(value: object) -> NoReturn:
 
 
 def _coerce(value: Any) -> Record | None:
-    is_typed = isinstance(value, Record) and all(kind is not None for _, kind in value.attributes)
-    return value if value is None or is_typed else _refuse_input(value)
+    if value is None or (isinstance(value, Record) and None not in value.shape.types):
+        return value
+    _refuse_input(value)
 
 
 def _conversions(t: Modifiers) -> Conversions:

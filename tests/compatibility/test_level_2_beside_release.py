@@ -25,6 +25,8 @@ LEVEL_1 = [
     "CREATE EXTENSION IF NOT EXISTS plpgsql WITH SCHEMA pg_catalog",
     "CREATE TABLE o1 (id int REFERENCES t, c text, d text DEFAULT lower('X')) /* feature level 2 */",
     "ALTER TABLE o1 ADD n int, ALTER c TYPE varchar(9) USING upper(c)",
+    "CREATE VIEW old_rows AS SELECT json_agg(w) AS a, count(t) AS b, row_to_json(ROW(1)) AS c FROM w LEFT JOIN t ON true",
+    "CREATE VIEW old_calls AS SELECT id, make_interval(days => a) FROM jsonb_populate_record(NULL::t, '{}')",
 ]
 LOGGED_BY_THE_RELEASE = [
     "ALTER TABLE s RENAME TO s2",
@@ -38,6 +40,20 @@ LEVEL_2 = [
     *LOGGED_BY_THE_RELEASE,
     'CREATE EXTENSION IF NOT EXISTS "plpgsql"',
     "ALTER TABLE t ADD UNIQUE USING INDEX i",
+    *(
+        f"CREATE VIEW expression_{i} AS SELECT {text} AS c FROM w"
+        for i, text in enumerate(
+            [
+                "w::text",
+                "count(DISTINCT (a, a))",
+                "float8(a)",
+                "make_date(2000, 1, day => a)",
+                "(SELECT max(w.a))",
+                "'{}'::jsonb ? ANY (ARRAY['a'])",
+                "(jsonb_each('{}')).key",
+            ]
+        )
+    ),
     "CREATE TABLE scans (picture oid)",
     "CREATE TABLE labels (label name)",
     "CREATE TABLE tagged (tags _text)",

@@ -104,6 +104,9 @@ def _arguments(inner: ExpressionBinder, node: syntax.Call, name: str) -> list[Ex
         source = whole_rows.source_of(inner, node.args[0])
         if source is not None:
             found = whole_rows.is_present(inner, node, source)
+            table = source.table
+            if found is not None and not (table and (table.primary_key or any(c.not_null for c in table.columns))):
+                needs_level_2("count() of a row without a NOT NULL column in an outer join")
             return [] if found is None else [Case(BOOLEAN, True, ((found, true()),), null(BOOLEAN))]
     if name == "string_agg" and len(node.args) == 2:
         value = inner.typed(node.args[0], TEXT)

@@ -37,9 +37,10 @@ def _populate(binder: ExpressionBinder, node: syntax.Call) -> Expr:
 
 
 def _base(binder: ExpressionBinder, node: syntax.Expression) -> Expr:
-    """``NULL::table`` in FROM is valid at every feature level, unlike other rows."""
+    """``NULL::table`` with a plain name is valid in FROM at every feature level, unlike other rows."""
     if isinstance(node, syntax.Cast) and isinstance(node.operand, syntax.Null) and not node.type.is_array:
-        kind = records.row_type(binder.context, node.type) if binder.clause == "functions in FROM" else None
+        is_plain = binder.clause == "functions in FROM" and node.type.parts == (node.type.parts[-1].lower(),)
+        kind = records.row_type(binder.context, node.type) if is_plain else None
         if kind is not None:
             return null(kind)
     return binder.bind(node)

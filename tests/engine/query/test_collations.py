@@ -28,6 +28,8 @@ POSTGRESQL_ANSWERS = {
     "SELECT sv FROM t GROUP BY sv ORDER BY count(*), sv": "a B Z å ä None",
     "SELECT id FROM t WHERE sv BETWEEN 'b' AND 'å' ORDER BY id": "2 4 5",
     "SELECT id FROM t WHERE (sv, id) > ('B', 4) ORDER BY id": "2 3 5",
+    "SELECT id FROM t ORDER BY (sv, id)": "1 4 2 5 3 6",
+    "SELECT id FROM t ORDER BY ROW(de)": "1 5 3 4 2 6",
     "SELECT id FROM t WHERE sv < ANY (ARRAY['b', NULL])": "1",
     "SELECT id FROM t WHERE c >= ALL (SELECT de FROM t WHERE id < 6)": "2",
     "SELECT id FROM t WHERE sv = 'B' OR sv LIKE 'a%' ORDER BY id": "1 4",
