@@ -15,6 +15,7 @@ from collections.abc import Iterator, Sequence
 import psycopg
 
 import exdbsql
+from exdbsql.engine.query.binder.calls import FORMS
 from exdbsql.engine.query.functions.aggregates import BITS, REGRESSIONS
 from exdbsql.engine.query.functions.registry import REGISTRY
 from exdbsql.engine.query.functions.signatures import Function, Kind, Poly
@@ -142,6 +143,11 @@ def signatures() -> Iterator[tuple[str, str, list[list[str]]]]:
             "SELECT g::text FROM generate_series({}, {}, {}) AS g LIMIT 3",
             [literals(name)[:5] + literals(name)[8:]] * 3,
         )
+    anything = literals(Poly.ANY)
+    for name, count in itertools.product(FORMS, range(4)):  # the functions that have no signature
+        yield name, f"SELECT pg_catalog.{name}({', '.join(['{}'] * count)})::text", [anything] * count
+    for operator in ("+", "-", "*", "/", "%", "||", "&", "<", "=", "~", "LIKE", "SIMILAR TO", "AT TIME ZONE"):
+        yield operator, f"SELECT ({{}} {operator} {{}})::text", [anything] * 2
     for name in EDGES:
         yield "cast", f"SELECT {{}}::{name}::text", [literals(Poly.ANY)]
 

@@ -11,7 +11,7 @@ from exdbsql.engine.query.library.record_values import populate_record, populate
 from exdbsql.engine.query.semantics import operators
 from exdbsql.schema import sqlstate
 from exdbsql.schema.syntax import nodes as syntax
-from exdbsql.schema.types.sql_types import JSONB
+from exdbsql.schema.types.sql_types import JSON, JSONB
 from exdbsql.schema.values.record import Shape
 
 if TYPE_CHECKING:
@@ -26,7 +26,7 @@ def _populate(binder: ExpressionBinder, node: syntax.Call) -> Expr:
     if base.type is None or base.type.attributes is None:
         message = f"first argument of {name} must be a row type"
         raise context.error(node.args[0], message, sqlstate.DATATYPE_MISMATCH, "pass NULL::table")
-    args = base, operators.cast(context, node, binder.bind(node.args[1]), JSONB)
+    args = base, operators.cast(context, node, binder.bind(node.args[1]), JSON if name.startswith("json_") else JSONB)
     is_set = name.endswith("set")
     names = ("populate", populate_recordset if is_set else populate_record), ("shape", Shape(base.type.attributes))
     call = Call(base.type, not is_set, name, "populate(shape, {0}, {1})", args, strict=False, names=names)

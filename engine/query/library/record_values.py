@@ -1,9 +1,11 @@
 """Tests records for NULL, and converts between records, the rows of set-returning functions, and JSON objects."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from typing import Any
 
-from exdbsql.engine.query.library.jsonb_reading import jsonb_to_record, jsonb_to_recordset
+from exdbsql.engine.query.library.json_records import json_to_record
+from exdbsql.engine.query.library.json_texts import json_array_elements, raw_members
+from exdbsql.engine.query.library.jsonb_reading import jsonb_array_elements, jsonb_to_record
 from exdbsql.schema import sqlstate
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.values.jsonb import Jsonb
@@ -39,22 +41,25 @@ def _checked(shape: Shape, record: Record) -> tuple[Any, ...]:
     return record.values
 
 
-def populate_record(shape: Shape, base: Record | None, document: Jsonb | None) -> Record | None:
-    """``jsonb_populate_record``: `base` with the fields that the document has."""
+def populate_record(shape: Shape, base: Record | None, document: Jsonb | str | None) -> Record | None:
+    """``jsonb_populate_record``, or ``json_populate_record`` for a text: `base` with the fields that the document has."""
     if document is None:
         return base
-    return next(_merged(shape, base, [document.root], jsonb_to_record(document, shape.names, shape.types)))
+    if isinstance(document, Jsonb):
+        (row,), keys = jsonb_to_record(document, shape.names, shape.types), document.root
+    else:
+        (row,), keys = (
+            json_to_record(document, shape.names, shape.types),
+            () if base is None else dict(raw_members(document)),
+        )
+    if base is None:
+        return shape(*row)
+    return shape(*(new if name in keys else old for name, new, old in zip(shape.names, row, base.values, strict=True)))
 
 
-def populate_recordset(shape: Shape, base: Record | None, document: Jsonb | None) -> Rows:
-    """``jsonb_populate_recordset``."""
+def populate_recordset(shape: Shape, base: Record | None, document: Jsonb | str | None) -> Rows:
+    """``jsonb_populate_recordset`` or ``json_populate_recordset``."""
     if document is None:
         return []
-    rows = jsonb_to_recordset(document, shape.names, shape.types)
-    return [(record,) for record in _merged(shape, base, document.root, rows)]
-
-
-def _merged(shape: Shape, base: Record | None, objects: Any, rows: Rows) -> Iterator[Record]:
-    for members, row in zip(objects, rows, strict=True):
-        kept = row if base is None else base.values
-        yield shape(*(new if name in members else old for name, new, old in zip(shape.names, row, kept, strict=True)))
+    objects = jsonb_array_elements(document) if isinstance(document, Jsonb) else json_array_elements(document)
+    return [(populate_record(shape, base, one),) for (one,) in objects]
