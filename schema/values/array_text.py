@@ -25,7 +25,7 @@ _TOKEN = re.compile(
     """,
     re.VERBOSE | re.DOTALL,
 )
-_BOUNDS = re.compile(r"\s*((?:\[\s*(?:[+-]?\d+\s*:)?\s*[+-]?\d+\s*\]\s*)+)=", re.ASCII)
+_BOUNDS = re.compile(r"\s*((?:\[\s*(?:[+-]?\d{1,99}\s*:)?\s*[+-]?\d{1,99}\s*\]\s*)+)=", re.ASCII)
 _BOUND = re.compile(r"\[\s*(?:([+-]?\d+)\s*:)?\s*([+-]?\d+)\s*\]")
 _ESCAPED = re.compile(r"\\(.)", re.DOTALL)
 _MUST_QUOTE = re.compile(r'[{},"\\ \t\n\r\v\f]|\Anull\Z|\A\Z', re.IGNORECASE)

@@ -4,6 +4,7 @@ import re
 from functools import lru_cache
 from typing import Final
 
+from exdbsql.engine.query.library.regex_values import substring_pattern
 from exdbsql.engine.query.runtime.regular_expressions import Expression, regular_expression
 from exdbsql.schema.base.coercion_rules import follows_level_2
 from exdbsql.schema.errors import DataError, NotSupportedError
@@ -38,9 +39,13 @@ def similar_substring(text: str, pattern: str, escape: str) -> str | None:
         return text
     first, second, third = map(_joined, (*parts, "")[:3])
     rest = _joined(*parts[1:])
-    start = next(at for at in range(len(text) + 1) if first.fullmatch(text[:at]) and rest.fullmatch(text[at:]))
-    ends = range(len(text), start - 1, -1)
-    return next(text[start:end] for end in ends if third.fullmatch(text[end:]) and second.fullmatch(text[start:end]))
+    for start in range(len(text) + 1):
+        if first.fullmatch(text[:start]) and rest.fullmatch(text[start:]):
+            for end in range(len(text), start - 1, -1):
+                if third.fullmatch(text[end:]) and second.fullmatch(text[start:end]):
+                    return text[start:end]
+    # A constraint such as a word boundary depends on the text around its part.
+    return substring_pattern(text, similar_to_escape(pattern, escape))
 
 
 def similar_to_escape(pattern: str, escape: str = "\\") -> str:

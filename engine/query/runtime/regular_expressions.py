@@ -181,7 +181,7 @@ def compiled(source: str, flags: int, kind: type[Expression] = Expression) -> Ex
     """An expression in Python's syntax."""
     try:
         return kind(source, flags)
-    except (re.error, OverflowError) as error:
+    except (re.error, OverflowError, ValueError) as error:
         if "fixed-width" in str(error):
             raise NotSupportedError("a lookbehind whose length varies is not supported") from None
         raise DataError(f"invalid regular expression: {error}", sqlstate="2201B") from None
