@@ -13,6 +13,7 @@ from exdbsql.engine.query.binder.catalog_functions import system_type_name
 from exdbsql.engine.query.binder.expressions import ExpressionBinder
 from exdbsql.engine.query.functions.conversions import common_type
 from exdbsql.engine.query.functions.registry import REGISTRY
+from exdbsql.engine.query.functions.relative_dates import is_relative
 from exdbsql.engine.query.semantics.other_dialects import standard_call
 from exdbsql.schema.base.identifiers import quote_name, quote_text
 from exdbsql.schema.errors import DatabaseError, NotSupportedError
@@ -62,9 +63,7 @@ def _unprintable() -> NotSupportedError:
 
 def _constant(text: str, target: SqlType) -> str:
     """A string as a constant of a type. The type's length or precision does not change the text."""
-    if target.is_temporal and re.search(
-        "now|today|tomorrow|yesterday", text.lower()
-    ):  # The value depends on the clock.
+    if target.is_temporal and is_relative(text):
         return f"{quote_text(text)}::{target}"
     kind = target if target.name == "interval" else target.unconstrained
     value = in_utc(kind.parse, text)

@@ -29,7 +29,7 @@ def _tables(source: CatalogSource) -> Rows:
         kind = (
             "VIEW" if name in source.views else "LOCAL TEMPORARY" if source.names.is_temporary(name) else "BASE TABLE"
         )
-        yield *source.full_name(name), kind, _yes(kind != "VIEW"), "NO", None
+        yield *source.full_name(name), kind, _yes(kind != "VIEW"), "NO", *[None] * 6
 
 
 def _data_type(t: SqlType) -> tuple[Any, ...]:
@@ -55,6 +55,11 @@ def _type_details(source: CatalogSource, t: SqlType, collation: str | None) -> t
     return octets, radix, digits, t.fields and t.fields.upper(), collation, database, schema, "_" * t.is_array + name
 
 
+def _rare_details(source: CatalogSource, collation: str | None) -> tuple[Any, ...]:
+    """The values of `_RARE_DETAILS`. Most describe features of the standard that PostgreSQL lacks too."""
+    return collation and source.database_name(source.names.path.database), collation and "pg_catalog", *[None] * 8
+
+
 def _columns(source: CatalogSource) -> Rows:
     owned = {sequence.owned_by: sequence for sequence in source.sequences.values()}
     for name in _relations(source):
@@ -71,7 +76,8 @@ def _columns(source: CatalogSource) -> Rows:
                 *_type_details(source, column.type, column.collation),
                 *(source.full_name(column.domain.name) if column.domain else [None] * 3),
                 *(map(str, (s.start, s.increment, s.maximum, s.minimum)) if s else [None] * 4),
-                *(_yes(s and s.cycle), str(position), _yes(table)),
+                *(_yes(s and s.cycle), str(position), _yes(table), "NO"),
+                *_rare_details(source, column.collation),
             )
 
 
@@ -79,11 +85,12 @@ def _table_constraints(source: CatalogSource) -> Rows:
     for _, table, one in constraints(source):
         names = *source.full_name(table.name, one.name), *source.full_name(table.name)
         if isinstance(one, Check):
-            yield *names, "CHECK", "NO", "NO"
+            yield *names, "CHECK", "NO", "NO", "YES", None
         else:
             unique = "PRIMARY KEY" if one == table.declared_primary_key else "UNIQUE"
             kind = unique if isinstance(one, UniqueKey) else "FOREIGN KEY"
-            yield *names, kind, _yes(one.deferrable), _yes(one.initially_deferred)
+            distinct = _yes(not one.nulls_not_distinct) if isinstance(one, UniqueKey) and kind == "UNIQUE" else None
+            yield *names, kind, _yes(one.deferrable), _yes(one.initially_deferred), "YES", distinct
 
 
 def _key_column_usage(source: CatalogSource) -> Rows:
@@ -128,7 +135,7 @@ def _check_constraints(source: CatalogSource) -> Rows:
 
 def _views(source: CatalogSource) -> Rows:
     for name in source.views:
-        yield *source.full_name(name), source.query_sql(name), "NONE", "NO"
+        yield *source.full_name(name), source.query_sql(name), "NONE", *["NO"] * 5
 
 
 def _sequences(source: CatalogSource) -> Rows:
@@ -137,7 +144,7 @@ def _sequences(source: CatalogSource) -> Rows:
             *source.full_name(name),
             s.type.name,
             *map(str, (s.start, s.minimum, s.maximum, s.increment)),
-            _yes(s.cycle),
+            *(_yes(s.cycle), _BITS[s.type.name], 2, 0),
         )
 
 
@@ -147,13 +154,14 @@ def _domains(source: CatalogSource) -> Rows:
             *source.full_name(name),
             *_data_type(domain.base),
             domain.default and source.expression_sql(domain.default, None),
+            *(*_type_details(source, domain.base, None), "1", *_rare_details(source, None)),
         )
 
 
 def _schemata(source: CatalogSource) -> Rows:
     for name in sorted(source.namespaces):
         owner = source.access.acl(ObjectKey("schema", source.names.schemas.get(name, name))).owner
-        yield source.database_name(source.names.path.database), name, owner
+        yield source.database_name(source.names.path.database), name, owner, *[None] * 4
 
 
 def _table_privileges(source: CatalogSource) -> Rows:
@@ -165,22 +173,32 @@ def _table_privileges(source: CatalogSource) -> Rows:
 
 
 _CONSTRAINT: Final = "constraint_catalog constraint_schema constraint_name"
+_RARE_DETAILS: Final = (
+    "collation_catalog collation_schema interval_precision:i character_set_catalog character_set_schema "
+    "character_set_name scope_catalog scope_schema scope_name maximum_cardinality:i"
+)
 _TABLE: Final = "table_catalog table_schema table_name"
 _PRIVILEGES: Final = SystemView(
     f"grantor grantee {_TABLE} privilege_type is_grantable with_hierarchy", _table_privileges
 )
 RELATIONS: Final = {
-    "tables": SystemView(f"{_TABLE} table_type is_insertable_into is_typed commit_action", _tables),
+    "tables": SystemView(
+        f"{_TABLE} table_type is_insertable_into is_typed commit_action self_referencing_column_name reference_generation "
+        "user_defined_type_catalog user_defined_type_schema user_defined_type_name",
+        _tables,
+    ),
     "columns": SystemView(
         f"{_TABLE} column_name ordinal_position:i column_default is_nullable data_type character_maximum_length:i "
         "numeric_precision:i numeric_scale:i is_identity identity_generation is_generated generation_expression "
         "character_octet_length:i numeric_precision_radix:i datetime_precision:i interval_type collation_name "
         "udt_catalog udt_schema udt_name domain_catalog domain_schema domain_name identity_start identity_increment "
-        "identity_maximum identity_minimum identity_cycle dtd_identifier is_updatable",
+        "identity_maximum identity_minimum identity_cycle dtd_identifier is_updatable is_self_referencing "
+        + _RARE_DETAILS,
         _columns,
     ),
     "table_constraints": SystemView(
-        f"{_CONSTRAINT} {_TABLE} constraint_type is_deferrable initially_deferred", _table_constraints
+        f"{_CONSTRAINT} {_TABLE} constraint_type is_deferrable initially_deferred enforced nulls_distinct",
+        _table_constraints,
     ),
     "key_column_usage": SystemView(
         f"{_CONSTRAINT} {_TABLE} column_name ordinal_position:i position_in_unique_constraint:i", _key_column_usage
@@ -192,18 +210,27 @@ RELATIONS: Final = {
         _referential_constraints,
     ),
     "check_constraints": SystemView(f"{_CONSTRAINT} check_clause", _check_constraints),
-    "views": SystemView(f"{_TABLE} view_definition check_option is_updatable", _views),
+    "views": SystemView(
+        f"{_TABLE} view_definition check_option is_updatable is_insertable_into is_trigger_updatable "
+        "is_trigger_deletable is_trigger_insertable_into",
+        _views,
+    ),
     "sequences": SystemView(
         "sequence_catalog sequence_schema sequence_name data_type start_value minimum_value maximum_value increment "
-        "cycle_option",
+        "cycle_option numeric_precision:i numeric_precision_radix:i numeric_scale:i",
         _sequences,
     ),
     "table_privileges": _PRIVILEGES,
     "role_table_grants": _PRIVILEGES,
-    "schemata": SystemView("catalog_name schema_name schema_owner", _schemata),
+    "schemata": SystemView(
+        "catalog_name schema_name schema_owner default_character_set_catalog default_character_set_schema "
+        "default_character_set_name sql_path",
+        _schemata,
+    ),
     "domains": SystemView(
         "domain_catalog domain_schema domain_name data_type character_maximum_length:i numeric_precision:i "
-        "numeric_scale:i domain_default",
+        "numeric_scale:i domain_default character_octet_length:i numeric_precision_radix:i datetime_precision:i "
+        f"interval_type collation_name udt_catalog udt_schema udt_name dtd_identifier {_RARE_DETAILS}",
         _domains,
     ),
     "triggers": SystemView(

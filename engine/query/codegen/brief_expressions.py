@@ -92,7 +92,7 @@ class BriefExpressions:
     def _with_quick_check(self, call: Call) -> Call:
         """Check the range of an integer result only if it is not small."""
         limits = call.known_type.integer_range
-        if limits is None or limits[1] < SMALL:
+        if limits is None or limits[0] > -SMALL:
             return call
         if call.template == "{0}" and isinstance(operand := call.args[0], Call):
             for variable, sequence, _ in self.drawn:

@@ -94,7 +94,7 @@ def _guard(slot: Slot, variable: str) -> str | None:
     limits = slot.type.integer_range
     if limits is not None and slot.mode == COMPARE:
         return f"type({variable}) is int"
-    if limits is not None and limits[1] > SMALL:
+    if limits is not None and limits[0] < -SMALL:
         is_small = f"{variable} < {SMALL} and {variable} > -{SMALL}"
         return f"type({variable}) is int and ({is_small} or {limits[0]} <= {variable} <= {limits[1]})"
     return slot.type.guard(variable)

@@ -98,7 +98,8 @@ def _operator(name: str, args: tuple[str, ...], result: str) -> Signature:
 def _operators() -> Iterator[Signature]:
     ordered = [*(t.name for t in _value_types() if t.has_order), "anyarray", "anyenum"]
     pairs = [(name, name) for name in ordered] + [("name", "text"), ("text", "name")]
-    pairs += product(("date", "timestamp without time zone", TIMESTAMPTZ.name), repeat=2)
+    moments = ("date", "timestamp without time zone", TIMESTAMPTZ.name)
+    pairs += product(moments, moments)
     for left, right in product(NUMBER_LADDER, repeat=2):
         if (left.is_integer, left.is_float) == (right.is_integer, right.is_float):
             pairs.append((left.name, right.name))

@@ -93,6 +93,14 @@ def test_pg_authid_is_for_superusers_and_has_no_passwords(con):
             con.execute(f"SELECT count(*) FROM {name}")
 
 
+def test_a_negative_parameter_wraps_in_every_write_path(con):
+    con.execute("CREATE TABLE scan (picture oid PRIMARY KEY)")
+    for number in (-1, -2, -3):
+        con.execute("INSERT INTO scan VALUES (?)", [number])
+    con.executemany("INSERT INTO scan VALUES (?)", [(-4,), (-5,)])
+    assert con.execute("SELECT min(picture), count(*) FROM scan").fetchall() == [(2**32 - 5, 5)]
+
+
 def test_the_driver_reports_name_and_oid_as_their_bases(con):
     description = con.execute("SELECT relname, oid FROM pg_class").description
     assert [column[1] for column in description] == ["text", "bigint"]
