@@ -14,6 +14,7 @@ from exdbsql.engine.query.ir.expressions import Expr
 from exdbsql.engine.query.ir.plan import OutputColumn, Plan, Project, output_columns, walk
 from exdbsql.engine.query.ir.statements import BoundStatement, Change, Merge, Update
 from exdbsql.engine.query.rules import optimise
+from exdbsql.engine.query.rules.unused_outputs import without_unused_outputs
 from exdbsql.engine.query.semantics.collation_keys import collate_statement
 from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import settle
@@ -27,7 +28,8 @@ def bind_statement(tree: syntax.Statement, context: StatementContext, database: 
     parts = [cte.statement for cte in tree.with_.tables] if tree.with_ else []
     if isinstance(tree, syntax.Query) and not any(isinstance(part, syntax.Change) for part in parts):
         plan = collate_statement(context, settle(context, QueryBinder(context).bind(tree, None)))
-        bound = BoundStatement("select", query=optimise(plan, statistics), columns=output_columns(plan))
+        optimised = optimise(without_unused_outputs(plan) if context.has_queries_in_from else plan, statistics)
+        bound = BoundStatement("select", query=optimised, columns=output_columns(plan))
     else:
         bound = _with_changes(tree, context, statistics)
     literal_lists.settle(context)

@@ -154,6 +154,7 @@ class FromBinder:
 
     def _result_columns(self, rel: int, plan: Plan, inherited: InheritedClause | None) -> Sequence[OutputColumn]:
         """The columns of a view or subquery that names can refer to. The locking clauses get the others."""
+        self.context.has_queries_in_from = True
         if self._locking is not None and inherited is not None:
             self._locking.add_query(rel, plan, inherited)
         return result_columns(plan, inherited)

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from exdbsql.engine.query.ir.expressions import Column, Expr, IsNull, Logical, true
+from exdbsql.engine.query.ir.expressions import Column, Expr, IsNull, true
 from exdbsql.engine.query.ir.plan import (
     CteScan,
     Derived,
@@ -49,14 +49,11 @@ def columns(source: Source) -> list[Expr]:
 
 def is_present(binder: ExpressionBinder, node: syntax.Node, source: Source) -> Expr | None:
     """The condition that an outer join found a row of `source`, or None if there always is one."""
-    if not source.optional:
+    if not source.optional or source.joined is not None:  # As in PostgreSQL, the row of a join is never NULL.
         return None
-    rels = {source.rel} if source.joined is None else used_rels(tuple(columns(source)))
-    markers = [one.marker for scope in binder.scope.outwards() for one in scope.relations if one.rel in rels]
-    tests = tuple(IsNull(BOOLEAN, False, marker, True) for marker in dict.fromkeys(markers) if marker is not None)
-    if not tests or None in markers:
+    if source.marker is None:
         raise binder.context.unsupported(node, f'the whole row of "{source.alias}" in an outer join')
-    return tests[0] if len(tests) == 1 else Logical(BOOLEAN, False, "or", tests)
+    return IsNull(BOOLEAN, False, source.marker, True)
 
 
 def with_markers(scope: Scope, plan: Plan, relations: Sequence[Source], sources: Sequence[Source]) -> Plan:

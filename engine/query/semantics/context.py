@@ -84,6 +84,7 @@ class StatementContext:
     next_cte: int = 0
     pin_literals: bool = False
     only_checks: bool = False
+    has_queries_in_from: bool = False
     name_log: NameLog | None = None
     runs: Runs = field(default_factory=Runs)
     made: dict[str, Any] = field(default_factory=dict)
