@@ -83,7 +83,9 @@ class _Block:
 
     values: Iterator[int] = field(default_factory=lambda: iter(()))
     size: int = BLOCK
-    stop: int | None = None
+    reserved: range = range(0)
+    last: int = 0
+    """The last of `values`. After a change of the increment, they are only a part of the `reserved` range."""
 
 
 @dataclass(slots=True, eq=False)
@@ -113,6 +115,8 @@ class SequenceValues:
         self._upcoming: dict[int, int] = {}
         self._increments: dict[int, int] = {}
         """By id, the distance from the last value to the next one. Logs and snapshots do not have it."""
+        self._too_close: dict[int, int] = {}
+        """By id, a value to skip in a cluster, because it follows the last one by a former, smaller increment."""
         self.ready: dict[int, Iterator[int]] = {}
         self._ready_for: dict[int, Sequence] = {}
         self.keep: Callable[[int, int], None] | None = None
@@ -136,9 +140,10 @@ class SequenceValues:
         with self._lock:
             self._take_back(sequence.id)
             upcoming, block = self._upcoming.get(sequence.id, sequence.start), self._blocks.get(sequence.id)
-            if block is None or block.stop != upcoming or sequence.cycle:
+            if block is None or block.reserved.stop != upcoming or sequence.cycle:
                 return upcoming
-            return upcoming - length_hint(block.values) * sequence.increment
+            left = length_hint(block.values)
+            return block.last - (left - 1) * sequence.increment if left else upcoming
 
     def _take_back(self, *sequence_ids: int) -> None:
         """Return the unused values in `ready`. One atomic call empties an iterator that other threads may hold."""
@@ -176,8 +181,9 @@ class SequenceValues:
                     size = max(sequence.cache, used_up.size)
                     taken = log.take(sequence.id, size)
                     with self._lock:
+                        values = iter(taken[1:] if self._too_close.pop(sequence.id, None) == taken.start else taken)
                         if self._blocks.get(sequence.id) is used_up:  # else it was set meanwhile: others may get these
-                            self._blocks[sequence.id] = _Block(iter(taken), min(size * 2, LARGEST_BLOCK), taken.stop)
+                            self._blocks[sequence.id] = _Block(values, min(size * 2, LARGEST_BLOCK), taken, taken[-1])
                             value = self._from_block(sequence)
         return value
 
@@ -274,6 +280,7 @@ class SequenceValues:
         with self._lock:
             self._take_back(sequence_id)
             self._increments.pop(sequence_id, None)
+            self._too_close.pop(sequence_id, None)
             if increment is not None:
                 self._increments[sequence_id] = increment
             self._upcoming[sequence_id] = upcoming
@@ -287,41 +294,51 @@ class SequenceValues:
         self.follow_options(before, after, in_cluster=in_cluster)
         ids = {sequence.id for sequence in after.sequences.values()}
         with self._lock:
-            for known in (self._upcoming, self._increments, self._blocks, self._kept):
+            for known in (self._upcoming, self._increments, self._too_close, self._blocks, self._kept):
                 for gone in [one for one in known if one not in ids]:
                     del known[gone]
 
     def follow_options(self, before: Dictionary, after: Dictionary, *, in_cluster: bool = False) -> None:
-        """Continue each altered sequence from its last value. Nodes of a cluster use only what all of them know (R2)."""
+        """Continue each altered sequence from its last value.
+
+        Nodes of a cluster may know different things about that value. Each adapts only its own blocks, and the shared
+        position stays (R2).
+        """
         if before.sequences == after.sequences:
             return
         former = {sequence.id: sequence for sequence in before.sequences.values()}
         with self._lock:
             self._take_back(*self._ready_for)
             for new in after.sequences.values():
-                if (old := former.get(new.id, new)) != new:
-                    self._kept.pop(new.id, None)
+                if (old := former.get(new.id, new)) == new:
+                    continue
+                self._kept.pop(new.id, None)
+                if in_cluster:
                     self._adapt_block(old, new)
-                    if in_cluster:
-                        self._increments.pop(new.id, None)
-                    if follows_level_2():
-                        self._adapt_position(old, new)
+                elif follows_level_2():
+                    self._adapt_position(old, new)
+                if new.id not in self._upcoming and old.start != new.start and follows_level_2():
+                    self._keep_start(old, new)
+
+    def _keep_start(self, old: Sequence, new: Sequence) -> None:
+        """A new START WITH applies only to RESTART."""
+        if new.minimum <= old.start <= new.maximum:
+            self._upcoming[new.id], self._increments[new.id] = old.start, UNUSED
 
     def _adapt_block(self, old: Sequence, new: Sequence) -> None:
         """Drop this node's block, unless it is the newest one: no other node has given out a later value then."""
-        block = self._blocks.pop(new.id, None)
-        left, end = [] if block is None else list(block.values), self._upcoming.get(new.id)
-        if not left or left[-1] + old.increment != end or old.increment * new.increment < 0:
+        block, upcoming = self._blocks.pop(new.id, _Block()), self._upcoming.get(new.id)
+        is_reversed = old.increment * new.increment < 0
+        if self._increments.get(new.id):
+            self._increments[new.id] = new.increment
+            if abs(new.increment) > abs(old.increment) and not is_reversed:
+                self._too_close[new.id] = self._upcoming[new.id]
+        if (first := next(block.values, None)) is None or block.reserved.stop != upcoming or is_reversed:
             return
-        values = range(
-            left[0] - old.increment + new.increment, left[-1] + (1 if new.increment > 0 else -1), new.increment
-        )
-        if (
-            values
-            and follows_level_2()
-            and all(new.minimum <= value <= new.maximum for value in (values[0], values[-1]))
-        ):
-            self._blocks[new.id] = _Block(iter(values))
+        end = block.reserved[-1] + (1 if new.increment > 0 else -1)
+        values = range(first - old.increment + new.increment, end, new.increment)
+        if values and all(new.minimum <= value <= new.maximum for value in (values[0], values[-1])):
+            self._blocks[new.id] = _Block(iter(values), reserved=block.reserved, last=values[-1])
 
     def _adapt_position(self, old: Sequence, new: Sequence) -> None:
         upcoming, increment = self._upcoming.get(new.id, old.start), self._increments.get(new.id)
@@ -331,8 +348,6 @@ class SequenceValues:
             increment = UNUSED if upcoming == old.start or is_smaller else old.increment
         if increment:
             self._upcoming[new.id], self._increments[new.id] = upcoming - increment + new.increment, new.increment
-        elif new.id not in self._upcoming and old.start != new.start and new.minimum <= old.start <= new.maximum:
-            self._upcoming[new.id], self._increments[new.id] = old.start, UNUSED  # START WITH only affects RESTART
 
     def replace(self, upcoming: Mapping[int, int]) -> None:
         """Install the sequence positions from another node."""

@@ -48,8 +48,8 @@ def made_sequence(name: str, options: SequenceOptions) -> Sequence:
 def altered_sequence(sequence: Sequence, options: SequenceOptions) -> Sequence:
     """The sequence after ALTER SEQUENCE, its owner unchanged. Raises ProgrammingError 22023."""
     altered = _checked(_with_options(sequence, options, new=False))
-    if (altered.increment, altered.start) != (sequence.increment, sequence.start):
-        prefer_level_2()  # level 1 does not continue from the last value
+    if altered.start != sequence.start:
+        prefer_level_2()  # level 1 also moves an unused sequence to the new start
     restart = options.restart
     if type(restart) is int and not altered.minimum <= restart <= altered.maximum:
         side, bound = ("less", "MINVALUE") if restart < altered.minimum else ("greater", "MAXVALUE")

@@ -58,5 +58,8 @@ def test_the_key_of_a_local_table_cannot_change(sessions):
 def test_a_sequence_continues_from_its_last_value(sessions):
     one, other = sessions
     run(one, "CREATE SEQUENCE s; SELECT nextval('s'); ALTER SEQUENCE s INCREMENT 10")
-    assert run(one, "SELECT nextval('s') FROM generate_series(1, 3)") == [(11,), (21,), (31,)]
-    assert run(other, "SELECT nextval('s')") == [(42,)]  # the first block ended at 32
+    assert run(one, "SELECT nextval('s'); SELECT last_value FROM s") == [(11,)]
+    assert run(one, "SELECT nextval('s') FROM generate_series(1, 2)") == [(21,), (31,)]
+    assert run(other, "SELECT nextval('s')") == [(43,)]  # the first block ended at 32
+    run(one, "ALTER SEQUENCE s RESTART 1000; ALTER SEQUENCE s INCREMENT 50")
+    assert run(other, "SELECT nextval('s'); ALTER SEQUENCE s INCREMENT 2; SELECT nextval('s')") == [(1002,)]
