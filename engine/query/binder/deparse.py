@@ -21,7 +21,7 @@ from exdbsql.schema.syntax import nodes as syntax
 from exdbsql.schema.syntax.tree import walk
 from exdbsql.schema.types.catalog_types import CatalogType
 from exdbsql.schema.types.domain_types import base_and_domain
-from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, NUMERIC, TEXT, SqlType, array_of
+from exdbsql.schema.types.sql_types import BOOLEAN, INTEGER, NUMERIC, TEXT, VARCHAR, SqlType, array_of
 from exdbsql.schema.values.session_zone import in_utc
 
 _NEVER, _OR, _AND, _NOT, _OPERATOR, _SUM, _PRODUCT, _ATOM = range(8)
@@ -198,7 +198,9 @@ class _Printer:
         if isinstance(operand, (syntax.String, syntax.Null)):
             return self._as(operand, target)
         if isinstance(operand, syntax.Array) and target.is_array:
-            return self._array(operand, target)
+            # This is the printed form of an IN list. PostgreSQL would move the cast, so a restored dump would differ.
+            is_in_list = target.element == TEXT and {self._type(one) for one in operand.elements} == {VARCHAR}
+            return self._cast(self.print(operand), target) if is_in_list else self._array(operand, target)
         is_same = self._binder.bind(operand).type == target and not self._has_domain(operand)
         return self.print(operand) if is_same else self._converted(operand, target)
 

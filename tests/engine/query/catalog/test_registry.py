@@ -118,10 +118,8 @@ def test_a_printed_definition_prints_as_itself(con):
     con.execute(f"CREATE TABLE again (LIKE t, {', '.join(text for (text,) in first)})")
     second = con.execute(checks, ["again"]).fetchall()
     assert len(second) == len(first) > 50
-    # PostgreSQL also moves the cast of a whole array to its elements, and flattens a chain of AND or OR.
-    assert [
-        text for (text,) in set(first) - set(second) if not any(w in text for w in ("ARRAY[", " AND ", " OR "))
-    ] == []
+    # PostgreSQL also flattens a chain of AND or OR.
+    assert [text for (text,) in set(first) - set(second) if not any(w in text for w in (" AND ", " OR "))] == []
 
 
 class Blocks:
