@@ -7,12 +7,12 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import check_name, did_you_mean
 from exdbsql.schema.changes.alter_renames import rename_constraint
 from exdbsql.schema.changes.type_rules import require_no_such_type
-from exdbsql.schema.changes.view_dependencies import RelationChange, with_adapted_views
+from exdbsql.schema.changes.view_dependencies import RelationChange, resolver, with_adapted_views
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_actions import RenameConstraint
 from exdbsql.schema.model.ddl_statements import AlterIndex, AlterSequence, AlterView
 from exdbsql.schema.model.expressions import with_renamed_sequence
-from exdbsql.schema.model.table import Table
+from exdbsql.schema.model.table import CommentKey, Table, View
 from exdbsql.schema.model.table_rules import require_new_relation
 
 if TYPE_CHECKING:
@@ -28,11 +28,27 @@ def rename_index(dictionary: "Dictionary", stmt: AlterIndex) -> "Dictionary":
 
 
 def rename_view(dictionary: "Dictionary", stmt: AlterView) -> "Dictionary":
-    """The dictionary with the view renamed, also in the views that read it."""
+    """The dictionary with the view or its column renamed, also in the views that read it."""
+    if stmt.column is not None and stmt.name in dictionary.views:
+        return _rename_view_column(dictionary, dictionary.views[stmt.name], *stmt.column)
     made = _renamed(dictionary, stmt, "VIEW")
-    return (
-        made if made is dictionary else with_adapted_views(dictionary, made, RelationChange(stmt.name, stmt.new_name))
-    )
+    if made is dictionary:
+        return made
+    return with_adapted_views(dictionary, made, RelationChange(stmt.name, stmt.new_name))
+
+
+def _rename_view_column(dictionary: "Dictionary", view: View, old: str, new: str) -> "Dictionary":
+    names = resolver().column_names(view.name, dictionary)
+    if old not in names:
+        raise ProgrammingError(f'column "{old}" does not exist', sqlstate=sqlstate.UNDEFINED_COLUMN)
+    if new in names:
+        message = f'column "{new}" of relation "{view.name}" already exists'
+        raise ProgrammingError(message, sqlstate=sqlstate.DUPLICATE_COLUMN)
+    renamed = replace(view, columns=tuple(new if name == old else name for name in names))
+    commented = CommentKey("COLUMN", view.name, old)
+    comments = {replace(key, part=new) if key == commented else key: text for key, text in dictionary.comments.items()}
+    made = dictionary.changed(views={**dictionary.views, view.name: renamed}, comments=comments)
+    return with_adapted_views(dictionary, made, RelationChange(view.name, view.name, {old: new}))
 
 
 def rename_sequence(dictionary: "Dictionary", stmt: AlterSequence) -> "Dictionary":

@@ -4,7 +4,7 @@ from typing import TYPE_CHECKING
 
 from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.model import ddl_statements as ddl
-from exdbsql.schema.model.ddl_actions import RenameTable, StorageSetting
+from exdbsql.schema.model.ddl_actions import RenameColumn, RenameTable, StorageSetting
 from exdbsql.schema.model.sequences import SequenceOptions
 
 if TYPE_CHECKING:
@@ -26,6 +26,9 @@ def for_actual_kind(dictionary: "Dictionary", statement: ddl.DdlStatement) -> dd
     if isinstance(first, RenameTable):
         needs_level_2("ALTER TABLE on another kind of relation")
         return _rename(dictionary, name, first.name, statement.role)
+    if isinstance(first, RenameColumn) and name in dictionary.views:
+        needs_level_2("renaming a column of a view")
+        return ddl.AlterView(name, name, column=(first.name, first.new_name), role=statement.role)
     if name not in dictionary.views and all(action == StorageSetting() for action in statement.actions):
         needs_level_2("ALTER TABLE on another kind of relation")
         return ddl.NoEffect("ALTER TABLE", name, role=statement.role)

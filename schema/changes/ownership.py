@@ -132,7 +132,7 @@ def _adds_name(statement: ddl.DdlStatement) -> bool:
         case ddl.AlterTable():
             return any(isinstance(action, RenameTable) for action in statement.actions)
         case ddl.AlterView() | ddl.AlterIndex() | ddl.AlterSequence():
-            return statement.new_name is not None
+            return statement.new_name not in (None, statement.name)
     return isinstance(statement, (ddl.CreateTable, ddl.CreateView, ddl.CreateSequence, ddl.CreateIndex, ddl.CreateType))
 
 

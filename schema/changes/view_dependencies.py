@@ -3,7 +3,7 @@
 Only the binder knows what the names in a query refer to, so the query layer registers a `ViewResolver`.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
@@ -32,6 +32,7 @@ class RelationChange:
 class ViewResolver:
     """The functions of `exdbsql.engine.query.definitions.view_resolution`."""
 
+    column_names: Callable[[str, "Dictionary"], Sequence[str]]
     resolved_query: Callable[[str, "Dictionary"], str]
     used_columns: Callable[[str, "Dictionary", str], set[str]]
     adapted_query: Callable[[str, "Dictionary", "Dictionary", RelationChange], str]

@@ -222,6 +222,12 @@ def _read_rename(reader: TokenReader) -> DdlStatement:
         return SetViewOptions(name, options, if_exists)
     if accept_parameter_change(reader) or (kind.is_word("index") and _accept_index_setting(reader)):
         return NoEffect(what, None if if_exists else name)
+    if kind.is_word("view") and not reader.next_is("rename", "to") and reader.accept("rename"):
+        needs_level_2("renaming a column of a view")
+        reader.accept("column")
+        column = reader.name("a column name")
+        reader.expect("to")
+        return AlterView(name, name, if_exists, (column, reader.name("a new name")))
     if not reader.accept("rename", "to"):
         following = reader.peek()
         raise reader.not_supported(what if following is None else f"{what} ... {following.value.upper()}")

@@ -83,10 +83,10 @@ class ResolvingReader(TokenReader):
             reference = reference._replace(parts=parts)
         with self.at(reference.start):
             stored = reference.stored(names)
-            if reference.kind == "relation" and len(parts) == 1 and not names.is_relation(stored):
-                if parts[0].startswith("pg_"):
-                    self.replacements[reference.start, reference.end] = f"pg_catalog.{quote_name(parts[0])}"
-                    return
+            is_catalog = reference.kind == "relation" and len(parts) == 1 and parts[0].startswith("pg_")
+            if is_catalog and not names.is_relation(stored):
+                self.replacements[reference.start, reference.end] = f"pg_catalog.{quote_name(parts[0])}"
+                return
             if reference.kind == "type" and stored not in names.dictionary.types:
                 if reference.stored(Names(names.dictionary, STORED_PATH)) in names.dictionary.types:
                     raise ProgrammingError(f'type "{parts[-1]}" does not exist', sqlstate=UNDEFINED_OBJECT)

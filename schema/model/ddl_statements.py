@@ -246,11 +246,12 @@ class SetViewOptions(Statement):
 
 @dataclass(frozen=True, slots=True)
 class AlterView(Statement):
-    """``ALTER VIEW ... RENAME TO``."""
+    """``ALTER VIEW ... RENAME TO``, or with `column` (its old and new name) ``RENAME COLUMN``."""
 
     name: str
     new_name: str
     if_exists: bool = False
+    column: tuple[str, str] | None = None
 
 
 @dataclass(frozen=True, slots=True)

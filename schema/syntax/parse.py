@@ -15,18 +15,20 @@ from exdbsql.schema.errors import OperationalError
 from exdbsql.schema.syntax import nodes
 from exdbsql.schema.syntax.operators import read_expression
 from exdbsql.schema.syntax.queries import read_query, read_statement
-from exdbsql.schema.syntax.reader import END, Reader, syntax_error
-from exdbsql.schema.syntax.reader import Placeholders as Placeholders
+from exdbsql.schema.syntax.reader import END, Placeholders, Reader, syntax_error
+
+__all__ = ["ParsedStatement", "Placeholders", "parse_expression", "parse_query", "parse_statement"]
 
 T = TypeVar("T")
 
 _MAX_TEXT_LENGTH: Final = 16 * 1024 * 1024
 _BEGINNINGS: Final = frozenset({"select", "with", "values", "table", "(", "insert", "update", "delete", "merge"})
-_OTHER_VERBS: Final = """
+_UTILITY_WORDS: Final = """
     abort alter analyze begin call checkpoint close cluster comment commit copy create deallocate declare discard do
     drop end execute explain fetch gather grant listen lock notify prepare refresh reindex release reset revoke rollback
     savepoint scatter set show start truncate vacuum
-""".split()
+"""
+_OTHER_VERBS: Final = frozenset(_UTILITY_WORDS.split())
 _DEPTH_CHANGES: Final = {"(": 1, "[": 1, "case": 1, ")": -1, "]": -1, "end": -1}
 _PREFIXES: Final = frozenset({"not", "-", "+", "~"})
 

@@ -212,9 +212,8 @@ class Reader:
 
     def _hint(self) -> str | None:
         previous = self.keys[self.at - 1]
-        if found := _FORMAT_PLACEHOLDER.search(self.text, self.start, self.tokens[self.at + 4].end):
-            if found.start() < self.tokens[self.at].end:
-                return f"write the placeholder as {f':{found[1]}' if found[1] else '?'} instead of {found[0]}"
+        if found := _FORMAT_PLACEHOLDER.match(self.text, self.start):
+            return f"write the placeholder as {f':{found[1]}' if found[1] else '?'} instead of {found[0]}"
         if self.key == ";":
             return "execute each statement separately"
         if self.key == "$":

@@ -19,7 +19,7 @@ from exdbsql.engine.query.definitions.row_functions import (
     row_functions,
 )
 from exdbsql.engine.query.definitions.view_checks import check_views
-from exdbsql.engine.query.definitions.view_resolution import adapted_query, resolved_query, used_columns
+from exdbsql.engine.query.definitions.view_resolution import adapted_query, column_names, resolved_query, used_columns
 from exdbsql.schema.changes.view_dependencies import ViewResolver
 
 COMPILER: Final = DefinitionCompiler(
@@ -36,4 +36,4 @@ COMPILER: Final = DefinitionCompiler(
     check_views=check_views,
     check_view=check_view,
 )
-VIEW_RESOLVER: Final = ViewResolver(resolved_query, used_columns, adapted_query)
+VIEW_RESOLVER: Final = ViewResolver(column_names, resolved_query, used_columns, adapted_query)

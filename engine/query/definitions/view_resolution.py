@@ -61,7 +61,9 @@ def _stored(dictionary: Dictionary) -> Dictionary:
     return replace(dictionary, views={name: v for name, v in dictionary.views.items() if name not in dictionary.tables})
 
 
-def _column_names(relation: str, dictionary: Dictionary) -> Sequence[str]:
+def column_names(relation: str, dictionary: Dictionary) -> Sequence[str]:
+    """The columns of a table or a view."""
+    dictionary = _stored(dictionary)
     table = dictionary.tables.get(relation)
     return bind_stored(check_view, dictionary.views[relation], dictionary) if table is None else table.column_names
 
@@ -75,9 +77,9 @@ def resolved_query(query: str, dictionary: Dictionary) -> str:
     bound = _bound(query, _stored(dictionary))
     edits: _Edits = {}
     for node, one in bound.log.columns.items():
-        if one.qualifier and not (one.source is not None and one.source.is_scalar and len(node.parts) == 1):
-            if one.name == node.parts[-1]:
-                edits[node.start, node.end] = _dotted(*one.qualifier, one.name)
+        is_value = one.source is not None and one.source.is_scalar and len(node.parts) == 1
+        if one.qualifier and not is_value:
+            edits[node.start, node.end] = _dotted(*one.qualifier, one.name)
     for target in find_all(bound.tree, syntax.Target):
         columns = bound.log.stars.get(target.value, ())
         names = [one.name for one in columns]
@@ -104,14 +106,14 @@ def resolved_query(query: str, dictionary: Dictionary) -> str:
 def used_columns(query: str, dictionary: Dictionary, relation: str) -> set[str]:
     """The columns of a relation that a query depends on."""
     dictionary = _stored(dictionary)
-    names = _column_names(relation, dictionary)
+    names = column_names(relation, dictionary)
     return {names[position] for position in _bound(query, dictionary).used(relation)}
 
 
 def adapted_query(query: str, before: Dictionary, after: Dictionary, change: RelationChange) -> str:
     """The text that means in `after` what `query` means in `before`. The query must not use a dropped column."""
     before, after = _stored(before), _stored(after)
-    old, new = _column_names(change.name, before), _column_names(change.new_name, after)
+    old, new = column_names(change.name, before), _column_names(change.new_name, after)
     if (change.name, old) == (change.new_name, new):
         return query
     positions = {change.renamed_columns.get(name, name): i for i, name in enumerate(old)}
@@ -161,7 +163,7 @@ class _Adapter:
         if node.alias is not None or listed or alias != bare_name(stored):
             text += f" {quote_name(alias)}" + (f"({quote_names(seen[:listed])})" if listed else "")
         self._edits[node.start, node.end if node.alias is None else node.alias.end] = text
-        self._references(source, alias, {origin: name for origin, name in zip(self._origins, seen, strict=True)})
+        self._references(source, alias, dict(zip(self._origins, seen, strict=True)))
 
     def _needs_alias(self, alias: str) -> bool:
         """Whether the relation must keep its name in the query, because that name is used alone or the new one is taken."""

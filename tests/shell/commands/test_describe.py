@@ -92,7 +92,10 @@ def test_a_view(bench):
         "\n"
     )
     bench.run("\\sql rough")
-    assert bench.written() == "CREATE VIEW rough AS SELECT visits.site, visits.sea AS was FROM visits WHERE visits.sea = 'rough';\n"
+    assert (
+        bench.written()
+        == "CREATE VIEW rough AS SELECT visits.site, visits.sea AS was FROM visits WHERE visits.sea = 'rough';\n"
+    )
     bench.run("\\dv")
     assert "rough | SELECT visits.site" in bench.written()
 
