@@ -113,7 +113,7 @@ def used_columns(query: str, dictionary: Dictionary, relation: str) -> set[str]:
 def adapted_query(query: str, before: Dictionary, after: Dictionary, change: RelationChange) -> str:
     """The text that means in `after` what `query` means in `before`. The query must not use a dropped column."""
     before, after = _stored(before), _stored(after)
-    old, new = column_names(change.name, before), _column_names(change.new_name, after)
+    old, new = column_names(change.name, before), column_names(change.new_name, after)
     if (change.name, old) == (change.new_name, new):
         return query
     positions = {change.renamed_columns.get(name, name): i for i, name in enumerate(old)}
