@@ -124,7 +124,11 @@ def _fields(context: StatementContext, node: syntax.Node, record: Expr) -> list[
     else:
         message = f"column notation applied to type {operators.type_name(record.type)}, which is not a composite type"
         raise context.error(node, message, sqlstate.WRONG_OBJECT_TYPE)
-    return [(name, Call(kind, True, "field", f"{{0}}[{i}]", (record,))) for i, (name, kind) in enumerate(attributes)]
+    values = "values" if record.known_type.is_record else "elements"
+    return [
+        (name, Call(kind, True, "field", f"{{0}}.{values}[{i}]", (record,)))
+        for i, (name, kind) in enumerate(attributes)
+    ]
 
 
 def is_null(record: Expr, negated: bool) -> Expr:
