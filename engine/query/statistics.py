@@ -180,6 +180,8 @@ class DatabaseStatistics:
         known = 0 if self.context is None else len(self.context.literals)
         if not used_rels(condition) <= {rel}:
             return False
+        if any(isinstance(item, Call) and item.name == "ctid" for item in walk(condition)):  # Samples have no keys.
+            return False
         return all(
             isinstance(item, Expr) and not (isinstance(item, Param) and item.slot >= known) for item in walk(condition)
         )

@@ -1,4 +1,4 @@
-"""A view of the release with a nested join is kept by every node. Only reading it fails."""
+"""A view of the release with a nested join is kept by every node. Reading it joins all its tables."""
 
 import pytest
 import released
@@ -26,9 +26,9 @@ if sys.argv[2] == "checkpoint":
 
 
 def assert_kept(connection):
+    connection.execute("INSERT INTO t (id) VALUES (1)")
     for view in ("v", "above"):
-        with pytest.raises(exdbsql.NotSupportedError, match="nested JOIN"):
-            connection.execute(f"SELECT * FROM {view}")
+        assert connection.execute(f"SELECT * FROM {view}").fetchall() == []  # The release gave one row.
     columns = "SELECT table_name FROM information_schema.columns WHERE column_name = 'id' AND table_schema = 'public'"
     assert sorted(connection.execute(columns).fetchall()) == [("above",), ("t",), ("v",)]
 
@@ -52,6 +52,7 @@ def test_view_logged_by_a_released_node(tmp_path):
     ):
         with pytest.raises(exdbsql.NotSupportedError, match="nested JOIN"):
             new.execute(VIEW)
+        new.execute("CREATE VIEW plain AS SELECT a.spare FROM t a JOIN (t b JOIN t c ON false) ON true")
         for statement in (VIEW, *LATER):
             old.execute(statement)
         new.execute("SELECT * FROM t")

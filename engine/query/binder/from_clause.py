@@ -106,7 +106,7 @@ class FromBinder:
 
     def _function_view(self, node: syntax.TableRef, alias: str, rel: int) -> Plan | None:
         """A system view whose rows a function computes."""
-        *_, schema, name = None, *node.parts
+        schema, name = node.parts[-2] if len(node.parts) > 1 else None, node.parts[-1]
         if name not in FUNCTION_VIEWS:
             return None
         if schema == "public" and name.startswith("pg_stat_statements"):  # where PostgreSQL installs the extension

@@ -93,7 +93,7 @@ class CommonTables:
                 raise self.context.error(cte, message, sqlstate.INVALID_RECURSION)
             change = bind_change(cte.statement, self.define(cte.statement.with_, inner, parent))
             self.made.append(BoundTable(number, cte.name, change))
-            columns = change.returning and self._columns(cte, change.returning.columns, nullable=True)
+            columns = None if change.returning is None else self._columns(cte, change.returning.columns, nullable=True)
             inner.ctes[cte.name] = CommonTable(number, columns)
         return inner
 

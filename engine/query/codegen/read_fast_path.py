@@ -70,6 +70,8 @@ def compile_read(
 
 
 def _is_accepted(part: Any) -> bool:
+    if isinstance(part, Scan) and part.keyed:
+        return False
     if isinstance(part, Call):
         return part.template == "{0}" or (part.known_type.is_integer and is_harmless(part))
     return isinstance(part, _ACCEPTED) or not isinstance(part, Expr)

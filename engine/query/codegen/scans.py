@@ -322,7 +322,9 @@ class ScanCompiler:
 
 
 def _has_simple_filters(plan: Scan) -> bool:
-    """Whether the filters depend only on the row and may be evaluated twice."""
+    """Whether the filters depend only on the stored row and may be evaluated twice."""
+    if plan.keyed and any(isinstance(part, Column) and part.index == plan.width - 1 for part in walk(plan.filters)):
+        return False
     has_subquery = any(isinstance(part, Plan) for part in walk(plan.filters))
     return not has_subquery and used_rels(plan.filters) == {plan.rel} and gives_the_same(plan.filters)
 

@@ -48,7 +48,8 @@ def column_name(node: syntax.Expression, bound: Expr) -> str:
             case syntax.Subscript() | syntax.Collate() | syntax.Field():
                 node = node.operand
             case syntax.Cast():
-                node, fallback = node.operand, fallback or _type_name(node.type)
+                fallback = fallback or _type_name(node.type)
+                node = node.operand
             case syntax.Case(default=default):
                 node, fallback = default or syntax.Null(node.start), fallback or "case"
             case syntax.Subquery(query=query):

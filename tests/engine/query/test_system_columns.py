@@ -32,6 +32,16 @@ def test_an_identifier_finds_its_row(con, form):
         assert con.execute("SELECT id FROM t WHERE ctid = ?", (place,)).fetchall() == [(key,)]
 
 
+def test_a_given_identifier_without_a_primary_key(con):
+    con.execute("INSERT INTO log SELECT 1 FROM generate_series(1, 500)")
+    (place,) = con.execute("SELECT max(ctid)::text FROM log").fetchone()
+    assert con.execute(f"SELECT id FROM log JOIN t ON id = log.n WHERE log.ctid = '{place}'").fetchall() == [(1,)]
+    assert con.execute("UPDATE log SET n = 2 WHERE ctid = ?", (place,)).rowcount == 1
+    con.execute("CREATE INDEX ON log (n)")
+    assert con.execute("SELECT ctid::text FROM log WHERE n = ?", (2,)).fetchall() == [(place,)]
+    assert con.execute("DELETE FROM log WHERE ctid = ? RETURNING n", (place,)).fetchall() == [(2,)]
+
+
 def test_values_survive_encoding(tmp_path):
     """Other nodes decode their rows as recovery does."""
     with closing(exdbsql.connect(tmp_path / "db")) as con:
