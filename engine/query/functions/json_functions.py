@@ -104,7 +104,7 @@ for _n in range(3):
     _add("jsonb_path_query", (JSONB, TEXT, *_more), JSONB, p.jsonb_path_query, rows=_column)
 _operator("@?", (JSONB, TEXT), BOOLEAN, p.path_exists_operator, nullable=True)
 _operator("@@", (JSONB, TEXT), BOOLEAN, p.path_match_operator, nullable=True)
-FUNCTIONS += [
+_IN_SESSION_ZONE: Final = [
     replace(
         one,
         name=f"{one.name}_tz",
@@ -114,6 +114,7 @@ FUNCTIONS += [
     for one in FUNCTIONS
     if one.name.startswith("jsonb_path_")
 ]
+FUNCTIONS.extend(_IN_SESSION_ZONE)
 
 _OPERATOR_NAMES: Final = {
     "@>": "contains",
