@@ -98,7 +98,7 @@ def test_functions_that_the_release_lacks_are_listed():
     at_level_1 = {
         name for name, overloads in REGISTRY.functions.items() if not all(one.is_level_2 for one in overloads)
     }
-    assert at_level_1 - set(known) == ADDED
+    assert at_level_1 - {*known, "row_to_json"} == ADDED  # the release binds row_to_json without a signature
 
 
 @pytest.fixture

@@ -91,6 +91,7 @@ _add("overlay", (BYTEA, BYTEA, INTEGER), BYTEA, b.overlay_bytes)
 _add("overlay", (BYTEA, BYTEA, INTEGER, INTEGER), BYTEA, b.overlay_bytes)
 FUNCTIONS.append(Function("strpos", (BYTEA, BYTEA), INTEGER, "({0}.find({1}) + 1)"))
 _add("normalize", (TEXT,), TEXT, t.normalize)
+_add("normalize", (TEXT, TEXT), TEXT, t.normalize, is_level_2=True)
 _add("parse_ident", (TEXT,), _TEXTS, t.parse_ident)
 _add("parse_ident", (TEXT, BOOLEAN), _TEXTS, t.parse_ident, is_level_2=True)
 for _form in ((), (TEXT,)):

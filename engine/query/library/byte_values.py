@@ -29,7 +29,8 @@ def encode(data: bytes, form: str) -> str:
         case "base64":
             check_size(4 * len(data) // 3)
             whole = base64.b64encode(data).decode()
-            return "\n".join(whole[i : i + 76] for i in range(0, len(whole), 76))
+            ends_line = len(data) % 57 == 0 and follows_level_2()  # each full line ends in a line break
+            return "\n".join(whole[i : i + 76] for i in range(0, len(whole) + ends_line, 76))
         case "escape":
             return "".join("\\\\" if b == 92 else f"\\{b:03o}" if b == 0 or b > 127 else chr(b) for b in data)
     raise DataError(f'unrecognized encoding: "{form}"', sqlstate=_INVALID, hint="one of base64, escape, hex")

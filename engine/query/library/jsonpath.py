@@ -398,7 +398,7 @@ def _is_of_the_document(error: Error) -> bool:
 def _start(document: Jsonb, path: str, variables: Jsonb | None, uses_zone: bool) -> tuple[_Run, Node]:
     parsed = parse_path(path)
     if parsed.is_level_2:
-        needs_level_2("jsonpath with .datetime(), .keyvalue() or !exists")
+        needs_level_2("jsonpath with .datetime(), .keyvalue(), !exists or an escape that JSON lacks")
     given = {} if variables is None else variables.root
     if not isinstance(given, dict):
         raise _error('"vars" argument is not an object', "22023")

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 import re
+import sys
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
@@ -28,6 +29,7 @@ _TOKEN: Final = re.compile(
     )""",
     re.VERBOSE | re.DOTALL,
 )
+_ESCAPE: Final = re.compile(r"\\(?:x(?P<byte>[0-9a-fA-F]{2})|u\{(?P<code>[0-9a-fA-F]{1,6})\}|(?P<other>.))", re.DOTALL)
 _COMPARISONS: Final = {"==": "==", "!=": "!=", "<>": "!=", "<": "<", "<=": "<=", ">": ">", ">=": ">="}
 _METHODS: Final = frozenset({"abs", "size", "type", "floor", "ceiling", "double"})
 _LEVEL_2_METHODS: Final = frozenset({"datetime", "keyvalue"})
@@ -51,6 +53,13 @@ def parse_path(text: str) -> Path:
 def is_predicate(node: Node) -> bool:
     """Whether a node is true, false or unknown, rather than a sequence of items."""
     return node[0] in _PREDICATES
+
+
+def _as_json_escape(found: re.Match[str]) -> str:
+    """Spell an escape of jsonpath as JSON does. A backslash before another character has no effect."""
+    if digits := found["byte"] or found["code"]:
+        return json.dumps(chr(min(int(digits, 16), sys.maxunicode)))[1:-1]
+    return found[0] if found["other"] in '"\\/bfnrtux' else "\\u000b" if found["other"] == "v" else found["other"]
 
 
 def _misplaced(message: str) -> DataError:
@@ -231,8 +240,10 @@ class _Parser:
         return self.unquoted(text)
 
     def unquoted(self, text: str) -> str:
+        standard = _ESCAPE.sub(_as_json_escape, text)
+        self.is_level_2 |= standard != text
         try:
-            return str(json.loads(text, strict=False))
+            return str(json.loads(standard, strict=False))
         except ValueError:
             raise self.failure(text) from None
 

@@ -18,9 +18,14 @@ from exdbsql.schema.values.array import Array
 _INVALID: Final = sqlstate.INVALID_PARAMETER_VALUE
 
 
-@lru_cache(maxsize=512)
 def expression(pattern: str, flags: str) -> Expression:
     """A pattern with PostgreSQL's flags."""
+    return _expression(pattern, flags, follows_level_2())
+
+
+@lru_cache(maxsize=512)
+def _expression(pattern: str, flags: str, is_level_2: bool) -> Expression:
+    """`is_level_2` keeps the translations of the feature levels apart in the cache."""
     options = with_options(re.DOTALL, flags.replace("g", ""), _INVALID)
     if "q" in flags:
         return compiled(re.escape(pattern), options & ~re.VERBOSE)
@@ -50,6 +55,8 @@ def _expanded(replacement: str, found: Match) -> str:
 def _back(found: Match, name: str) -> str:
     if name == "\\":
         return name
+    if name == "0" and follows_level_2():  # it is no back reference
+        return "\\0"
     number = 0 if name == "&" else int(name)
     return (found.group(number) or "") if number <= (found.re.groups or 0) else ""
 

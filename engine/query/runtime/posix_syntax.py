@@ -6,8 +6,12 @@ PostgreSQL supports is rejected.
 """
 
 import re
+from collections.abc import Callable
+from functools import cache
+from itertools import groupby
 from typing import Final
 
+from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
 from exdbsql.schema.errors import DataError, NotSupportedError
 
 _CLASSES: Final = {
@@ -24,7 +28,18 @@ _CLASSES: Final = {
     "graph": "!-~",
     "print": " -~",
     "word": r"\w",
+    "ascii": r"\x00-\x7f",
 }
+_BEYOND_ASCII: Final[dict[str, Callable[[str], bool]]] = {
+    **dict.fromkeys(("alpha", "alnum"), lambda c: c.isalpha() or c.isdecimal()),
+    "upper": str.isupper,
+    "lower": str.islower,
+    **dict.fromkeys(("graph", "print"), str.isprintable),
+    "punct": lambda c: c.isprintable() and not (c.isalpha() or c.isdecimal()),
+}
+"""The classes that also have other characters than ASCII, as in the locale C.UTF-8."""
+_LAST_CLASSIFIED: Final = 0x323AF
+_HEXADECIMAL: Final = re.compile(r"\\x([0-9a-fA-F]+)")
 _PLACES: Final = {"y": r"\b", "Y": r"\B", "m": r"\b(?=\w)", "M": r"\b(?<=\w)", "A": r"\A", "Z": r"\Z"}
 _ESCAPES: Final = {"b": r"\x08", "B": r"\\", "e": r"\x1b"}
 _BOUNDS: Final = {"[[:<:]]": _PLACES["m"], "[[:>:]]": _PLACES["M"]}
@@ -48,8 +63,8 @@ _SET_CHARACTERS: Final = frozenset("[&|~")
 """They begin an operation between sets in what Python may come to read."""
 
 
-def in_python(pattern: str, flags: int) -> tuple[str, bool]:
-    """The pattern as `re` is to read it with these flags, and whether it has syntax that feature level 1 lacks.
+def in_python(pattern: str, flags: int) -> str:
+    """The pattern as `re` is to read it with these flags.
 
     Raises:
         DataError: 2201B, PostgreSQL would not take it.
@@ -57,8 +72,7 @@ def in_python(pattern: str, flags: int) -> tuple[str, bool]:
     """
     if pattern.startswith("***"):
         raise DataError("invalid regular expression: quantifier operand invalid", sqlstate="2201B")
-    reader = _Reader(pattern, flags)
-    return "".join(reader.parts()), reader.needs_level_2
+    return "".join(_Reader(pattern, flags).parts())
 
 
 def with_options(flags: int, letters: str, state: str) -> int:
@@ -93,7 +107,6 @@ class _Reader:
         self._ends = "$" if flags & re.MULTILINE else r"\Z"
         self._brackets_stop = not flags & re.DOTALL
         self._comments = bool(flags & re.VERBOSE)
-        self.needs_level_2 = False
 
     def parts(self) -> list[str]:
         """The pattern, piece by piece."""
@@ -114,10 +127,10 @@ class _Reader:
             case "$":
                 return self._taken(1, self._ends)
             case "(" if rest[1:4] in ("?<=", "?<!"):
-                self.needs_level_2 = True
+                needs_level_2("lookbehind in a regular expression")
                 return self._taken(4, rest[:4])
             case "(" if rest[1:3] == "?#":
-                self.needs_level_2 = True
+                needs_level_2("a comment in a regular expression")
                 return self._taken(len(self._pattern[self._at :].partition(")")[0]) + 1, "")
             case "(" if rest[1:2] == "?" and rest[2:3] not in (":", "=", "!"):
                 raise DataError("invalid regular expression: quantifier operand invalid", sqlstate="2201B")
@@ -144,6 +157,8 @@ class _Reader:
         letter = self._pattern[self._at + 1 : self._at + 2]
         if letter in _PLACES and in_bracket:
             raise DataError("invalid regular expression: invalid escape \\ sequence", sqlstate="2201B")
+        if (code := _HEXADECIMAL.match(self._pattern, self._at)) and follows_level_2():
+            return self._taken(len(code[0]), f"\\U{int(code[1][:9], 16):08x}")
         if letter == "c" and self._at + 2 < len(self._pattern):
             return self._taken(3, f"\\x{ord(self._pattern[self._at + 2]) & 31:02x}")
         return self._taken(2, _PLACES.get(letter) or _ESCAPES.get(letter) or f"\\{letter}")
@@ -176,7 +191,17 @@ class _Reader:
                 sqlstate="2201B",
                 hint=f"the classes are {', '.join(_CLASSES)}",
             )
-        return self._taken(len(named.group()), _CLASSES[named[1]])
+        if named[1] == "ascii":
+            needs_level_2("the character class ascii")
+        others = _ranges_beyond_ascii(named[1]) if named[1] in _BEYOND_ASCII and follows_level_2() else ""
+        return self._taken(len(named.group()), _CLASSES[named[1]] + others)
+
+
+@cache
+def _ranges_beyond_ascii(name: str) -> str:
+    characters = map(chr, range(0x80, _LAST_CLASSIFIED + 1))
+    runs = ("".join(run) for is_member, run in groupby(characters, _BEYOND_ASCII[name]) if is_member)
+    return "".join(f"{run[0]}-{run[-1]}" for run in runs)
 
 
 def _not_supported(construct: str, pattern: str) -> NotSupportedError:

@@ -21,7 +21,7 @@ from exdbsql.engine.query.runtime.backtracking import Translator, parsed, plain_
 from exdbsql.engine.query.runtime.longest_match import EndFinder, end_finder
 from exdbsql.engine.query.runtime.posix_syntax import in_python, without_prefix
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import needs_level_2, uses_old_rules
+from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2, uses_old_rules
 from exdbsql.schema.base.size_limits import checked_join
 from exdbsql.schema.errors import DataError, NotSupportedError, OperationalError
 
@@ -30,7 +30,6 @@ LONGEST_SEARCH_S: Final = 5.0
 
 _MAX_UNROLLED: Final = 100_000
 _FIRST_SLICE_S: Final = 0.05
-_LEVEL_2_SYNTAX: Final = "a regular expression with embedded options, lookbehind or a comment"
 Match: TypeAlias = re.Match[str] | regex.Match[str]
 _T = TypeVar("_T")
 
@@ -139,22 +138,6 @@ class Expression:
         return every
 
 
-class _Level2Expression(Expression):
-    """A pattern that feature level 1 rejects. Expressions are cached, so each search asks for the level."""
-
-    def _first(self, text: str, start: int) -> Match | None:
-        needs_level_2(_LEVEL_2_SYNTAX)
-        return super()._first(text, start)
-
-    def fullmatch(self, text: str) -> Match | None:
-        needs_level_2(_LEVEL_2_SYNTAX)
-        return super().fullmatch(text)
-
-    def matches(self, text: str, start: int = 0, limit: int | None = None) -> Iterable[Match]:
-        needs_level_2(_LEVEL_2_SYNTAX)
-        return super().matches(text, start, limit)
-
-
 def _in_slices(search: Callable[[float], _T]) -> _T:
     """The result of a search, which is given ever more time.
 
@@ -177,27 +160,33 @@ def _in_slices(search: Callable[[float], _T]) -> _T:
 
 
 @lru_cache(maxsize=512)
-def compiled(source: str, flags: int, kind: type[Expression] = Expression) -> Expression:
+def compiled(source: str, flags: int) -> Expression:
     """An expression in Python's syntax."""
     try:
-        return kind(source, flags)
+        return Expression(source, flags)
     except (re.error, OverflowError, ValueError) as error:
         if "fixed-width" in str(error):
             raise NotSupportedError("a lookbehind whose length varies is not supported") from None
         raise DataError(f"invalid regular expression: {error}", sqlstate="2201B") from None
 
 
-@lru_cache(maxsize=512)
 def regular_expression(pattern: str, flags: int) -> Expression:
     """A POSIX advanced regular expression as Python's, where both mean the same."""
+    return _translated(pattern, flags, follows_level_2())
+
+
+@lru_cache(maxsize=512)
+def _translated(pattern: str, flags: int, is_level_2: bool) -> Expression:
+    """`is_level_2` keeps the translations of the feature levels apart in the cache."""
     body, flags, is_literal = without_prefix(pattern, flags)
-    source, is_new = (re.escape(body), True) if is_literal else in_python(body, flags)
-    return compiled(source, flags, _Level2Expression if is_new or body != pattern else Expression)
+    if body != pattern:
+        needs_level_2("a regular expression with embedded options")
+    return compiled(re.escape(body) if is_literal else in_python(body, flags), flags)
 
 
 def regexp_like(text: str, pattern: str) -> bool:
     """``text ~ pattern``; the end of a line is a letter like others."""
-    return regular_expression(pattern, re.DOTALL).is_found_in(text)
+    return _translated(pattern, re.DOTALL, follows_level_2()).is_found_in(text)
 
 
 def regexp_ilike(text: str, pattern: str) -> bool:
