@@ -4,7 +4,6 @@ The query is stored as canonical text. :mod:`exdbsql.schema.changes.view_depende
 relations under it change. Recursive views and WITH CHECK OPTION are not supported.
 """
 
-from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.ddl.constraints import within
 from exdbsql.schema.ddl.names import read_column_names, read_relation_name
 from exdbsql.schema.ddl.storage import read_parameters
@@ -29,9 +28,9 @@ def read_create_view(reader: TokenReader, *, or_replace: bool, is_temporary: boo
             columns.append(column)
     options = read_view_options(reader) if reader.accept("with") else {}
     reader.expect("as")
-    if reader.next_is("table"):
-        needs_level_2("TABLE as the query of a view")
-    elif not any(reader.next_is(word) for word in ("select", "with", "values")) and not reader.next_is_symbol("("):
+    if not any(reader.next_is(word) for word in ("select", "with", "values", "table")) and not reader.next_is_symbol(
+        "("
+    ):
         raise reader.syntax_error(expected="a query")
     start = reader.offset
     while reader.peek() is not None:

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Final
 
-from exdbsql.schema.base.coercion_rules import follows_level_2
+from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
 from exdbsql.schema.base.identifiers import FUNCTION_NAME_WORDS, RESERVED_WORDS
 from exdbsql.schema.syntax import nodes, operands, operators, queries
 from exdbsql.schema.syntax.nodes import Expression
@@ -123,6 +123,7 @@ def _position(reader: Reader, start: int, word: str) -> Expression:
 def _substring(reader: Reader, start: int, word: str) -> Expression:
     args = [_argument(reader)]
     if reader.accept("similar"):
+        needs_level_2("substring(... SIMILAR ...)")
         args.append(operators.read_expression(reader))
         reader.expect("escape")
         return _form(reader, start, word, [*args, operators.read_expression(reader)])
@@ -197,6 +198,7 @@ def read_sort_key(reader: Reader) -> nodes.SortKey:
     """Read an item of ORDER BY."""
     start, value = reader.start, operators.read_expression(reader)
     if reader.accept("using"):
+        needs_level_2("ORDER BY ... USING")
         if reader.key not in ("<", ">"):
             raise reader.unsupported("ORDER BY USING with an operator other than < and >")
         descending = reader.take().value == ">"

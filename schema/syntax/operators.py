@@ -6,7 +6,7 @@ The pattern operators bind after ``||``, so ``a ~ b || c`` matches against the c
 
 from typing import Final
 
-from exdbsql.schema.base.coercion_rules import uses_old_rules
+from exdbsql.schema.base.coercion_rules import needs_level_2, uses_old_rules
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.base.tokens import OPERATOR_CHARACTERS
 from exdbsql.schema.syntax import nodes, operands
@@ -210,6 +210,8 @@ def _membership(reader: Reader, start: int, operand: Expression, negated: bool) 
     first = operands.read_query_or_expression(reader)
     items = reader.list_of(read_expression) if reader.accept(",") else []
     reader.expect(")")
+    if isinstance(first, nodes.Values):
+        needs_level_2("IN (VALUES ...)")
     if isinstance(first, nodes.Query):
         return nodes.InQuery(start, operand, first, negated)
     return nodes.InList(start, operand, [first, *items], negated)

@@ -3,6 +3,7 @@
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
+from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.base.identifiers import NOT_A_BARE_LABEL
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.syntax import calls, changes, from_items, nodes, operands, operators
@@ -25,6 +26,8 @@ def read_statement(reader: Reader) -> nodes.Statement:
     with_ = _with(reader) if reader.key == "with" else None
     read = changes.READERS.get(reader.key)
     if read is None:
+        if with_ and reader.key == "values":
+            needs_level_2("WITH before VALUES")
         return _with_options(reader, _query_body(reader, None), {"with": with_} if with_ else {})
     change = read(reader)
     change.with_ = with_
@@ -139,6 +142,7 @@ def _head(reader: Reader) -> Query:
     if reader.key == "values":
         return read_values(reader)
     if reader.accept("table"):
+        needs_level_2("TABLE as a query")
         return _all_from(start, from_items.read_table(reader))
     if reader.key == "with":
         return read_query(reader)
@@ -297,6 +301,7 @@ def _offset(reader: Reader) -> Expression:
 
 def _locks(reader: Reader) -> list[nodes.LockingClause]:
     if reader.accept("read", "only"):
+        needs_level_2("FOR READ ONLY")
         return []
     locks = [_lock(reader)]
     while reader.accept("for"):

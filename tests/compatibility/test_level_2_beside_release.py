@@ -29,6 +29,8 @@ LEVEL_1 = [
     "CREATE VIEW old_calls AS SELECT id, make_interval(days => a) FROM jsonb_populate_record(NULL::t, '{}')",
 ]
 LOGGED_BY_THE_RELEASE = [
+    "CREATE VIEW in_values AS SELECT 1 FROM t WHERE 1 IN (VALUES (1))",
+    "CREATE VIEW locking AS SELECT 1 FROM t FOR UPDATE",
     "ALTER TABLE s RENAME TO s2",
     "ALTER TABLE v RENAME TO v2",
     "ALTER INDEX w RENAME TO w2",

@@ -42,6 +42,8 @@ class GroupKeys:
 
     def bind(self, outputs: list[Output]) -> None:
         """Add the keys to the grouping."""
+        if not self.has_sets and any(isinstance(item, syntax.Row) for item in self._node.group):
+            needs_level_2("a row in GROUP BY")
         if self._node.group:
             self._key_sets = SetsOfKeys(self._context, lambda item: self._key(item, outputs)).product(self._node.group)
         if self.has_sets and not self._context.only_checks:  # A stored view stays valid, but cannot be read.

@@ -16,7 +16,6 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
-from exdbsql.engine.query.functions.old_functions import refuse_under_old_rules
 from exdbsql.engine.query.ir.expressions import Column
 from exdbsql.engine.query.ir.plan import (
     LOCK_STRENGTHS,
@@ -38,6 +37,7 @@ from exdbsql.engine.query.semantics.context import StatementContext
 from exdbsql.engine.query.semantics.outputs import Output
 from exdbsql.engine.query.semantics.scope import Scope, Source, alias_of
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.errors import NotSupportedError
 from exdbsql.schema.model.table import Table, TableKind
 from exdbsql.schema.syntax import nodes as syntax
@@ -116,7 +116,7 @@ class Locking:
         self._own = node.locks
         self._below: dict[int, tuple[InheritedClause, tuple[OutputColumn, ...]]] = {}
         if self._own:
-            refuse_under_old_rules("a locking clause in a view")
+            needs_level_2("a locking clause in a view")
 
     def for_query(self, alias: str, *, is_view: bool) -> InheritedClause | None:
         """The clause that a view or subquery in FROM inherits. Call `add_query` once it is bound."""
