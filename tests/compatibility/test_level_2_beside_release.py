@@ -39,7 +39,6 @@ LOGGED_BY_THE_RELEASE = [
 ]
 """The release parses these, and rejects them when it applies the log entry. Each succeeds only once."""
 LEVEL_2 = [
-    *LOGGED_BY_THE_RELEASE,
     'CREATE EXTENSION IF NOT EXISTS "plpgsql"',
     "ALTER TABLE t ADD UNIQUE USING INDEX i",
     *(
@@ -66,6 +65,7 @@ LEVEL_2 = [
     "ALTER SEQUENCE counter SET LOGGED",
     "ALTER TABLE o1 ALTER n TYPE bigint USING o1.id",
     "ALTER TABLE o1 ALTER c TYPE bool USING n IS NOT NULL",
+    *LOGGED_BY_THE_RELEASE,
 ]
 LONG = "n" * 70
 ADD_KEY = "ALTER TABLE keyless ADD id serial PRIMARY KEY"
