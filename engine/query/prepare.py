@@ -464,7 +464,7 @@ def measured(statement: PreparedStatement, txn: Any, parameters: tuple[Any, ...]
 def _literal_values(statement: PreparedStatement, literals: Sequence[Literal], sql: str) -> tuple[Any, ...]:
     values = []
     for literal, t in zip(literals, statement.literal_types, strict=True):
-        if literal.type is None and t is not None and not t.is_text:
+        if literal.type is None and t is not None and (not t.is_text or t.name == "name"):
             try:
                 values.append(t.parse(str(literal.value)))
             except Error as error:

@@ -14,6 +14,7 @@ from exdbsql.commands.control import Control, CreateTableAs, Exchange, Show, par
 from exdbsql.commands.declared_cursors import Declare, Fetch
 from exdbsql.commands.placeholders import placeholder_number, replace_placeholders, with_casts
 from exdbsql.commands.prepared import Execute, Prepare
+from exdbsql.commands.select_into import read_select_into
 from exdbsql.commands.show import exchange_answer
 from exdbsql.commands.statement_cache import PlannedStatement
 from exdbsql.common.binary_values import binary_codec, decode_text
@@ -129,6 +130,8 @@ class ParsedStatement(Statement):
     def _plan(self, session: Session) -> list[SqlType]:
         """Plan the statement, and return the types of its placeholders."""
         control: Control | None = parse_control(self.text)
+        if control is None and "into" in self.text.lower() and first_keywords(self.text, 1) != ("INSERT",):
+            control = read_select_into(self.text)
         if isinstance(control, Declare | CreateTableAs) and any(map(placeholder_number, scan(control.query))):
             plan, self.takes_literals = session.plan(control.query), True
         elif control is None and not is_ddl(first_keywords(self.text)):

@@ -65,9 +65,9 @@ def with_materialized_views(change: _Change, dictionary: "Dictionary", statement
         return change(dictionary, statement)
     targets: tuple[str, ...]
     match statement:
-        case ddl.DropTable() | ddl.DropView() | ddl.DropType():
+        case ddl.DropTable() | ddl.DropView() | ddl.DropType() | ddl.DropSequence():
             targets = statement.names
-        case ddl.AlterTable() | ddl.AlterView() | ddl.AlterType():
+        case ddl.AlterTable() | ddl.AlterView() | ddl.AlterType() | ddl.AlterSequence():
             targets = (statement.name,)
         case _:
             return _checked(change(dictionary, statement))

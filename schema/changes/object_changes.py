@@ -16,7 +16,7 @@ from exdbsql.schema.changes.type_rules import (
     require_unused,
     type_missing,
 )
-from exdbsql.schema.changes.view_dependencies import with_replaced_view
+from exdbsql.schema.changes.view_dependencies import with_replaced_view, without_views_naming
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import (
     AlterSequence,
@@ -119,6 +119,7 @@ def drop_sequences(dictionary: "Dictionary", stmt: DropSequence) -> "Dictionary"
             table, column = dictionary.sequences[name].owned_by or ("", "")
             message = f"cannot drop sequence {name} because column {column} of table {table} requires it"
             raise ProgrammingError(message, sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST)
+        dictionary = without_views_naming(dictionary, name, cascade=stmt.cascade)
     if stmt.cascade:
         dictionary = without_defaults_from(dictionary, gone)
     release_sequences(gone, dictionary.tables, cascade=False)

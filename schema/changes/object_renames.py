@@ -7,7 +7,12 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import check_name, did_you_mean
 from exdbsql.schema.changes.alter_renames import rename_constraint
 from exdbsql.schema.changes.type_rules import require_no_such_type
-from exdbsql.schema.changes.view_dependencies import RelationChange, resolver, with_adapted_views
+from exdbsql.schema.changes.view_dependencies import (
+    RelationChange,
+    resolver,
+    with_adapted_views,
+    with_renamed_constants,
+)
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_actions import RenameConstraint
 from exdbsql.schema.model.ddl_statements import AlterIndex, AlterSequence, AlterView
@@ -52,7 +57,7 @@ def _rename_view_column(dictionary: "Dictionary", view: View, old: str, new: str
 
 
 def rename_sequence(dictionary: "Dictionary", stmt: AlterSequence) -> "Dictionary":
-    """The dictionary with the sequence called otherwise, in defaults too."""
+    """The dictionary with the sequence called otherwise, in defaults and views too."""
     made = _renamed(dictionary, stmt, "SEQUENCE")
     if made is dictionary or stmt.new_name is None:
         return made
@@ -66,7 +71,8 @@ def rename_sequence(dictionary: "Dictionary", stmt: AlterSequence) -> "Dictionar
         )
         return table if columns == table.columns else replace(table, columns=columns)
 
-    return made.changed(tables={name: follow(table) for name, table in made.tables.items()})
+    made = made.changed(tables={name: follow(table) for name, table in made.tables.items()})
+    return with_renamed_constants(made, stmt.name, stmt.new_name)
 
 
 def _renamed(dictionary: "Dictionary", stmt: Any, kind: str) -> "Dictionary":

@@ -12,7 +12,7 @@ from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
 from exdbsql.schema.changes.table_changes import views_reading
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
 from exdbsql.schema.model.queries import mentioned_names, read_relations
-from exdbsql.schema.model.references import with_renamed_string
+from exdbsql.schema.model.references import names_in_string, with_renamed_string
 from exdbsql.schema.model.table import View
 
 if TYPE_CHECKING:
@@ -79,13 +79,15 @@ def views_using(dictionary: "Dictionary", table: str, column: str) -> list[str]:
 def without_views_using(dictionary: "Dictionary", table: str, column: str, *, cascade: bool) -> "Dictionary":
     """The dictionary without the views that depend on a column. Without `cascade`, such a view raises 2BP01."""
     views = set(views_using(dictionary, table, column))
-    if not views:
-        return dictionary
+    return _without(dictionary, views, f"column {column} of table {table}", cascade) if views else dictionary
+
+
+def _without(dictionary: "Dictionary", views: set[str], dropped: str, cascade: bool) -> "Dictionary":
     if not cascade:
         raise ProgrammingError(
-            f"cannot drop column {column} of table {table} because other objects depend on it",
+            f"cannot drop {dropped} because other objects depend on it",
             sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
-            detail="\n".join(f"view {view} depends on column {column} of table {table}" for view in sorted(views)),
+            detail="\n".join(f"view {view} depends on {dropped}" for view in sorted(views)),
             hint="Use DROP ... CASCADE to drop the dependent objects too.",
         )
     views |= views_reading(dictionary, views)
@@ -107,13 +109,27 @@ def with_adapted_views(before: "Dictionary", after: "Dictionary", change: Relati
             needs_level_2("renaming a relation or a column under a view")
         if view.name in after.views and follows_level_2():
             adapted[view.name] = replace(view, query=_adapted_query(view, before, after, change))
-    for view in after.views.values() if change.name != change.new_name else ():
-        query = adapted.get(view.name, view).query
-        if (renamed := with_renamed_string(query, change.name, change.new_name)) != query and follows_level_2():
-            adapted[view.name] = replace(view, query=renamed)
-    if not adapted:
-        return after
-    return replace(after.changed(views={**after.views, **adapted}), version=after.version)
+    after = _with_views(after, adapted)
+    return after if change.name == change.new_name else with_renamed_constants(after, change.name, change.new_name)
+
+
+def with_renamed_constants(dictionary: "Dictionary", name: str, new_name: str) -> "Dictionary":
+    """The dictionary in whose views constants such as that of ``nextval('s')`` follow a renamed relation."""
+    queries = {view: with_renamed_string(view.query, name, new_name) for view in dictionary.views.values()}
+    renamed = {view.name: replace(view, query=query) for view, query in queries.items() if query != view.query}
+    return _with_views(dictionary, renamed) if renamed and follows_level_2() else dictionary
+
+
+def _with_views(dictionary: "Dictionary", views: Mapping[str, View]) -> "Dictionary":
+    if not views:
+        return dictionary
+    return replace(dictionary.changed(views={**dictionary.views, **views}), version=dictionary.version)
+
+
+def without_views_naming(dictionary: "Dictionary", sequence: str, *, cascade: bool) -> "Dictionary":
+    """The dictionary without the views that take values from a sequence. Without `cascade`, such a view raises 2BP01."""
+    views = {name for name, view in dictionary.views.items() if names_in_string(view.query, sequence)}
+    return _without(dictionary, views, f"sequence {sequence}", cascade) if views and follows_level_2() else dictionary
 
 
 def with_replaced_view(before: "Dictionary", after: "Dictionary", name: str) -> "Dictionary":

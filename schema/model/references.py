@@ -109,9 +109,15 @@ def shown_text(text: str, names: Names, *, query: bool = False) -> str:
     return _rewritten(text, shown, query=query)
 
 
+def names_in_string(text: str, name: str) -> list[Reference]:
+    """The string constants of a stored text that name a relation."""
+    found = expression_references(tokenize(text)) if "'" in text or "$" in text else ()
+    return [one for one in found if one.kind == "string" and one.parts[-1:] == (name,)]
+
+
 def with_renamed_string(text: str, name: str, new_name: str) -> str:
     """A stored text in which the string constants that name a relation follow its new stored name."""
-    found = (one for one in expression_references(tokenize(text)) if one.kind == "string" and one.parts[-1:] == (name,))
+    found = names_in_string(text, name)
     return replaced(text, {(one.start, one.end): one.spelled(quote_name(new_name)) for one in found})
 
 

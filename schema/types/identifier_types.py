@@ -3,6 +3,7 @@
 from struct import Struct
 from typing import Any, Final
 
+from exdbsql.schema.base.identifiers import truncate_name
 from exdbsql.schema.types.number_types import integer_conversions
 from exdbsql.schema.types.registry import BinaryForm, Modifiers, TypeDefinition
 from exdbsql.schema.types.text_types import text_conversions, value_to_text
@@ -13,22 +14,14 @@ OID_RANGE: Final = (0, 2**32 - 1)
 _UINT32: Final = Struct("!I")
 
 
-def _truncated(text: str) -> str:
-    if len(text) <= NAME_BYTES // 4:
-        return text
-    while len(text := text[:NAME_BYTES]) * 4 > NAME_BYTES and len(text.encode(errors="surrogatepass")) > NAME_BYTES:
-        text = text[:-1]
-    return text
-
-
 def _name(t: Modifiers) -> Conversions:
     """A name is silently cut to 63 bytes, at the end of a character."""
 
     def coerce(value: Any) -> str | None:
-        return None if value is None else _truncated(value_to_text(value))
+        return None if value is None else truncate_name(value_to_text(value))
 
     guard = f"type({{v}}) is str and len({{v}}) <= {NAME_BYTES} and {{v}}.isascii()"
-    return Conversions(str, guard, coerce, _truncated, str)
+    return Conversions(str, guard, coerce, truncate_name, str)
 
 
 def _oid(t: Modifiers) -> Conversions:

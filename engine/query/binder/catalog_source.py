@@ -54,6 +54,12 @@ class BoundSource(CatalogSource):
         declared, columns = self.views[name].columns, self._query_columns(name)
         return *(Column(new, old.type) for new, old in zip(declared, columns, strict=False)), *columns[len(declared) :]
 
+    def used_columns(self, query: str, relation: str) -> list[int]:
+        if relation not in self.tables and relation not in self.views:
+            return []
+        used = resolver().used_columns(query, self.dictionary, relation)
+        return [number for number, column in enumerate(self.columns(relation), 1) if column.name in used]
+
     def needs_primary_key(self, query: str, table: Table) -> bool:
         if "GROUP BY" in query.upper():
             tables = {**self.dictionary.tables, table.name: replace(table, primary_key=None)}

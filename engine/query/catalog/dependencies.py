@@ -74,7 +74,9 @@ def _of_queries(source: CatalogSource) -> _Edges:
         rule = _address("pg_rewrite", oids.oid_of("rule", name))
         yield rule, _relation(name), "i"
         for read in sorted(read_relations(query)):
-            yield rule, _relation(read), "n"
+            used = source.used_columns(query, read)
+            for column in used or [0]:
+                yield rule, _relation(read, column), "n"
             table = source.tables.get(read)
             if table is not None and table.primary_key is not None and source.needs_primary_key(query, table):
                 yield rule, _address("pg_constraint", oids.constraint_oid(read, table.primary_key.name)), "n"

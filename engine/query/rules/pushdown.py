@@ -7,6 +7,7 @@ A volatile condition that reads no column of a join stays at that join, because 
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 
 from exdbsql.engine.query.ir.expressions import Column, Compare, Expr, InList, Logical, conjuncts
@@ -40,14 +41,19 @@ def push(plan: Plan, conditions: list[Expr]) -> Plan:
         return Filter(push(plan, [c for c in conditions if c not in staying]), tuple(staying))
     match plan:
         case Scan():
-            return replace(plan, filters=(*plan.filters, *conditions))
+            return replace(plan, filters=_volatile_last((*plan.filters, *conditions)))
         case Filter():
             return push(plan.child, [*plan.conditions, *conditions])
         case Join(kind="inner"):
             return _push_inner(plan, conditions)
         case Join(kind="left"):
             return _push_left(plan, conditions)
-    return Filter(plan, tuple(conditions))
+    return Filter(plan, _volatile_last(conditions))
+
+
+def _volatile_last(conditions: Sequence[Expr]) -> tuple[Expr, ...]:
+    """A call such as ``pg_try_advisory_lock(id)`` then runs only for the rows that meet the other conditions."""
+    return tuple(sorted(conditions, key=differs_per_call) if len(conditions) > 1 else conditions)
 
 
 def _stays_at(join: Join, condition: Expr) -> bool:
