@@ -126,3 +126,8 @@ def test_session_settings_apply(pg):
         assert b"".join(copy) == b"\xe9\n"
     with pytest.raises(psycopg.errors.UntranslatableCharacter):
         pg.execute("SELECT chr(9731)")
+
+
+def test_select_into_takes_parameters(pg):
+    pg.execute("SELECT g AS n INTO TEMP chosen FROM generate_series(1, 5) g WHERE g > %s", [3])
+    assert pg.execute("SELECT n FROM chosen ORDER BY n").fetchall() == [(4,), (5,)]
