@@ -140,11 +140,13 @@ def _views(source: CatalogSource) -> Rows:
 
 def _sequences(source: CatalogSource) -> Rows:
     for name, s in source.sequences.items():
+        if s.owned_by and source.tables[s.owned_by[0]].column(s.owned_by[1]).identity:
+            continue
         yield (
             *source.full_name(name),
-            s.type.name,
+            *(s.type.name, _BITS[s.type.name], 2, 0),
             *map(str, (s.start, s.minimum, s.maximum, s.increment)),
-            *(_yes(s.cycle), _BITS[s.type.name], 2, 0),
+            _yes(s.cycle),
         )
 
 
@@ -216,8 +218,8 @@ RELATIONS: Final = {
         _views,
     ),
     "sequences": SystemView(
-        "sequence_catalog sequence_schema sequence_name data_type start_value minimum_value maximum_value increment "
-        "cycle_option numeric_precision:i numeric_precision_radix:i numeric_scale:i",
+        "sequence_catalog sequence_schema sequence_name data_type numeric_precision:i numeric_precision_radix:i "
+        "numeric_scale:i start_value minimum_value maximum_value increment cycle_option",
         _sequences,
     ),
     "table_privileges": _PRIVILEGES,
