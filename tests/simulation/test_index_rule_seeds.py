@@ -1,4 +1,4 @@
-"""Certification evaluates an index under the old rules before feature level 1, and under the current ones after it."""
+"""Certification evaluates an index under the rules of the feature level that is active at each log position."""
 
 import pytest
 
@@ -21,12 +21,15 @@ class Emails(EngineMachine):
     """Compares each verdict with a scan of all rows. At level 1, the index also comes and goes."""
 
     schema = f"{SCHEMA} CREATE TABLE person (id int PRIMARY KEY, email text); {INDEX};"
+    index, spellings, level = INDEX, SPELLINGS, 1
     ddl_share = 0
     replica = None
 
     def command(self, rng):
-        if self.replica and self.replica.feature_level and rng.random() < 0.1:
-            return ddl_command(rng.choice((INDEX, INDEX, "DROP INDEX address")), extended=True)
+        if self.replica and self.replica.feature_level >= self.level and rng.random() < 0.1:
+            return ddl_command(
+                rng.choice((self.index, self.index, "DROP INDEX address")), extended=True, rules=self.level + 1
+            )
         return super().command(rng)
 
     def _works(self):
@@ -34,7 +37,7 @@ class Emails(EngineMachine):
 
     def _register(self, transaction, rng):
         number = len(self._rows(transaction, "SELECT id FROM person")) // 2 + rng.randrange(2)
-        one, other = (f"'{spelling}{number}'" for spelling in rng.sample(SPELLINGS, 2))
+        one, other = (f"'{spelling}{number}'" for spelling in rng.sample(self.spellings, 2))
         if rng.random() < 0.3:
             self._run(transaction, f"UPDATE person SET email = {one} WHERE email = {other}")
         else:
@@ -58,6 +61,17 @@ class Emails(EngineMachine):
         return text.replace("İ", "i") if self.replica.feature_level else text.lower()
 
 
+class Patterns(Emails):
+    """At level 1, the pattern matches the letter d. At level 2, it matches a digit."""
+
+    index = r"CREATE UNIQUE INDEX address ON person (substr(email, 2), (left(email, 1) SIMILAR TO '\d'))"
+    schema = f"{SCHEMA} CREATE TABLE person (id int PRIMARY KEY, email text); {index};"
+    spellings, level = ("1", "d", "x"), 2
+
+    def _lower(self, text):
+        return text[1:], text[0] == ("1" if self.replica.feature_level == 2 else "d")
+
+
 class LateActivation(World):
     def client(self):
         for node in self.nodes:
@@ -66,15 +80,17 @@ class LateActivation(World):
         super().client()
         node = self.rng.choice(self.nodes)
         is_member = node.up and node.replica.core.phase in IN_CLUSTER and not node.replica.is_leaving
-        if self.faults and is_member and not node.replica.feature_level and self.rng.random() < 0.03:
-            node.replica.submit_feature_level(1)
+        level = node.replica.feature_level + 1 if is_member else 0
+        if self.faults and is_member and level <= node.machine.level and self.rng.random() < 0.03 * node.machine.level:
+            node.replica.submit_feature_level(level)
             self.turn(node)
 
 
 @pytest.mark.parametrize("seeds", [range(4), pytest.param(range(4, 60), marks=pytest.mark.soak)], ids=["few", "many"])
-def test_verdicts_follow_the_rules_of_the_active_level(seeds):
+@pytest.mark.parametrize("machine", [Emails, Patterns])
+def test_verdicts_follow_the_rules_of_the_active_level(machine, seeds):
     for seed in seeds:
-        run_seed(seed, machine=Emails, kind=LateActivation, disks=seed % 2 == 1)
+        run_seed(seed, machine=machine, kind=LateActivation, disks=seed % 2 == 1)
 
 
 @pytest.mark.slow
@@ -93,3 +109,10 @@ def test_verdicts_follow_the_rules_of_the_active_level(seeds):
 def test_a_broken_rule_is_found(monkeypatch, rule, broken):
     monkeypatch.setattr(f"exdbsql.{rule}", broken)
     assert first_failure(range(60), lambda replica: None, Emails, kind=LateActivation, says="verdict") is not None
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("level", [1, 3])
+def test_the_rules_of_level_2_at_another_level_are_found(monkeypatch, level):
+    monkeypatch.setattr("exdbsql.replication.state_machine.LEVEL_2_DDL", level)
+    assert first_failure(range(60), lambda replica: None, Patterns, kind=LateActivation, says="verdict") is not None
