@@ -124,7 +124,8 @@ def numeric_conversions(precision: int | None, scale: int | None) -> Conversions
                 f"A field with precision {precision}, scale {places} must round to an absolute value "
                 f"less than 10^{digits}."
             )
-            message = f"numeric field overflow: {value:.40g} does not fit {name}"
+            shown = Decimal(format(value, "f")) if 0 < value.adjusted() < 40 else value
+            message = f"numeric field overflow: {shown:.40g} does not fit {name}"
             raise DataError(message, sqlstate=sqlstate.NUMERIC_VALUE_OUT_OF_RANGE, detail=detail) from None
         if not rounded:
             rounded = rounded.copy_abs()
