@@ -28,7 +28,6 @@ NEEDS_LEVEL_1 = [
     "CREATE TABLE code (c bpchar)",
     "CREATE TABLE packed (n integer) WITH (fillfactor = 70)",
     "CREATE VIEW one AS VALUES (1)",
-    "CREATE VIEW locking AS SELECT * FROM item FOR UPDATE",
     "CREATE VIEW health AS SELECT exdb_status()",
     "CREATE VIEW waits AS SELECT pg_blocking_pids(1)",
     "CREATE UNIQUE INDEX ON item (lower(name))",

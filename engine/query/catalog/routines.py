@@ -19,6 +19,8 @@ _COMMUTATORS: Final = {"=": "=", "<>": "<>", "<": ">", ">": "<", "<=": ">=", ">=
 _NEGATORS: Final = {"=": "<>", "<>": "=", "<": ">=", ">=": "<", ">": "<=", "<=": ">"}
 _STRATEGIES: Final = ("<", "<=", "=", ">=", ">")
 _PLPGSQL: Final = "PL/pgSQL procedural language"
+EXTENSIONS: Final = [("plpgsql", "1.0", _PLPGSQL)]
+"""The name, version and comment of each extension."""
 
 
 def routines() -> Iterator[tuple[int, Signature]]:
@@ -135,7 +137,8 @@ RELATIONS: Final = {
         lambda _: [(13559, "plpgsql", OWNER, _PG_CATALOG, False, "1.0", None, None)],
     ),
     "pg_available_extensions": SystemView(
-        "name:n default_version installed_version comment", lambda _: [("plpgsql", "1.0", "1.0", _PLPGSQL)]
+        "name:n default_version installed_version comment",
+        lambda _: [(name, version, version, comment) for name, version, comment in EXTENSIONS],
     ),
     "pg_available_extension_versions": SystemView(
         "name:n version installed:b superuser:b trusted:b relocatable:b schema:n requires:N comment",

@@ -9,6 +9,7 @@ from dataclasses import replace
 from decimal import Decimal
 from typing import Any, Final
 
+from exdbsql.engine.query.catalog.routines import EXTENSIONS
 from exdbsql.engine.query.functions.preset_settings import SETTINGS
 from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind, Signature
 from exdbsql.engine.query.functions.signatures import Function
@@ -199,6 +200,12 @@ def _functions() -> list[Function]:
         ),
         _set_function("pg_options_to_table", (array_of(TEXT),), _options, option_name=TEXT, option_value=TEXT),
         _set_function("_pg_expandarray", (array_of(BIGINT),), _numbered, _pg_expandarray=NUMBERED_ELEMENT),
+        replace(
+            _set_function(
+                "pg_available_extensions", (), EXTENSIONS.copy, name=NAME, default_version=TEXT, comment=TEXT
+            ),
+            is_level_2=True,
+        ),
         _set_function("pg_get_keywords", (), _keywords, word=TEXT, catcode=CHAR),
         _function(
             "current_schemas",
