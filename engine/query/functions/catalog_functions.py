@@ -67,7 +67,7 @@ def _function(name: str, args: tuple[SqlType, ...], result: SqlType, template: s
     return Function(name, args, result, template, **more)
 
 
-def _set_function(name: str, args: tuple[SqlType, ...], function: object, **columns: SqlType) -> Function:
+def _set_function(name: str, args: tuple[SqlType, ...], function: object, /, **columns: SqlType) -> Function:
     rows, called = tuple(columns.items()), name.lstrip("_")
     return Function(name, args, rows[0][1], f"{called}({'{0}' * len(args)})", names=((called, function),), rows=rows)
 
