@@ -36,6 +36,7 @@ def cluster(tmp_path):
     nodes.stop()
 
 
+@pytest.mark.slow
 def test_released_client_with_a_current_server(cluster):
     cluster.initialize(loopback.free_ports(6).start, sample.SCHEMA, is_disk=False)
     cluster.upgraded = {0, 1, 2}
@@ -44,6 +45,7 @@ def test_released_client_with_a_current_server(cluster):
 
 
 @pytest.mark.parametrize("is_disk", [False, True], ids=["memory", "disk"])
+@pytest.mark.slow
 def test_rolling_upgrade(cluster, is_disk):
     cluster.initialize(loopback.free_ports(6).start, sample.SCHEMA, is_disk)
     cluster.start_all()

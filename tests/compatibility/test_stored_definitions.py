@@ -89,6 +89,7 @@ def test_new_definitions_are_refused(tmp_path, expression, sqlstate):
             assert raised.value.sqlstate == sqlstate
 
 
+@pytest.mark.slow
 def test_definitions_from_a_released_peer(tmp_path):
     cluster = released.MixedCluster(tmp_path)
     cluster.initialize(loopback.free_ports(6).start, "CREATE TABLE t (a text);", is_disk=True)

@@ -27,6 +27,7 @@ def read(cluster, node, query):
         return con.execute(query).fetchone()
 
 
+@pytest.mark.slow
 def test_rolling_upgrade(tmp_path):
     cluster = released.MixedCluster(tmp_path)
     cluster.initialize(loopback.free_ports(6).start, SCHEMA, False)

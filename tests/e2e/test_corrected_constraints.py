@@ -59,6 +59,7 @@ def test_standalone_folder(tmp_path, ending):
                 connection.execute(sql)
 
 
+@pytest.mark.slow
 def test_cluster_folders(tmp_path):
     cluster = released.MixedCluster(tmp_path)
     try:

@@ -35,6 +35,7 @@ def processes_of(folder: Path) -> list[str]:
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.slow
 def test_away_from_a_terminal_it_ends_by_itself(tmp_path: Path) -> None:
     done = subprocess.run(
         demo(), cwd=tmp_path, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=280, check=False

@@ -96,6 +96,7 @@ class Teller:
 
 
 @pytest.mark.parametrize("blow", [signal.SIGKILL, signal.SIGTERM, signal.SIGSTOP])
+@pytest.mark.slow
 def test_transactions_go_on_at_the_next_host(cluster: LocalCluster, blow: signal.Signals) -> None:
     stop = threading.Event()
     tellers = [Teller(target(cluster, 2, 0, 1), first, stop) for first in range(3)]

@@ -50,6 +50,7 @@ def by_rank(output: str) -> dict[int, list[str]]:
     return lines
 
 
+@pytest.mark.slow
 def test_a_cluster_over_mpi_does_what_one_over_tcp_does(tmp_path: Path) -> None:
     said = by_rank(run(tmp_path, [sys.executable, str(PROGRAM), "everything"]))
     for rank in range(PROCESSES):

@@ -128,6 +128,7 @@ def test_killed_and_paused_nodes(tmp_path: Path, sql_level: str, level: Level) -
 
 
 @pytest.mark.timeout(400)
+@pytest.mark.slow
 def test_waiting_locks_beside_optimistic_clients(tmp_path: Path) -> None:
     with loopback_cluster(tmp_path / "cluster") as cluster:
         short_run(cluster, ["kill", "kill"], *LEVELS[2], seed=3, waiting=5)

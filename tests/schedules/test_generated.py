@@ -15,6 +15,7 @@ each_seed = pytest.mark.parametrize(
 
 
 @each_seed
+@pytest.mark.slow
 def test_results_equal_those_of_postgresql(postgresql, standalone, cluster, seed):
     case = generator.decided(postgresql, generator.generate(seed))
     for target in (standalone, cluster):

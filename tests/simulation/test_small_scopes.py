@@ -51,6 +51,7 @@ def test_short_schedules(scope: Scope) -> None:
 
 
 @pytest.mark.parametrize("scope", scopes((3, 4, 5)), ids=str)
+@pytest.mark.slow
 def test_long_schedules_at_random(scope: Scope) -> None:
     for seed in range(WALKS):
         assert Explorer(scope, Bounds(crashes=2, entries=9)).wander(Random(seed), STEPS) is None, f"seed {seed}"

@@ -52,6 +52,7 @@ def is_known_to_be_committed(folder: Path) -> bool:
 
 
 @pytest.mark.parametrize("order", [(0, 1, 2), (2, 0, 1)])
+@pytest.mark.slow
 def test_all_are_killed_at_once_and_come_back_in_any_order(tmp_path: Path, order: tuple[int, ...]) -> None:
     with processes(tmp_path, durable=True) as made:
         made.nodes[1].tell("flood", "f")

@@ -39,6 +39,7 @@ def same_everywhere(made: Nodes, sql: str) -> list[Any]:
 
 @pytest.mark.parametrize("remote", [False, True], ids=["embedded", "remote"])
 @pytest.mark.parametrize("autocommit", [False, True])
+@pytest.mark.slow
 def test_tasks_on_each_node_commit_side_by_side(tmp_path: Path, remote: bool, autocommit: bool) -> None:
     with nodes(tmp_path, (1, 1, 1)) as made:
         services = [SqlService(database, Address("127.0.0.1", 0)) for database in made.databases.values()]

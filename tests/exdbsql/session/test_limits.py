@@ -203,6 +203,7 @@ LONG = {
 
 
 @pytest.mark.parametrize(("sql", "rows"), LONG.values(), ids=LONG)
+@pytest.mark.slow
 def test_long_chains_are_not_deep(con: Connection, query: Query, sql: str, rows: list[tuple[Any, ...]]) -> None:
     assert query(con, sql) == rows
 
