@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from exdbsql.schema.base.coercion_rules import follows_level_2
+from exdbsql.schema.base.coercion_rules import follows_level_2, uses_old_rules
 from exdbsql.schema.base.identifiers import FUNCTION_NAME_WORDS
 from exdbsql.schema.base.recursion import recursive
 from exdbsql.schema.syntax import nodes, operands, operators, queries, type_names
@@ -54,6 +54,8 @@ def _join(reader: Reader, left: FromItem) -> tuple[nodes.Join, bool, bool]:
     if kind != "inner" or (reader.key == "outer" and not follows_level_2()):  # Earlier releases made an inner join.
         reader.accept("outer")
     reader.expect("join")
+    if uses_old_rules() and reader.key in ("unnest", "generate_series") and reader.peek() == "(":
+        raise reader.unsupported(f"JOIN {reader.key}(...) at feature level 0")
     return nodes.Join(start, None, kind, left, left, is_natural=is_natural), word == "cross", is_plain
 
 

@@ -13,6 +13,7 @@ import pytest
 import exdbsql
 from exdbsql.schema.base.identifiers import RESERVED_WORDS, quote_name
 from exdbsql.schema.syntax.parse import parse_statement
+from exdbsql.schema.syntax.tree import same
 
 KEYWORDS = [line.split() for line in (Path(__file__).parent / "postgresql_keywords.txt").read_text().splitlines()]
 NAMES = [word for word, category, _ in KEYWORDS if category in "UC"]
@@ -71,20 +72,14 @@ def answers(script: list[str]) -> list[Any]:
         return given
 
 
-def tree(statement: str, word: str) -> str:
-    """The tree of a statement without the word and without places."""
-    return repr(parse_statement(statement).tree).replace(repr(word), repr(PLAIN))
-
-
 @pytest.mark.parametrize("part", range(PARTS))
 @pytest.mark.slow
-def test_a_statement_is_read_with_any_word_as_with_a_plain_name(part: int) -> None:
-    plain = [tree(statement, PLAIN) for statement in statements(USED, PLAIN)]
+def test_a_word_is_read_as_if_it_were_quoted(part: int) -> None:
     wrong = []
     for word in NAMES[part::PARTS]:
-        for statement, expected in zip(statements(USED, word), plain, strict=True):
+        for statement, quoted in zip(statements(USED, word), statements(USED, f'"{word}"'), strict=True):
             try:
-                if tree(statement, word) != expected:
+                if not same(parse_statement(statement).tree, parse_statement(quoted).tree):
                     wrong.append(statement)
             except exdbsql.Error as error:
                 wrong.append(f"{statement}: {error}")
