@@ -7,6 +7,7 @@ from exdbsql.engine.query.catalog import oids
 from exdbsql.engine.query.catalog.oids import OWNER, built_in_type_oid
 from exdbsql.engine.query.catalog.source import CatalogSource, Rows, SystemView, array, row
 from exdbsql.engine.query.catalog.types import ORDERED_TYPES, operator_class_oid
+from exdbsql.engine.query.functions.catalog_functions import EXTENSIONS
 from exdbsql.engine.query.functions.described import COMPARISONS
 from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind, Signature
 from exdbsql.schema.types.registry import TYPES
@@ -18,9 +19,6 @@ _FIRST_OID: Final = 10000
 _COMMUTATORS: Final = {"=": "=", "<>": "<>", "<": ">", ">": "<", "<=": ">=", ">=": "<="}
 _NEGATORS: Final = {"=": "<>", "<>": "=", "<": ">=", ">=": "<", ">": "<=", "<=": ">"}
 _STRATEGIES: Final = ("<", "<=", "=", ">=", ">")
-_PLPGSQL: Final = "PL/pgSQL procedural language"
-EXTENSIONS: Final = [("plpgsql", "1.0", _PLPGSQL)]
-"""The name, version and comment of each extension."""
 
 
 def routines() -> Iterator[tuple[int, Signature]]:
@@ -142,7 +140,9 @@ RELATIONS: Final = {
     ),
     "pg_available_extension_versions": SystemView(
         "name:n version installed:b superuser:b trusted:b relocatable:b schema:n requires:N comment",
-        lambda _: [("plpgsql", "1.0", True, True, True, False, "pg_catalog", None, _PLPGSQL)],
+        lambda _: [
+            (name, version, True, True, True, False, "pg_catalog", None, text) for name, version, text in EXTENSIONS
+        ],
     ),
 }
 STANDARD_ROUTINES: Final = SystemView(

@@ -9,7 +9,6 @@ from dataclasses import replace
 from decimal import Decimal
 from typing import Any, Final
 
-from exdbsql.engine.query.catalog.routines import EXTENSIONS
 from exdbsql.engine.query.functions.preset_settings import SETTINGS
 from exdbsql.engine.query.functions.registry import REGISTRY, RoutineKind, Signature
 from exdbsql.engine.query.functions.signatures import Function
@@ -21,6 +20,9 @@ from exdbsql.schema.errors import DataError, NotSupportedError, ProgrammingError
 from exdbsql.schema.types.catalog_types import CHAR, INT2VECTOR, NUMBERED_ELEMENT, OIDVECTOR
 from exdbsql.schema.types.sql_types import BIGINT, BOOLEAN, INTEGER, NAME, NUMERIC, OID, TEXT, SqlType, array_of
 from exdbsql.schema.values.array import Array
+
+EXTENSIONS: Final = [("plpgsql", "1.0", "PL/pgSQL procedural language")]
+"""The name, version and comment of each extension."""
 
 
 def _session_settings(transaction: Any) -> SessionSettings | None:
