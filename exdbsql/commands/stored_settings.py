@@ -13,15 +13,14 @@ from exdbsql.commands.setting_definitions import find_setting
 from exdbsql.commands.settings import Settings
 from exdbsql.commands.tuning_settings import TUNING
 
-_TUNING_OF_LEVEL_1: Final = frozenset(
-    """
+_TUNING_NAMES: Final = """
     constraint_exclusion cursor_tuple_fraction deadlock_timeout default_statistics_target default_toast_compression
     effective_cache_size enable_bitmapscan enable_hashagg enable_hashjoin enable_indexonlyscan enable_indexscan
     enable_material enable_mergejoin enable_nestloop enable_seqscan enable_sort from_collapse_limit geqo jit
     join_collapse_limit maintenance_work_mem max_parallel_maintenance_workers max_parallel_workers_per_gather
     plan_cache_mode random_page_cost seq_page_cost temp_buffers
-    """.split()  # noqa: SIM905
-)
+"""
+_TUNING_OF_LEVEL_1: Final = frozenset(_TUNING_NAMES.split())
 _QUANTITY_OF_LEVEL_1: Final = re.compile(r"-1|\s*[0-9]+(\.[0-9]+)?\s*(ms|s|min|h|d|[MGT]B)?\s*|[0-9]{1,9} ?kB")
 _NUMBER_OF_LEVEL_1: Final = re.compile(r"[0-9]+(\.[0-9]*)?")
 _TRUTH_OF_LEVEL_1: Final = ("on", "true", "yes", "1", "t", "y", "off", "false", "no", "0", "f", "n")
