@@ -4,8 +4,8 @@ The readers reduce a SELECT, an UPDATE or a DELETE to its *outline*: the keyword
 for its content. sqlglot decides whether the clauses form a statement, and which operand of a set operation each belongs
 to. It never sees a name or an expression, because it would rewrite them by the rules of other dialects.
 
-No clause can be lost: `arrange` raises an error for any part of sqlglot's tree that it does not know, and for any
-placeholder that the tree lacks.
+No clause can be lost: `arrange` raises an error unless it finds each placeholder under its own keyword in sqlglot's
+tree.
 """
 
 from collections.abc import Mapping
