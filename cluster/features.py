@@ -1,8 +1,9 @@
 """Feature levels: how nodes of different versions decide what the replicated log may contain.
 
-Each node announces the highest level that it supports in its handshake. A node that announces none has level 0.
-Before the first use of a level, a node checks that every member supports it and then activates it with a log entry.
-From that entry on, the cluster refuses nodes with a lower level. Until then, members can be downgraded.
+Each node announces the highest level that it supports in its handshake. A log entry activates a level. From that entry
+on, the cluster refuses nodes with a lower level. Until then, members can be downgraded.
+
+A log starts at level 0, and no node is ready before a level is active (:mod:`exdbsql.cluster.host.first_level`).
 """
 
 import json
@@ -17,33 +18,20 @@ from exdbsql.schema.errors import NotSupportedError
 
 log = logging.getLogger("exdbsql.cluster")
 
-EXTENDED_DDL: Final = 1
-"""DDL forms and definitions that a node of level 0 cannot read."""
-
-NOTIFICATIONS: Final = 1
-"""Log entries that carry notifications."""
-
-CURRENT_RULES: Final = 1
-"""Log entries whose expressions are evaluated under the current :mod:`exdbsql.schema.base.coercion_rules`."""
+LOWEST_LEVEL: Final = 1
+"""The lowest level of a peer, and of a cluster in which this node is ready."""
 
 TABLE_LOCKS: Final = 2
 """Lock messages with weak table locks and four row lock modes. They need no activation in the log."""
 
 LEVEL_2_DDL: Final = 2
-"""DDL and definitions that a node of level 1 rejects or applies differently (:mod:`exdbsql.schema.ddl.features`)."""
+"""DDL and definitions that a node of level 1 rejects or applies differently."""
 
 SUPPORTED_LEVEL: Final = 2
 """The highest level of this version. A level includes all lower ones."""
 
 VERSION: Final = f"{version('exdbsql')}+level{SUPPORTED_LEVEL}"
 """The version that a node reports: the package's version and the feature level."""
-
-LEVEL_0_VERSION: Final = "0.1.0"
-"""The only version of level 0. It does not report itself."""
-
-
-class ExtendedCommand(bytes):
-    """The first command of a cluster, if it may be proposed only after EXTENDED_DDL has been activated."""
 
 
 class MemberLevels:
@@ -72,6 +60,10 @@ class MemberLevels:
     def lacking(self, level: int, members: Iterable[int]) -> list[int]:
         """The members that are not known to support `level`."""
         return sorted(member for member in members if self.known.get(member, 0) < level)
+
+    def below(self, level: int, members: Iterable[int]) -> list[int]:
+        """The members that are known not to support `level`."""
+        return sorted(member for member in members if self.known.get(member, level) < level)
 
     def require(self, level: int, members: Iterable[int], feature: str) -> None:
         """Raise NotSupportedError unless all members support `level`."""

@@ -57,7 +57,7 @@ class MixedCluster(LocalCluster):
     """Three nodes that the release configured. The nodes in `upgraded` start with the current code."""
 
     upgraded = frozenset()
-    commit = COMMIT
+    commit = LEVEL_1_COMMIT
 
     def initialize(self, first_port, schema, is_disk):
         run(CLI, "init", self.folder, "--sql-port", first_port, "--cluster-port", first_port + 3, commit=self.commit)
@@ -75,10 +75,19 @@ class MixedCluster(LocalCluster):
         return super().start(node)
 
     def start_all(self):
-        for node in range(3):
+        """Start the released nodes first: a new cluster without them would begin at a level that they lack."""
+        old = [node for node in range(3) if node not in self.upgraded]
+        for node in old:
+            self.start(node)
+        for node in old if self.upgraded else ():
+            self.wait_listening(node)
+        for node in sorted(self.upgraded):
             self.start(node)
         for node in range(3):
             self.wait_ready(node)
+
+    def wait_listening(self, node):
+        self.wait_for(node, lambda: self.connect(node).close() is None)
 
     def upgrade(self, node):
         assert self.terminate(node) == 0, self.log(node)
@@ -106,7 +115,7 @@ class MixedCluster(LocalCluster):
 
 
 @contextmanager
-def running(folder, schema, *, is_disk=False, upgraded=(), commit=COMMIT):
+def running(folder, schema, *, is_disk=False, upgraded=(), commit=LEVEL_1_COMMIT):
     cluster = MixedCluster(folder)
     cluster.commit = commit
     cluster.initialize(loopback.free_ports(6).start, schema, is_disk)

@@ -1,26 +1,22 @@
 """Tracks the version and lag of every member, on every node. Only monitoring uses the results.
 
 A node sends PROGRESS to its peers at each tick at which its log positions have changed, so an idle cluster sends
-nothing. A node of feature level 0 lacks that frame. It gets ASK_APPLIED with the newest committed position instead, and
-replies when it has applied it. These requests have negative numbers, which encode the position.
+nothing.
 """
 
 from bisect import bisect_right
 from collections.abc import Callable, Collection
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from math import inf
 from typing import Final, NamedTuple
 
-from exdbsql.cluster.features import LEVEL_0_VERSION, VERSION, MemberLevels
-from exdbsql.cluster.transport.frames import APPLIED, ASK_APPLIED, PROGRESS
+from exdbsql.cluster.features import VERSION
+from exdbsql.cluster.transport.frames import PROGRESS
 from exdbsql.cluster.transport.wire import Frame
 from exdbsql.schema.errors import ProtocolError
 
 RESOLUTION_S: Final = 0.5
 """A connected member's lag is reported from this age on. A shorter one cannot be told from the delay of its report."""
-
-MAX_PROBES: Final = 100
-"""The most unanswered requests to one node of level 0."""
 
 MAX_HISTORY: Final = 1000
 
@@ -40,7 +36,6 @@ class _Member:
     applied: int | None = None
     commit: int = 0
     sent: tuple[int, int] | None = None
-    probes: list[int] = field(default_factory=list)
 
 
 class MemberProgress:
@@ -50,10 +45,9 @@ class MemberProgress:
         known: the progress by node id. The dict is replaced and never modified, so any thread may read it.
     """
 
-    def __init__(self, node_id: int, levels: MemberLevels, send: Callable[[int, Frame], bool]) -> None:
+    def __init__(self, node_id: int, send: Callable[[int, Frame], bool]) -> None:
         self.known = {node_id: Progress(VERSION)}
         self._node_id = node_id
-        self._levels = levels
         self._send = send
         self._members = {node_id: _Member(VERSION)}
         self._history: list[tuple[int, float]] = []
@@ -63,18 +57,12 @@ class MemberProgress:
         """Forget a node's reports. It may have restarted with another version or without its data."""
         self._members[node_id] = _Member()
 
-    def received(self, node_id: int, frame: Frame) -> bool:
-        """Handle a report or the reply to a probe. Return False for any other frame."""
+    def received(self, node_id: int, frame: Frame) -> None:
+        """Handle a report."""
+        if [type(value) for value in frame[1:4]] != [str, int, int]:
+            raise ProtocolError("malformed progress frame")
         member = self._members.setdefault(node_id, _Member())
-        if frame[0] == PROGRESS:
-            if [type(value) for value in frame[1:4]] != [str, int, int]:
-                raise ProtocolError("malformed progress frame")
-            member.version, member.commit, member.applied = frame[1:4]
-        elif frame[0] == APPLIED and len(frame) == 2 and type(frame[1]) is int and frame[1] < 0:
-            member.applied = max(member.applied or 0, ~frame[1])
-        else:
-            return False
-        return True
+        member.version, member.commit, member.applied = frame[1:4]
 
     def tick(self, now: float, commit: int, applied: int, members: Collection[int], connected: Collection[int]) -> None:
         """Report this node's positions and recompute `known`."""
@@ -85,9 +73,7 @@ class MemberProgress:
         self._record(head, now)
         for node_id in connected:
             member = self._members[node_id]
-            if not self._levels.known.get(node_id):
-                self._probe(node_id, member, head)
-            elif member.sent != (commit, applied) and self._send(node_id, [PROGRESS, VERSION, commit, applied]):
+            if member.sent != (commit, applied) and self._send(node_id, [PROGRESS, VERSION, commit, applied]):
                 member.sent = commit, applied
         self.known = {one: self._progress(one, head, now, one in present) for one in self._members}
 
@@ -104,16 +90,9 @@ class MemberProgress:
     def _first_after(self, position: int) -> int:
         return bisect_right(self._history, (position, inf))
 
-    def _probe(self, node_id: int, member: _Member, head: int) -> None:
-        applied = -1 if member.applied is None else member.applied
-        member.probes = [position for position in member.probes if position > applied]
-        is_due = head > max(member.probes, default=applied) and len(member.probes) < MAX_PROBES
-        if is_due and self._send(node_id, [ASK_APPLIED, ~head, head]):
-            member.probes.append(head)
-
     def _progress(self, node_id: int, head: int, now: float, is_present: bool) -> Progress:
         member = self._members[node_id]
-        version = LEVEL_0_VERSION if self._levels.known.get(node_id) == 0 else member.version
+        version = member.version
         if member.applied is None:
             return Progress(version)
         if member.applied < head:

@@ -18,11 +18,12 @@ from exdbsql.cluster.core import ready as core_ready
 from exdbsql.cluster.core.configuration import Member
 from exdbsql.cluster.core.message_codec import from_wire
 from exdbsql.cluster.exchange.coordinator import ExchangeCoordinator
-from exdbsql.cluster.features import EXTENDED_DDL, ExtendedCommand, MemberLevels
+from exdbsql.cluster.features import MemberLevels
 from exdbsql.cluster.host.admission import Admission
 from exdbsql.cluster.host.apply_wait import ApplyWait
 from exdbsql.cluster.host.departure import Departure
 from exdbsql.cluster.host.exchange_worker import ExchangeWorker
+from exdbsql.cluster.host.first_level import FirstLevel
 from exdbsql.cluster.host.leader_transfer import ContentionTransfer, ReachabilityTransfer
 from exdbsql.cluster.host.lock_host import NodeLockHost
 from exdbsql.cluster.host.member_progress import MemberProgress
@@ -179,7 +180,8 @@ class Runtime:
         levels_file = None if disk is None else marker_file.path.with_name(f"node-{self.node_id}.levels.json")
         self.levels = MemberLevels(self.node_id, levels_file)
         self.admission = Admission(self.replica, machine, schema_text, self.levels, self.finish, on_change)
-        self.progress = MemberProgress(self.node_id, self.levels, self.send_control)
+        self.progress = MemberProgress(self.node_id, self.send_control)
+        self._first_level = FirstLevel(self.replica, self.levels, self.ask)
         self.departure = Departure(self)
         self.locks = NodeLockHost(self.ready_loop, self.levels, weak_locks)
         self.proposal_timeout = ProposalTimeout(self.ready_loop)
@@ -419,6 +421,8 @@ class Runtime:
     def _refresh(self) -> None:
         self.locks.follow()
         status = self.replica.status()
+        if status.ready and (awaited := self._first_level.awaited(status)):
+            status = replace(status, ready=False, waiting_for=awaited)
         if status.ready:
             self.admission.reasons.clear()
             try:
@@ -459,11 +463,6 @@ class Runtime:
         """
         leads = status.leader == self.node_id
         propose = partial(self.replica.submit, command)
-        if isinstance(command, ExtendedCommand) and self.replica.feature_level < EXTENDED_DDL:
-            lacking = self.levels.lacking(EXTENDED_DDL, [member.node_id for member in status.members])
-            if lacking:
-                return f"nodes {lacking} to connect with a version that supports the roles of the schema"
-            propose = partial(self.replica.submit_feature_level, EXTENDED_DDL)
         if self._first_due is None:
             self._first_due = self._ticks + int(FIRST_COMMAND_S / TICK_S)
         if (leads or self._ticks >= self._first_due) and not (self._is_proposing_first or self.ready_loop.ended):
@@ -566,8 +565,8 @@ class Runtime:
             self.reachability_transfer.received(node_id, frame)
         elif kind == EXCHANGE:
             self.coordinator.received(node_id, frame)
-        elif kind in (PROGRESS, APPLIED) and self.progress.received(node_id, frame):
-            return
+        elif kind == PROGRESS:
+            self.progress.received(node_id, frame)
         elif kind in (PEER_CALL, PEER_REPLY):
             self.peer_calls.received(node_id, frame)
         elif kind in (ASK_APPLIED, APPLIED):

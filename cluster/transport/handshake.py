@@ -11,7 +11,7 @@ reasons are checked in this order:
 - address: the dialler is already connected to this node and is looking for a member that formerly had this address.
 - mode (fatal): the nodes' modes differ.
 - dictionary (fatal): the dictionaries differ. The refusal lists the differences.
-- protocol (fatal): the node does not support the cluster's active feature level (cluster/features.py).
+- protocol (fatal): the node does not support the lowest or the active feature level (cluster/features.py).
 - stopping: this node is about to leave.
 - connection: never sent. The dialler found that the peer refuses TLS or uses another protocol.
 
@@ -29,6 +29,7 @@ from hashlib import sha256
 from typing import Any, Final
 
 from exdbsql.cluster.core.lineage import LONGEST, Lineage, are_kin
+from exdbsql.cluster.features import LOWEST_LEVEL
 from exdbsql.cluster.parameters import MAX_NODE_ID
 from exdbsql.cluster.transport.frames import BULK_CHANNELS, CONTROL, HELLO, REFUSED, WELCOME
 from exdbsql.cluster.transport.wire import HANDSHAKE_LIMIT
@@ -241,6 +242,10 @@ def refuse_version(version: int, own: Hello) -> Refusal | None:
 
 def refuse_level(hello: Hello, own: Hello, active_level: int) -> Refusal | None:
     """The refusal of a peer that does not support the feature level that the cluster uses, or None."""
+    if hello.level < LOWEST_LEVEL:
+        message = f"node {hello.node_id} runs a release that is too old for a rolling upgrade to this version"
+        advice = f"Upgrade every node to a release of feature level {LOWEST_LEVEL} first, or stop all and upgrade them together."
+        return Refusal("protocol", message, (advice,), fatal=own.running, refused_by=own.node_id)
     if hello.level >= active_level:
         return None
     message = (

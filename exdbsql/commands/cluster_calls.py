@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import Any
 
+from exdbsql.cluster.features import SUPPORTED_LEVEL
 from exdbsql.cluster.information import ClusterInfo, ClusterState, ExchangeReport, NodeInfo, QuorumReport
 from exdbsql.cluster.parameters import ClusterParams, ClusterWindow, wrong
 from exdbsql.cluster.threads.waits import Wait
@@ -16,7 +17,7 @@ from exdbsql.commands.context import CommandDatabase, CommandSession
 from exdbsql.replication.replicator import Replication
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, split_name
-from exdbsql.schema.errors import BusyError, NotClusterError, OperationalError
+from exdbsql.schema.errors import BusyError, ClusterError, NotClusterError, OperationalError
 from exdbsql.schema.model.search_path import Names
 from exdbsql.schema.model.table import TableKind
 
@@ -133,6 +134,14 @@ class NodeCalls:
         """Give a member another rank."""
         self._session.require_superuser("change a rank")
         self._node.operator.set_rank(node_id, rank)
+
+    def upgrade(self) -> None:
+        """Activate this version's feature level. Raises NotSupportedError if a member lacks it."""
+        self._session.require_superuser("upgrade the cluster")
+        if self.replication.is_detached:
+            raise ClusterError("a detached node cannot upgrade its cluster")
+        self.replication.wait_member()
+        self._node.require_level(SUPPORTED_LEVEL, "ALTER CLUSTER UPGRADE")
 
     def cluster_state(self) -> ClusterState:
         """Return the node's state in its cluster."""

@@ -8,6 +8,7 @@
     ALTER CLUSTER STOP                            stop the cluster together with all active nodes
     ALTER CLUSTER REMOVE NODE 2                   remove a permanently unavailable member
     ALTER CLUSTER NODE 2 RANK 0                   change a member's rank
+    ALTER CLUSTER UPGRADE                         activate this version's feature level, which is permanent
     ALTER CLUSTER FORCE RECOVERY                  continue from this node's data after losing the others
 """
 
@@ -20,6 +21,7 @@ from exdbsql.schema.types.token_reader import TokenReader
 DETACH = "DETACH"
 ATTACH = "ATTACH"
 STOP = "STOP"
+UPGRADE = "UPGRADE"
 FORCE_RECOVERY = "FORCE RECOVERY"
 REMOVE_NODE = "REMOVE NODE"
 SET_RANK = "NODE RANK"
@@ -47,6 +49,8 @@ def read_alter_cluster(reader: TokenReader) -> AlterCluster:
         return AlterCluster(ATTACH, reader.accept("discard", "local", "changes"))
     if reader.accept("stop"):
         return AlterCluster(STOP)
+    if reader.accept("upgrade"):
+        return AlterCluster(UPGRADE)
     if reader.accept("force", "recovery"):
         return AlterCluster(FORCE_RECOVERY)
     if reader.accept("remove", "node"):
@@ -56,7 +60,7 @@ def read_alter_cluster(reader: TokenReader) -> AlterCluster:
         reader.expect("rank")
         return AlterCluster(SET_RANK, node=node, rank=reader.integer("a rank"))
     raise reader.syntax_error(
-        expected="DETACH, ATTACH [DISCARD LOCAL CHANGES], STOP, REMOVE NODE, NODE id RANK or FORCE RECOVERY"
+        expected="DETACH, ATTACH [DISCARD LOCAL CHANGES], STOP, REMOVE NODE, NODE id RANK, UPGRADE or FORCE RECOVERY"
     )
 
 
@@ -78,6 +82,8 @@ def alter_cluster(session: CommandSession, statement: AlterCluster) -> Answer:
                 session.notice(f"NOTICE: discarded local changes were saved in {name}")
         case "STOP":
             calls.stop()
+        case "UPGRADE":
+            calls.upgrade()
         case "REMOVE NODE":
             calls.remove_node(statement.node)
         case "NODE RANK":

@@ -10,7 +10,7 @@ from time import monotonic
 from typing import Final, Self
 
 from exdbsql.backup.source import BackupSource
-from exdbsql.cluster.features import CURRENT_RULES, EXTENDED_DDL, LEVEL_2_DDL
+from exdbsql.cluster.features import LEVEL_2_DDL
 from exdbsql.cluster.threads import callbacks
 from exdbsql.commands.statement_cache import DdlText, StatementCache
 from exdbsql.common.forking import close_in_children, hint_after_fork
@@ -20,16 +20,14 @@ from exdbsql.dbapi.connection import Connection
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.durability.storage import Storage
 from exdbsql.engine.mvcc.empty_stack import with_room
-from exdbsql.engine.query.definitions.corrected_definitions import corrected_feature, evaluates_stored_rows
-from exdbsql.engine.query.definitions.new_expressions import level_2_use, new_expression
+from exdbsql.engine.query.definitions.new_expressions import level_2_use
 from exdbsql.engine.txn.constraints import unique_conflict, was_looked_for
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.monitoring.statistics import Statistics
 from exdbsql.replication.node_storage import NodeStorage
 from exdbsql.replication.replicator import Replication
-from exdbsql.schema.base.coercion_rules import LEVEL_1_RULES, LEVEL_2_RULES, rules_version
+from exdbsql.schema.base.coercion_rules import LEVEL_2_RULES, rules_version
 from exdbsql.schema.base.locks import new_reentrant_lock
-from exdbsql.schema.ddl.features import new_feature
 from exdbsql.schema.errors import IntegrityError, InterfaceError
 from exdbsql.schema.model.access import SUPERUSER
 from exdbsql.schema.model.ddl_statements import DdlStatement
@@ -80,7 +78,7 @@ class Database:
         self.backups = BackupSource(engine, replication)
         self._sessions: set[Session] = set()
         engine.on_database_removed = partial(end_sessions, self._sessions)
-        engine.before_ddl = self._admit_ddl_in_transaction
+        engine.before_ddl = self._admit_ddl
         self._lock = new_reentrant_lock()  # a forgotten connection may be collected, and forgets its session, inside it
         self._closed = False
         close_in_children(self)
@@ -249,38 +247,21 @@ class Database:
         is_member = replication is None or replication.is_ready or replication.is_detached
         return is_member and not self.engine.commit_lock.locked()
 
-    def _admit_ddl(self, text: str, statement: DdlStatement, dictionary: Dictionary) -> bool:
-        """Make the checks that apply to new DDL, and not to logged DDL. Return whether it needs EXTENDED_DDL."""
-        return self.replication is not None and self._require_ddl_level(text, statement, dictionary)
+    def _admit_ddl(self, text: str, statement: DdlStatement, dictionary: Dictionary) -> int:
+        """Activate level 2 for a new statement if possible. Return the version of the rules under which it runs.
 
-    def _admit_ddl_in_transaction(self, text: str, statement: DdlStatement, dictionary: Dictionary) -> int:
-        """Like `_admit_ddl`, but return the version of the rules under which the transaction runs the statement."""
-        self._admit_ddl(text, statement, dictionary)
-        return rules_version() if self.replication is None else max(self.replication.ddl_rules(), LEVEL_1_RULES)
-
-    def _require_ddl_level(self, text: str, statement: DdlStatement, dictionary: Dictionary) -> bool:
-        """Activate the level that a statement over `dictionary` needs, and return whether it may use EXTENDED_DDL."""
-        assert self.replication is not None
-        if self.replication.ddl_rules() < LEVEL_2_RULES:
-            use = with_room(partial(level_2_use, text, dictionary))
-            if use.needed_by is not None:
-                self.require_level(LEVEL_2_DDL, use.needed_by)
-            elif use.differs or with_room(partial(evaluates_stored_rows, statement, dictionary)):
-                self.replication.prefer_level(LEVEL_2_DDL)
-        if self.replication.ddl_rules() == LEVEL_2_RULES:
-            return True
-        feature = with_room(
-            lambda: (
-                new_feature(text, dictionary)
-                or corrected_feature(statement, dictionary)
-                or new_expression(statement, dictionary)
-            )
-        )
-        if feature is not None:
-            self.require_level(EXTENDED_DDL, feature)
-        elif with_room(lambda: evaluates_stored_rows(statement, dictionary)):
-            self.replication.prefer_level(CURRENT_RULES)
-        return feature is not None
+        Raises:
+            NotSupportedError: a member has level 1, which lacks a feature of the statement.
+        """
+        replication = self.replication
+        if replication is None:
+            return rules_version()
+        replication.prefer_level(LEVEL_2_DDL)
+        if replication.ddl_rules() < LEVEL_2_RULES:
+            feature = with_room(partial(level_2_use, text, dictionary)).needed_by
+            if feature is not None:
+                self.require_level(LEVEL_2_DDL, feature)
+        return replication.ddl_rules()
 
     def execute_ddl(self, ddl: DdlText) -> None:
         """Execute DDL in a separate transaction, on all nodes of a cluster.
@@ -291,12 +272,11 @@ class Database:
             Error: a cluster error, as for a commit.
         """
         if self.replication is None:
-            self._admit_ddl(ddl.text, ddl.statement, self.dictionary)
             self.engine.execute_ddl(ddl.statement, ddl.text)
         else:
             self.engine.check_ddl_growth(ddl.statement)
-            extended = self._admit_ddl(ddl.text, ddl.statement, self.dictionary)
-            self.replication.execute_ddl(ddl.text, extended=extended)
+            self._admit_ddl(ddl.text, ddl.statement, self.dictionary)
+            self.replication.execute_ddl(ddl.text)
         if self.storage is not None:
             self.storage.settle()
         self.statements.forget()

@@ -3,24 +3,20 @@
 While the log has no command, a node with seed data does not become ready and proposes the data as one transaction.
 Several nodes may do so, each with its own values for now() and random(). The transaction creates and drops a sequence,
 which uses up an object id and so changes the fingerprint of the dictionary. Every later proposal carries the original
-fingerprint and fails certification. The entry is an ordinary transaction with DDL, so it needs no feature level
-unless the schema defines roles or privileges, or an index accepts the rows only under the current coercion rules.
+fingerprint and fails certification.
 """
 
 from typing import Final
 
-from exdbsql.cluster.features import ExtendedCommand
 from exdbsql.cluster.host.node import COMMAND_LIMIT
 from exdbsql.engine.database import Database as Engine
 from exdbsql.engine.ddl.ddl_commits import fingerprint
 from exdbsql.engine.durability.seed import Seed
 from exdbsql.engine.txn.commits import DefinitionChange, PreparedCommit
-from exdbsql.engine.txn.old_index_rules import old_violation
 from exdbsql.engine.txn.write_set import write_set_of
 from exdbsql.replication import commit_ids
 from exdbsql.replication.state_machine import transaction_command
 from exdbsql.schema import sqlstate
-from exdbsql.schema.base.coercion_rules import LEVEL_0_RULES
 from exdbsql.schema.ddl.access import restore_sql
 from exdbsql.schema.errors import NotSupportedError, OperationalError
 from exdbsql.schema.model.access import INITIAL_ACCESS
@@ -67,8 +63,6 @@ class ClusterSeed:
         texts = _use_up_an_id(dictionary) + ((restore_sql(self.data.access),) if has_access else ())
         definitions = DefinitionChange(fingerprint(dictionary), texts, self.data.sequences_by_id(engine), dictionary)
         changes = self.data.changes(engine, {TableKind.REPLICATED})
-        with engine.commit_lock:
-            needs_level = has_access or any(old_violation(store, writes, LEVEL_0_RULES) for store, writes in changes)
         rows = write_set_of(changes, 0)
         command = transaction_command(_TOKEN, PreparedCommit(rows, definitions=definitions))
         if len(command) > COMMAND_LIMIT:
@@ -77,7 +71,7 @@ class ClusterSeed:
                 sqlstate=sqlstate.PROGRAM_LIMIT_EXCEEDED,
                 hint="Start the cluster with the definitions only, and load the rows with exdbsql shell -f.",
             )
-        return ExtendedCommand(command) if needs_level else command
+        return command
 
 
 def _use_up_an_id(dictionary: Dictionary) -> tuple[str, ...]:

@@ -21,7 +21,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.cluster.features import CURRENT_RULES, EXTENDED_DDL, LEVEL_2_DDL
+from exdbsql.cluster.features import LEVEL_2_DDL
 from exdbsql.cluster.parameters import ClusterParams, ModeMask
 from exdbsql.cluster.state_machine import Origin
 from exdbsql.cluster.state_machine import transaction_id as proposal_id
@@ -50,11 +50,10 @@ from exdbsql.replication.state_machine import (
     transaction_command,
     with_notifications,
 )
-from exdbsql.schema.base.coercion_rules import LEVEL_0_RULES, LEVEL_1_RULES, LEVEL_2_RULES
+from exdbsql.schema.base.coercion_rules import LEVEL_1_RULES, LEVEL_2_RULES
 from exdbsql.schema.errors import ClusterError, CommitOutcomeUnknownError, Error, NoQuorumError
 from exdbsql.schema.model.table import REPLICATED
 from exdbsql.schema.types import codec
-from exdbsql.schema.values.infinity import any_infinite
 
 _NEVER_REACHED: Final = 2**62
 """A number that no incarnation gives to a proposal."""
@@ -305,14 +304,6 @@ class Replication:
             return
         if self._unknown:
             self._resolve_unknown()
-        if _has_infinite_date(transaction, replicated=ahead is not None):
-            try:
-                self._allow_infinite_dates()
-            except BaseException:
-                transaction.rollback()
-                if not is_local and self.log.early is not None:
-                    self.log.early.drop(ahead)
-                raise
         if is_local:
             if not self._is_member and self.storage is not None and isinstance(transaction, SerializableTransaction):
                 self._wait_for_earlier_incarnation(transaction)
@@ -321,12 +312,9 @@ class Replication:
         token = name or self._process + next(self._tokens).to_bytes(8, "big")
         try:
             self.require_quorum()
-            certification = self._engine.certification
-            if certification.rules == LEVEL_0_RULES and depends_on_rules(transaction, LEVEL_0_RULES):
-                self.prefer_level(CURRENT_RULES)
             if transaction.catalog is not None and keeps_references_to_writes(transaction, transaction.catalog):
                 self.prefer_level(LEVEL_2_DDL)
-            if certification.rules == LEVEL_1_RULES and depends_on_rules(transaction, LEVEL_1_RULES):
+            if self._engine.certification.rules < LEVEL_2_RULES and depends_on_rules(transaction, LEVEL_1_RULES):
                 self.prefer_level(LEVEL_2_DDL)
             prepared = self._engine.prepare_commit(transaction, partial(self._prepared.__setitem__, token))
             if ahead is not None and prepared.definitions is None and ahead.arrived():
@@ -338,8 +326,6 @@ class Replication:
                     self.log.early.drop(ahead)
             if sent is not None:
                 command = with_notifications(sent, command)
-            if codec.may_contain_infinite_date(command):
-                self._allow_infinite_dates()
             if self.storage is not None and prepared.kept_changes:
                 self.storage.keep_prepared(token, prepared)
                 command = with_local_writes(self._take_place(token), token, command)
@@ -357,9 +343,7 @@ class Replication:
 
     def ddl_rules(self) -> int:
         """The version of :mod:`exdbsql.schema.base.coercion_rules` under which DDL is logged now."""
-        if self.node.feature_level >= LEVEL_2_DDL:
-            return LEVEL_2_RULES
-        return LEVEL_1_RULES if self.node.supports_level(CURRENT_RULES) else LEVEL_0_RULES
+        return LEVEL_2_RULES if self.node.feature_level >= LEVEL_2_DDL else LEVEL_1_RULES
 
     def prefer_level(self, level: int) -> None:
         """Activate a feature level if all members support it. Otherwise they apply entries under earlier rules."""
@@ -367,10 +351,6 @@ class Replication:
             self.wait_member()
             if self.node.supports_level(level):
                 self.node.require_level(level, "a corrected result")
-
-    def _allow_infinite_dates(self) -> None:
-        self.wait_member()
-        self.node.require_level(EXTENDED_DDL, "storing an infinite date")
 
     def _wait_for_earlier_incarnation(self, transaction: Transaction) -> None:
         """Before a SERIALIZABLE transaction changes own tables: a commit that this node had under way when it ended may be about to come, and
@@ -449,8 +429,8 @@ class Replication:
             with contextlib.suppress(ClusterError):
                 self.node.wait_applied_everywhere()
 
-    def execute_ddl(self, text: str, *, extended: bool = False) -> None:
-        """Put a DDL statement into the log. `extended` means that it needs the feature level EXTENDED_DDL.
+    def execute_ddl(self, text: str) -> None:
+        """Put a DDL statement into the log.
 
         Raises:
             ProgrammingError, IntegrityError: what applying it found.
@@ -460,7 +440,7 @@ class Replication:
         if self._detachment is not None:
             raise refuse_ddl()
         self.require_quorum()
-        outcome = self.node.submit(ddl_command(text, extended=extended, rules=self.ddl_rules()))
+        outcome = self.node.submit(ddl_command(text, extended=True, rules=self.ddl_rules()))
         if isinstance(outcome, Error):
             raise outcome
 
@@ -542,15 +522,3 @@ def goes_through_log(transaction: Transaction) -> bool:
         if overlay.writes and overlay.store.kind is REPLICATED:
             return True
     return transaction.catalog is not None
-
-
-def _has_infinite_date(transaction: Transaction, *, replicated: bool) -> bool:
-    """Search the rows that travel outside the commit's entry: DISTRIBUTED rows, and `replicated` rows sent ahead."""
-    for store, overlay in transaction.by_table.items():
-        if replicated or store.distributed is not None:
-            for at, column in enumerate(store.definition.columns):
-                if (column.type.element or column.type).is_temporal and any_infinite(
-                    [row[at] for row in overlay.writes.values() if row is not None]
-                ):
-                    return True
-    return False

@@ -23,7 +23,7 @@ from collections.abc import Iterable, Iterator
 from functools import partial
 from typing import Any, Final
 
-from exdbsql.cluster.features import CURRENT_RULES, LEVEL_2_DDL
+from exdbsql.cluster.features import LEVEL_2_DDL, LOWEST_LEVEL
 from exdbsql.cluster.state_machine import Origin, Part
 from exdbsql.common.notifications import NotificationBroker, Sent
 from exdbsql.engine.database import Database as Engine
@@ -105,7 +105,7 @@ class ReplicatedStateMachine:
         """Set the active feature level, which selects the rules for index expressions in certification."""
         with self._engine.commit_lock:
             self._engine.certification.rules = (
-                LEVEL_0_RULES if level < CURRENT_RULES else LEVEL_1_RULES if level < LEVEL_2_DDL else LEVEL_2_RULES
+                LEVEL_0_RULES if level < LOWEST_LEVEL else LEVEL_1_RULES if level < LEVEL_2_DDL else LEVEL_2_RULES
             )
             for store in self._engine.tables.values():
                 drop_old_values(store)

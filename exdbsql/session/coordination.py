@@ -12,8 +12,7 @@ from contextlib import suppress
 from time import monotonic
 from typing import Any, Final
 
-from exdbsql.cluster.features import NOTIFICATIONS, TABLE_LOCKS
-from exdbsql.cluster.locks.messages import LOCK_LEVEL
+from exdbsql.cluster.features import TABLE_LOCKS
 from exdbsql.cluster.locks.table import ALL, LockRequest, Space
 from exdbsql.commands.settings import Settings
 from exdbsql.common.cancellation import Cancellation
@@ -101,7 +100,7 @@ class SessionCoordination(SessionLocks):
 
     def lock_table(self, store: TableStore, mode: int, waits: bool) -> bool:
         """Lock a table until the transaction ends, or return False."""
-        if mode == modes.ACCESS_SHARE_LOCK:  # a dump must work without a quorum and beside older nodes
+        if mode == modes.ACCESS_SHARE_LOCK:  # a dump must work without a quorum
             with suppress(ClusterError):
                 return self._lock_tables([store], mode, waits)
             return True
@@ -159,7 +158,6 @@ class SessionCoordination(SessionLocks):
 
     def _need_leader(self) -> None:
         self.database.require_quorum()
-        self.database.require_level(LOCK_LEVEL, "a table or advisory lock")
         self.verifies = self.checks_commit = True
 
     @property
@@ -244,7 +242,6 @@ class SessionCoordination(SessionLocks):
 
     def notify(self, channel: str | None, payload: str | None) -> None:
         """Send a notification when the transaction commits."""
-        self.database.require_level(NOTIFICATIONS, "NOTIFY")
         self.active = True
         self.notifications.notify(channel or "", payload or "")
 

@@ -177,6 +177,7 @@ ALTER CLUSTER ATTACH [DISCARD LOCAL CHANGES]  rejoin; fails on local changes unl
 ALTER CLUSTER STOP                            stop the cluster; waits until all active nodes have run it
 ALTER CLUSTER REMOVE NODE id                  remove a member that will not return
 ALTER CLUSTER NODE id RANK rank               give a member another rank
+ALTER CLUSTER UPGRADE                         activate the newest feature level once all members are upgraded
 ALTER CLUSTER FORCE RECOVERY                  continue alone after the permanent loss of the other nodes""",
     ),
     "SHOW": (

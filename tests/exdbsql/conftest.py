@@ -107,7 +107,7 @@ class ModelLog:
 class ModelNode:
     """What `Replication` needs of a cluster node, over a ModelLog."""
 
-    feature_level = 0
+    feature_level = 1
 
     def __init__(self, log: ModelLog, node_id: int, replication: Replication) -> None:
         self.log = log

@@ -709,8 +709,9 @@ def test_transaction_status_tells_what_became_of_one(tmp_path: Path) -> None:
     with cluster(tmp_path) as made:
         node = made.nodes[0].node
         made.nodes[0].put("k", 1)
-        status = node.status()
-        name = f"0-{status.incarnation:x}-1"
+        log = node._runtime.replica.core.log
+        number = max(entry.number for entry in log.entries_from(log.base_index + 1) if entry.node_id == 0)
+        name = f"0-{node.status().incarnation:x}-{number}"
         assert node.transaction_status(name) == "committed"
         assert made.nodes[1].node.transaction_status(name) in ("committed", "unknown")
         with pytest.raises(ClusterError, match="not a valid transaction id"):

@@ -83,13 +83,13 @@ def test_a_cluster_with_a_released_member(tmp_path):
         cluster.start(1)
         cluster.wait_for(1, lambda: run(cluster.address(1)).exit_code == 0)
         assert members(1, "version") == [None, VERSION, None]
-        for node in (0, 2):
-            cluster.start(node)
+        cluster.start(2)
+        cluster.wait_listening(2)
+        cluster.start(0)
         for node in range(3):
             cluster.wait_ready(node)
         eventually(lambda: members(0, "lag_entries") == members(1, "lag_entries") == [0, 0, 0])
-        assert members(0, "version") == members(1, "version") == [VERSION, VERSION, "0.1.0"]
-        assert "runs version 0.1.0" in run(cluster.address(2)).stderr
+        assert members(0, "version") == members(1, "version") == [VERSION, VERSION, VERSION.replace("level2", "level1")]
 
         cluster.pause(2)
         eventually(lambda: any(members(1, "is_leader")[:2]))

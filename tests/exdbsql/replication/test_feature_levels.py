@@ -1,4 +1,4 @@
-"""What real nodes know of the feature levels of their members."""
+"""The feature level at which real nodes start, and what they know of the levels of their members."""
 
 from dataclasses import replace
 
@@ -10,44 +10,82 @@ from waiting import eventually
 
 from ..real_nodes import nodes
 
+pytestmark = pytest.mark.patches
 
-def test_levels_are_remembered_and_an_active_level_is_enforced(tmp_path, monkeypatch):
-    old, own_hello = {2}, Admission.own_hello
+
+@pytest.fixture
+def announced(monkeypatch):
+    """The levels that nodes announce instead of their own, by node id."""
+    levels, own_hello = {}, Admission.own_hello
 
     def hello(admission, channel):
         made = own_hello(admission, channel)
-        return replace(made, level=0, known_levels=()) if made.node_id in old else made
+        return replace(made, level=levels[made.node_id], known_levels=()) if made.node_id in levels else made
 
     monkeypatch.setattr(Admission, "own_hello", hello)
-    with nodes(tmp_path, (1, 1, 1), is_disk=True) as cluster:
-        assert not cluster.databases[0].supports_level(1)
+    return levels
+
+
+def reasons(cluster, node):
+    return str(cluster.node(node).cluster_state().reasons)
+
+
+def test_a_new_cluster_starts_at_the_current_level_without_all_members(tmp_path, announced):
+    with nodes(tmp_path, (1, 1, 1), start=False) as cluster:
+        cluster.start(0)
+        cluster.start(1)
+        cluster.ready()
+        assert [cluster.node(node).feature_level for node in (0, 1)] == [2, 2]
+        connection = cluster.connect(1)
+        for statement in ("CREATE USER ann", "NOTIFY news", "CREATE TABLE u (a name)"):
+            connection.execute(statement)
+        connection.commit()
+
+        announced[2] = 1
+        cluster.start(2)
+        eventually(lambda: "node 2 supports only level 1" in reasons(cluster, 0), "the older node is refused")
+
+
+@pytest.mark.parametrize("statement", ["ALTER CLUSTER UPGRADE", "CREATE TABLE u (a integer)"])
+def test_level_2_waits_for_all_members_and_a_statement(tmp_path, announced, statement):
+    announced[2] = 1
+    with nodes(tmp_path, (2, 1, 1), is_disk=True) as cluster:
+        connection = cluster.connect(0)
+        connection.autocommit = True
+        connection.execute("CREATE ROLE ann")
         with pytest.raises(exdb.NotSupportedError, match="Node 2 runs an older version"):
-            cluster.databases[0].require_level(1, "the feature")
+            connection.execute("ALTER CLUSTER UPGRADE")
 
         cluster.crash(2)
-        old.clear()
+        announced.clear()
         cluster.start(2)
         cluster.ready()
         for node in (2, 1, 0):
             cluster.crash(node)
-        assert cluster.start(0).supports_level(1)
+        assert cluster.start(0).supports_level(2)
         cluster.start(1)
         cluster.ready()
-        cluster.databases[1].require_level(1, "the feature")
-        cluster.node(0).read_mark()
-
-        old.add(2)
-        cluster.start(2)
-        eventually(
-            lambda: "supports only level 0" in str(cluster.node(0).cluster_state().reasons), "the old node is refused"
-        )
-        assert cluster.databases[0].supports_level(1)
+        assert cluster.node(1).feature_level == 1
+        connection = cluster.connect(1)
+        connection.autocommit = True
+        connection.execute(statement)
+        assert cluster.node(1).feature_level == 2
 
 
-def test_a_restarted_node_learns_the_level_of_a_member_that_is_down(tmp_path):
+def test_a_node_of_level_0_is_refused_before_a_cluster_forms(tmp_path, announced):
+    announced[1] = 0
+    with nodes(tmp_path, (1, 1), start=False) as cluster:
+        cluster.start(0)
+        cluster.start(1)
+        eventually(lambda: "node 1 runs a release that is too old" in reasons(cluster, 0), "the old node is refused")
+
+
+def test_a_restarted_node_learns_the_level_of_a_member_that_is_down(tmp_path, announced):
+    announced[2] = 1
     with nodes(tmp_path, (3, 1, 1)) as cluster:
         cluster.crash(2)
         cluster.crash(1)
         cluster.start(1)
         cluster.ready()
-        assert cluster.databases[1].supports_level(1)
+        with pytest.raises(exdb.NotSupportedError, match="Node 2 runs an older version"):
+            cluster.databases[1].require_level(2, "the feature")
