@@ -111,6 +111,9 @@ def compile_and_apply(store: "TableStore", version: int, writes: Mapping[Key, Ro
     # An exchange installs rows under a future version, while other commits continue.
     newest = "version" if store.distributed is None else "max(version, store.changed_at)"
     head = ["def apply(store, version, writes):", f"    store.changed_at = {newest}"]
-    apply: Apply = define_cached("apply", [*head, _KEEP_PREIMAGE, *indented(body, 2), "    return growth"], scope)
+    if store.journals:
+        head.append("    store.journals.note(writes)")
+    tail = ["    return growth"] if store.size_of is None else ["    store.size += growth", "    return growth"]
+    apply: Apply = define_cached("apply", [*head, _KEEP_PREIMAGE, *indented(body, 2), *tail], scope)
     store.apply = apply
     return apply(store, version, writes)

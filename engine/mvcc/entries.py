@@ -8,8 +8,9 @@ from collections.abc import Iterable
 from sys import maxsize
 from typing import Any, Final
 
+from exdbsql.engine.mvcc.disposal import LARGE
 from exdbsql.engine.mvcc.keys import sorted_values
-from exdbsql.engine.mvcc.sorted_set import Bound, SortedBlocks
+from exdbsql.engine.mvcc.sorted_set import BLOCK_ENTRIES, Bound, SortedBlocks
 from exdbsql.engine.mvcc.versions import Key
 
 Buckets = dict[Any, Any]
@@ -78,6 +79,11 @@ class ColumnEntries:
         self.ordered: Final = SortedBlocks()
         self.is_ordered = is_ordered
         self.queues: Final[dict[Any, int]] = {}
+
+    def containers(self) -> list[Any]:
+        """Return the large containers (:mod:`exdbsql.engine.mvcc.disposal`)."""
+        blocks = self.ordered.top[0]
+        return [self.buckets, blocks] if len(blocks) * BLOCK_ENTRIES >= LARGE else []
 
     def keep_ordered(self) -> None:
         """Sort the values, and maintain their order from now on."""

@@ -21,6 +21,7 @@ from sys import maxsize
 from types import FunctionType
 from typing import Any, Final
 
+from exdbsql.engine.mvcc.disposal import LARGE
 from exdbsql.engine.mvcc.entries import Buckets, add_to_bucket, count_keys, remove_duplicate
 from exdbsql.engine.mvcc.keys import TOP, KeyOrder, sorted_values
 from exdbsql.engine.mvcc.sorted_set import Bound, SortedBlocks, within
@@ -241,15 +242,23 @@ class GroupedEntries(Mapping[Any, Any]):
                 return
             near = (prefixes[-1], not reverse)
 
+    def containers(self) -> list[Any]:
+        """Return the large containers (:mod:`exdbsql.engine.mvcc.disposal`)."""
+        return [self.groups, self.suffixes, self.prefixes.top[0]] if self._size >= LARGE else []
+
     # Changes
 
     def keep_ordered(self) -> None:
         """Sort the prefixes, and maintain their order from now on."""
-        self.prefixes.add_sorted(self._sorted_prefixes(self.groups))
-        for prefix, group in self.groups.items():
-            if type(group) is dict and len(group) > self._small and prefix not in self.suffixes:
-                self._sort_group(prefix)
+        self.prefixes.add_sorted(self.sorted_prefixes(self.groups))
+        for prefix in self.unsorted_groups(self.groups):
+            self._sort_group(prefix)
         self.is_ordered = True
+
+    def unsorted_groups(self, prefixes: Iterable[Any]) -> list[Any]:
+        """Return those prefixes whose groups are large and not in `suffixes`."""
+        groups, small = self.groups, self._small
+        return [p for p in prefixes if type(g := groups[p]) is dict and len(g) > small and p not in self.suffixes]
 
     def add(self, value: Any, key: Key) -> None:
         """Add a key that has no entry."""
@@ -326,13 +335,14 @@ class GroupedEntries(Mapping[Any, Any]):
         self._size += added + len(new)
         for prefix, suffixes in grown.items():
             if prefix not in large:
-                self._sort_group(prefix)
+                if self.is_ordered:
+                    self._sort_group(prefix)
             elif len(suffixes) == 1:
                 large[prefix].add(suffixes[0])
             else:
-                large[prefix].add_sorted(self._sorted_suffixes(suffixes))
+                large[prefix].add_sorted(self.sorted_suffixes(suffixes))
         if self.is_ordered:
-            self.prefixes.add_sorted(self._sorted_prefixes(new))
+            self.prefixes.add_sorted(self.sorted_prefixes(new))
 
     def remove_many(self, pairs: Iterable[tuple[Any, Key]]) -> None:
         """Like `remove`, for (value, key) pairs. Requires `is_ordered`."""
@@ -360,8 +370,8 @@ class GroupedEntries(Mapping[Any, Any]):
         self._size -= removed + len(emptied)
         for prefix, suffixes in shrunk.items():
             if prefix in large:
-                large[prefix].remove_sorted(self._sorted_suffixes(suffixes))
-        self.prefixes.remove_sorted(self._sorted_prefixes(emptied))
+                large[prefix].remove_sorted(self.sorted_suffixes(suffixes))
+        self.prefixes.remove_sorted(self.sorted_prefixes(emptied))
 
     def _remove_duplicate(self, prefix: Any, group: Buckets, suffix: Any, key: Key) -> None:
         if key in group[suffix]:
@@ -378,15 +388,17 @@ class GroupedEntries(Mapping[Any, Any]):
         return group
 
     def _sort_group(self, prefix: Any) -> None:
-        self.suffixes[prefix] = SortedBlocks(self._sorted_suffixes(self.groups[prefix]))
+        self.suffixes[prefix] = SortedBlocks(self.sorted_suffixes(self.groups[prefix]))
 
     def _marked(self, prefix: Any) -> Any:
         if self.head:
             return self._order.entry(prefix)
         return self._order.nulls[0] if prefix is None else prefix
 
-    def _sorted_prefixes(self, prefixes: Iterable[Any]) -> list[Any]:
+    def sorted_prefixes(self, prefixes: Iterable[Any]) -> list[Any]:
+        """Return prefixes as `prefixes` stores them."""
         return self._order.sorted_entries(prefixes) if self.head else sorted_values(prefixes, self._order.nulls[0])
 
-    def _sorted_suffixes(self, suffixes: Iterable[Any]) -> list[Any]:
+    def sorted_suffixes(self, suffixes: Iterable[Any]) -> list[Any]:
+        """Return the suffixes of a group as `suffixes` stores them."""
         return sorted(suffixes) if self._is_wide else sorted_values(suffixes, self._order.nulls[-1])

@@ -17,6 +17,7 @@ from operator import is_not, itemgetter, ne
 from sys import maxsize
 from typing import TYPE_CHECKING, Any, ClassVar, Final
 
+from exdbsql.engine.mvcc.disposal import Disposal
 from exdbsql.engine.mvcc.entries import ColumnEntries, keys_of_bucket, keys_of_buckets
 from exdbsql.engine.mvcc.grouped_entries import GroupedEntries
 from exdbsql.engine.mvcc.keys import KeyOrder, KeyPart, has_null, value_reader
@@ -92,6 +93,7 @@ class Index:
 
     __slots__ = (
         "__weakref__",
+        "_disposal",
         "buckets",
         "columns",
         "definition",
@@ -157,7 +159,7 @@ class Index:
         self.finds_all = True
         self.gone: Gone | LazyGone = {}
         self.split = self._split()
-        self._adopt(self.new_entries(is_ordered=True))
+        self.adopt(self.new_entries(is_ordered=True))
 
     def new_entries(self, *, is_ordered: bool) -> ColumnEntries | GroupedEntries:
         """Return an empty container for entries of this index."""
@@ -175,7 +177,9 @@ class Index:
         )
         return self.width - (2 if breaks_ties else 1)
 
-    def _adopt(self, entries: ColumnEntries | GroupedEntries) -> None:
+    def adopt(self, entries: ColumnEntries | GroupedEntries) -> None:
+        """Replace the entries."""
+        self._disposal = Disposal(entries)
         self.entries = entries
         self.buckets: Mapping[Any, Any] = entries.buckets
         self.sorted_part: SortedBlocks | GroupedEntries = entries.ordered
@@ -301,7 +305,7 @@ class Index:
         rows = self.store.rows
         entries = self.new_entries(is_ordered=True)
         entries.add_many(self.pairs(rows, rows.values()))
-        self._adopt(entries)
+        self.adopt(entries)
 
     def forget_gone(self, floor: int) -> None:
         """Forget what no snapshot from `floor` on needs. Readers rely on a `gone` dict never shrinking."""
@@ -356,7 +360,7 @@ class PrimaryIndex(Index):
         """Rebuild the ordered part from the rows."""
         entries = self.new_entries(is_ordered=True)
         self._add_keys(entries, self.store.rows)
-        self._adopt(entries)
+        self.adopt(entries)
 
     def _add_keys(self, entries: ColumnEntries | GroupedEntries, keys: Collection[Key]) -> None:
         if isinstance(entries, GroupedEntries):

@@ -24,9 +24,11 @@ from typing import Any, Final
 
 from exdbsql.engine.mvcc.apply_code import Apply, compile_and_apply
 from exdbsql.engine.mvcc.atomic import copy_of
-from exdbsql.engine.mvcc.computed_index import make_index, make_unique_index
+from exdbsql.engine.mvcc.computed_index import make_unique_index
+from exdbsql.engine.mvcc.disposal import Disposal
 from exdbsql.engine.mvcc.gc_tuning import MANY, untrack_each
 from exdbsql.engine.mvcc.index import Index, Moves, PrimaryIndex
+from exdbsql.engine.mvcc.journal import Journal, Journals
 from exdbsql.engine.mvcc.memory import row_size_function
 from exdbsql.engine.mvcc.reservations import Reservations
 from exdbsql.engine.mvcc.scan_cache import ScanCache, forget
@@ -46,9 +48,8 @@ from exdbsql.engine.mvcc.versions import (
     wants_thinning,
 )
 from exdbsql.schema.errors import InternalError
-from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.domains import expanded
-from exdbsql.schema.model.table import IndexDef, Table, TableKind
+from exdbsql.schema.model.table import Table, TableKind
 from exdbsql.schema.types.sql_types import SqlType
 
 _LINK_DEPTH: Final = 1
@@ -84,6 +85,8 @@ class TableStore:
         renamed_at: version at which it got its name; 0 if that is its first.
         row_functions: a definition and its row functions, compiled on first use (:mod:`exdbsql.engine.txn.row_rules`).
         size_of: estimated bytes of a row; None without a memory limit.
+        size: their sum over `rows`.
+        journals: record the changes for builds (:mod:`exdbsql.engine.mvcc.journal`).
         reserved: what prepared commits have reserved.
         touched: replicated tables: (log position, origin node) of each key's last change, within certification history.
         deep: keys whose chains want thinning.
@@ -91,6 +94,7 @@ class TableStore:
     """
 
     __slots__ = (
+        "_disposal",
         "apply",
         "chains",
         "changed_at",
@@ -104,6 +108,7 @@ class TableStore:
         "dropped",
         "has_gone",
         "indexes",
+        "journals",
         "key_of",
         "kind",
         "name",
@@ -118,6 +123,7 @@ class TableStore:
         "scan_changes",
         "scans",
         "shape",
+        "size",
         "size_of",
         "swept_floor",
         "touched",
@@ -129,6 +135,9 @@ class TableStore:
         self.name = definition.name
         self.kind = definition.kind
         self.rows: dict[Key, Row] = {}
+        self._disposal = Disposal(self.rows)
+        self.size = 0
+        self.journals = Journals()
         self.scans: ScanCache | None = None
         self.scan_changes: list[ChangedRow] = []
         self.changes_from = version
@@ -203,13 +212,23 @@ class TableStore:
 
     def load(self, rows: dict[Key, Row]) -> None:
         """Set the rows of a table that no reader knows yet. The caller builds the secondary indexes."""
-        self.rows = rows
+        self.adopt_rows(rows, self._size(rows.values()))
         if self.primary is not None:
             self.primary.rebuild()
+
+    def adopt_rows(self, rows: dict[Key, Row], size: int) -> None:
+        """Like `load`, but the caller also builds the primary index."""
+        self.rows, self.size, self._disposal = rows, size, Disposal(rows)
+
+    def new_journal(self) -> Journal:
+        """Record the changes of all later commits, for as long as the result is referenced."""
+        self.apply = compile_and_apply
+        return self.journals.new(self.rows)
 
     def apply_again(self, version: int, writes: Mapping[Key, Row | None]) -> None:
         """Finish an `apply` that was interrupted at an unknown point: what it did is recognised by its links."""
         forget(self, version)
+        self.journals.note(writes)
         for key, row in writes.items():
             chain = self.chains.get(key)
             if chain is None or chain[0] != version:
@@ -218,6 +237,7 @@ class TableStore:
                 self.rows.pop(key, None)
             else:
                 self.rows[key] = row
+        self.size = self._size(self.rows.values())
         if self.primary is not None:
             self.primary.rebuild()
         for index in self.secondary_indexes():
@@ -247,7 +267,9 @@ class TableStore:
             for index in self._all_indexes():
                 index.add_many(inserted)
             rows.update(inserted)
-        return growth + self._size(writes.values())
+        growth += self._size(writes.values())
+        self.size += growth
+        return growth
 
     def _rows_of(self, keys: list[Key]) -> list[Any]:
         """Return the row of each key, or None. One `itemgetter` call lets the processor overlap the cache misses."""
@@ -385,31 +407,6 @@ class TableStore:
 
     # Indexes
 
-    def build_index(self, definition: IndexDef, dictionary: Dictionary) -> Index:
-        """Build a detached index over the newest rows and their older versions.
-
-        The caller validates it with `first_duplicate` and ``Index.verify``.
-        """
-        index = make_index(self, definition, dictionary)
-        for key, chain in self.chains.items():
-            link: Chain | None = chain
-            while link is not None:
-                before = row_before(key, link)
-                if before is not None:
-                    value = index.value_of(before)
-                    index.note_gone(value, key, max(link[0], index.former_values().get(value, {}).get(key, 0)))
-                link = link[2]
-        index.add_many(self.rows)
-        return index
-
-    def first_duplicate(self, index: Index) -> Any:
-        """A value that several newest rows share in a unique index, or None."""
-        if index.has_duplicates():
-            for value, _ in index.pairs(self.rows, self.rows.values()):
-                if type(index.buckets.get(value)) is dict and not index.is_null(value):
-                    return value
-        return None
-
     def adopt_indexes(self, indexes: Mapping[str, Index]) -> None:
         """Replace the set of indexes.
 
@@ -421,6 +418,7 @@ class TableStore:
         self.retired = list(map(weakref.ref, [*retired, *dropped]))
         self.indexes = dict(indexes)
         self.apply = compile_and_apply
+        self.has_gone = self.has_gone or any(index.gone for index in indexes.values())
         self.unique_indexes = tuple(index for index in indexes.values() if index.unique)
         self.checked_indexes = tuple(index for index in indexes.values() if index.unique or index.is_computed)
 
@@ -428,6 +426,8 @@ class TableStore:
 
     def check(self) -> None:
         """Raise InternalError if an index disagrees with the rows."""
+        if self.size != self._size(self.rows.values()):
+            raise InternalError(f"the size of table {self.name} differs from the rows")
         for index in self.indexes.values():
             expected: dict[Any, set[Key]] = {}
             for key, row in self.rows.items():

@@ -7,8 +7,16 @@ fit the new definition. The copy has only the newest rows, so older snapshots mu
 The copy shares the certification history and keeps the dots of a DISTRIBUTED table. Both are reset if the key changes.
 """
 
-from collections.abc import Callable, Iterable, Mapping
+from collections import Counter
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from functools import partial
+from typing import Any
 
+from exdbsql.engine.builds.build import FixedRows
+from exdbsql.engine.builds.builder import Builder
+from exdbsql.engine.builds.table_build import Conversion
+from exdbsql.engine.mvcc.computed_index import make_index
 from exdbsql.engine.mvcc.index import Index
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.mvcc.versions import Key, Row
@@ -23,7 +31,14 @@ from exdbsql.schema.types.sql_types import SqlType
 RowChange = Callable[[Row], Row]
 
 
-def build_index(store: TableStore, definition: IndexDef, dictionary: Dictionary, *, may_fail: bool = True) -> Index:
+def build_index(
+    store: TableStore,
+    definition: IndexDef,
+    dictionary: Dictionary,
+    *,
+    may_fail: bool = True,
+    builder: Builder | None = None,
+) -> Index:
     """A new index over the rows of a table, not part of it yet.
 
     Args:
@@ -31,28 +46,28 @@ def build_index(store: TableStore, definition: IndexDef, dictionary: Dictionary,
         definition: of the index.
         dictionary: where its expressions stand.
         may_fail: whether an expression that fails for a row is an error.
+        builder: supplies the entries. By default they are built now.
 
     Raises:
         IntegrityError: it is unique and rows share a value.
         DataError: its expression fails for a row.
     """
-    index = store.build_index(definition, dictionary)
-    if index.is_computed and may_fail:
-        for row in store.rows.values():
-            index.verify(row)
-    duplicate = store.first_duplicate(index) if definition.unique else None
-    if duplicate is not None:
-        raise IntegrityError(
-            f'could not create unique index "{definition.name}"',
-            sqlstate=UNIQUE_VIOLATION,
-            detail=f"Key {index_value_text(index, duplicate)} is duplicated.",
-            table=store.name,
-            constraint=definition.name,
-        )
+    index = make_index(store, definition, dictionary)
+    recipe = _index_recipe(store.definition, definition, dictionary)
+    (builder or Builder()).fill_index(index, recipe, partial(_duplicate, index), may_fail=may_fail)
     if index.is_computed and rules_version() < LEVEL_2_RULES:
         with old_rules(False):  # the old rules decide whether the index exists; queries need its current values
-            return store.build_index(definition, dictionary)
+            index = make_index(store, definition, dictionary)
+            index.unique = False
+            Builder().fill_index(index, recipe, partial(_duplicate, index), may_fail=False)
+            index.unique = definition.unique
     return index
+
+
+def _index_recipe(table: Table, definition: IndexDef, dictionary: Dictionary) -> object:
+    """Return all that determines the entries of an index, besides the rows."""
+    columns = [replace(column, default=None) for column in table.columns]
+    return definition, columns, table.key_positions, None if definition.is_plain else dictionary.types, rules_version()
 
 
 def same_key(before: Table, after: Table) -> bool:
@@ -85,14 +100,28 @@ def rebuilt(
         IntegrityError: two rows would share a key or a unique value.
     """
     store = TableStore(definition, version, sized=old.size_of is not None)
-    store.rebuilt_at = version
-    store.load(rekeyed(old, store, rows, change))
+    source = FixedRows(rows if isinstance(rows, dict) else dict(rows))
+    convert = partial(rekeyed, old, store, change=change)
+    keeps_keys = store.key_of is None and old.key_of is None
+    builder = Builder()
+    builder.fill_table(store, source, Conversion(convert, keeps_keys, partial(duplicate_key, store)), None)
+    return succeeding(old, store, dictionary, builder, may_fail=may_fail)
+
+
+def succeeding(
+    old: TableStore, store: TableStore, dictionary: Dictionary, builder: Builder, *, may_fail: bool = True
+) -> TableStore:
+    """Complete the successor of `old`, whose rows `builder` has supplied, with its history and indexes."""
+    definition = store.definition
+    store.rebuilt_at = store.changed_at
     if same_key(old.definition, definition):
         store.touched = old.touched
         store.distributed = old.distributed
         store.reserved = old.reserved
     wanted = [*unique_definitions(definition), *dictionary.indexes_of(definition.name)]
-    store.adopt_indexes({index.name: build_index(store, index, dictionary, may_fail=may_fail) for index in wanted})
+    store.adopt_indexes(
+        {index.name: build_index(store, index, dictionary, may_fail=may_fail, builder=builder) for index in wanted}
+    )
     return store
 
 
@@ -123,7 +152,7 @@ def rekeyed(old: TableStore, store: TableStore, rows: Mapping[Key, Row], change:
         return dict(zip(map(_row_id_of_key, rows), changed, strict=True))
     made = dict(zip(map(store.key_of, changed), changed, strict=True))
     if len(made) < len(changed):
-        raise _duplicate_key(store, changed)
+        raise duplicate_key(store, Counter(map(store.key_of, changed)).most_common(1)[0][0])
     return made
 
 
@@ -139,18 +168,17 @@ def _row_id_of_key(key: Key) -> Key:
     return key if type(key) is tuple else (key,)
 
 
-def _duplicate_key(store: TableStore, rows: Iterable[Row]) -> IntegrityError:
-    assert store.key_of is not None and store.primary is not None
-    seen: set[Key] = set()
-    for row in rows:
-        key = store.key_of(row)
-        if key in seen:
-            break
-        seen.add(key)
+def duplicate_key(store: TableStore, key: Key) -> IntegrityError:
+    """Return the error for a primary key that several rows of a new table have."""
+    assert store.primary is not None
+    return _duplicate(store.primary, key)
+
+
+def _duplicate(index: Index, value: Any) -> IntegrityError:
     return IntegrityError(
-        f'could not create unique index "{store.primary.name}"',
+        f'could not create unique index "{index.name}"',
         sqlstate=UNIQUE_VIOLATION,
-        detail=f"Key {index_value_text(store.primary, key)} is duplicated.",
-        table=store.name,
-        constraint=store.primary.name,
+        detail=f"Key {index_value_text(index, value)} is duplicated.",
+        table=index.store.name,
+        constraint=index.name,
     )

@@ -10,6 +10,7 @@ import pytest
 from exdbsql.engine.database import Database
 from exdbsql.engine.mvcc.gc_tuning import BULK, untrack_rows
 from exdbsql.engine.txn import constraints
+from exdbsql.engine.txn.rebuilds import build_index
 from exdbsql.engine.txn.write_set import WriteSet
 from exdbsql.schema.errors import IntegrityError
 
@@ -130,7 +131,7 @@ def test_an_index_made_later_knows_the_former_values_of_rows_that_changed_togeth
     db = filled(make_database, 30)
     before = db.begin()
     put(db, {key: (key, "other", key, 77) for key in range(20)})
-    index = db.tables["t"].build_index(db.dictionary.indexes["t_tag"], db.dictionary)
+    index = build_index(db.tables["t"], db.dictionary.indexes["t_tag"], db.dictionary)
     assert sorted(index.gone_keys("tag 3")) == [3, 10, 17]
     before.rollback()
 

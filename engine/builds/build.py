@@ -1,0 +1,104 @@
+"""A build derives an index or a table from the rows of a source, and follows their changes.
+
+It works in *passes*. The first pass adds all rows. Each later pass removes the former rows of the keys in the journal
+and adds their current ones. After a pass, the result therefore equals that of a new build from the rows that the source
+had when the pass began, and a pass fails exactly if that new build would fail (R15).
+"""
+
+from abc import ABC, abstractmethod
+from dataclasses import dataclass
+from typing import Protocol
+
+from exdbsql.engine.builds.slices import untracked_list
+from exdbsql.engine.mvcc.journal import Journal
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.base.steps import Steps
+
+
+class Source(Protocol):
+    """A table, or the result of a table build."""
+
+    rows: dict[Key, Row]
+
+    def new_journal(self) -> Journal:
+        """Record the changes from now on, for as long as the result is referenced."""
+        ...
+
+
+@dataclass(slots=True)
+class FixedRows:
+    """A source that never changes."""
+
+    rows: dict[Key, Row]
+
+    def new_journal(self) -> Journal:
+        """Return a journal that stays empty."""
+        return Journal(self.rows)
+
+
+@dataclass(frozen=True, slots=True)
+class Delta:
+    """The rows that a pass removes and adds, each with its key. A changed key is in both."""
+
+    old_keys: list[Key]
+    old_rows: list[Row]
+    new_keys: list[Key]
+    new_rows: list[Row]
+
+
+class Build(ABC):
+    """The state of one build. One thread at a time may use it.
+
+    Attributes:
+        source: where the rows come from.
+        steps: the rest of the current pass, or None between passes.
+        done, total: the rows of the first pass.
+    """
+
+    def __init__(self, source: Source) -> None:
+        self.source = source
+        self.steps: Steps[None] | None = None
+        self.done = self.total = 0
+        self._journal: Journal | None = None
+
+    @property
+    def is_lost(self) -> bool:
+        """Whether the source has replaced its rows without telling the journal."""
+        journal = self._journal
+        return journal is not None and journal.rows is not self.source.rows
+
+    def begin_pass(self, *, follows: bool = True) -> None:
+        """Capture the rows of the next pass, while the source cannot change. Without `follows`, it is the only one."""
+        rows, journal = self.source.rows, self._journal
+        if journal is None:
+            self._journal = self.source.new_journal() if follows else None
+            delta = Delta([], [], untracked_list(rows), untracked_list(rows.values()))
+            self.total = len(rows)
+            self.steps = self._first_pass(delta)
+        elif former := journal.take():
+            old = {key: row for key, row in former.items() if row is not None}
+            new = {key: rows[key] for key in former if key in rows}
+            delta = Delta(list(old), list(old.values()), list(new), list(new.values()))
+            self.steps = self._later_pass(delta, list(former))
+
+    def step(self) -> bool:
+        """Take one step of the current pass. Return False if there was none. After an error the build is useless."""
+        steps = self.steps
+        rows = None if steps is None else next(steps, None)
+        if rows is None:
+            self.steps = None
+            return False
+        self.done = min(self.done + rows, self.total)
+        return True
+
+    def close(self) -> None:
+        """Stop following the source."""
+        self.steps = self._journal = None
+
+    @abstractmethod
+    def _first_pass(self, delta: Delta) -> Steps[None]:
+        """Return the steps that add all rows. They must not read the source, which may change meanwhile."""
+
+    @abstractmethod
+    def _later_pass(self, delta: Delta, changed: list[Key]) -> Steps[None]:
+        """Like `_first_pass`, for the keys `changed`. The steps remove all old rows before they check a new one."""

@@ -1,0 +1,238 @@
+"""Runs builds ahead of the commit that needs them (R15).
+
+The code that prepares a schema change obtains its rows and index entries from a `Builder`, and runs twice:
+
+1. With a `Rehearsal`, outside the commit lock. The builds run in steps, and a `Builds` object keeps them.
+2. With a `Completion`, under the commit lock. It finds each build by its source and *recipe*, and only catches up.
+
+A recipe is any value that is equal only for builds with equal results. A build that is not found starts from nothing, so
+the outcome never depends on a rehearsal (R2).
+
+The commit lock is acquired before the lock of a `Builds` object.
+"""
+
+from collections.abc import Callable
+from contextlib import AbstractContextManager, closing
+from dataclasses import dataclass
+from time import thread_time
+from typing import Any, Final, TypeVar, cast
+
+from exdbsql.engine.builds.build import Build, Source
+from exdbsql.engine.builds.index_build import IndexBuild
+from exdbsql.engine.builds.table_build import Conversion, TableBuild
+from exdbsql.engine.mvcc.index import Index
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.schema.base.locks import new_lock
+from exdbsql.schema.errors import Error
+
+B = TypeVar("B", bound=Build)
+
+CAUGHT_UP_S: Final = 0.005
+"""A rehearsal ends when catching up has taken less processor time than this."""
+
+MOST_ROUNDS: Final = 50
+"""It also ends after this many attempts, because writers may be faster than the build."""
+
+
+class AbandonedError(Exception):
+    """A rehearsal cannot continue, because its builds were claimed or discarded."""
+
+
+@dataclass(slots=True, eq=False)
+class _Kept:
+    """A build that a later builder can find. It is not intact after an error or an interrupt."""
+
+    source: Source
+    recipe: object
+    build: Build
+    subject: str
+    is_intact: bool = True
+
+    def begin_pass(self) -> None:
+        self.is_intact = False
+        self.build.begin_pass()
+        self.is_intact = True
+
+    def step(self) -> bool:
+        self.is_intact = False
+        has_stepped = self.build.step()
+        self.is_intact = True
+        return has_stepped
+
+    @property
+    def is_usable(self) -> bool:
+        return self.is_intact and not self.build.is_lost
+
+
+class Builds:
+    """The builds of one schema change on one node.
+
+    Attributes:
+        is_closed: whether rehearsals must stop.
+        current: what was last worked on and its build, for progress reports.
+    """
+
+    def __init__(self) -> None:
+        self.lock = new_lock()
+        self.is_closed = False
+        self.kept: list[_Kept] = []
+        self.current: tuple[str, Build] | None = None
+
+    def find(self, source: Source, recipe: object) -> _Kept | None:
+        """Return the usable build of a recipe, or None."""
+        for kept in self.kept:
+            if kept.source is source and kept.is_usable and kept.recipe == recipe:
+                return kept
+        return None
+
+    def close(self) -> None:
+        """Stop rehearsals and release the builds. This does not wait for a running step."""
+        self.is_closed = True
+        released, self.kept, self.current = self.kept, [], None
+        for kept in released:
+            kept.build.close()
+
+
+class Builder:
+    """Builds at once, from sources that cannot change meanwhile."""
+
+    def __init__(self) -> None:
+        self._sources: dict[TableStore, TableBuild] = {}
+
+    def fill_table(self, store: TableStore, source: Source, conversion: Conversion, recipe: object) -> None:
+        """Give a new table the converted rows of `source`, and its primary index.
+
+        Raises:
+            Error: that of the conversion.
+        """
+        subject = f"rewriting table {store.name}"
+        build = self._finished(source, recipe, subject, lambda: TableBuild(source, conversion, store.size_of))
+        self._sources[store] = build
+        store.adopt_rows(build.rows, build.size)
+        if store.primary is not None:
+            order = store.primary.order
+            self.fill_index(store.primary, (order.nulls, store.primary.split), conversion.duplicate, may_fail=False)
+
+    def fill_index(self, index: Index, recipe: object, duplicate: Callable[[Any], Error], *, may_fail: bool) -> None:
+        """Give a new index the entries for the rows of its table. See `IndexBuild` for the arguments.
+
+        Raises:
+            Error: a duplicate, or the error of an expression.
+        """
+        source: Source = self._sources.get(index.store, index.store)
+        build = self._finished(
+            source,
+            (index.is_primary, may_fail, recipe),
+            f"building index {index.name}",
+            lambda: IndexBuild(source, index, duplicate, may_fail=may_fail),
+        )
+        index.adopt(build.entries)
+        index.gone = build.gone
+
+    def _finished(self, source: Source, recipe: object, subject: str, new: Callable[[], B]) -> B:
+        build = new()
+        build.begin_pass(follows=False)
+        while build.step():
+            pass
+        return build
+
+
+class Completion(Builder):
+    """Claims the builds of a rehearsal, which may still be running.
+
+    The caller holds the commit lock, and calls `close` afterwards.
+    """
+
+    def __init__(self, builds: Builds) -> None:
+        super().__init__()
+        builds.is_closed = True
+        self._builds = Builds()
+        with builds.lock:
+            self._builds.kept, builds.kept = builds.kept, []
+
+    def close(self) -> None:
+        """Release the builds that were not needed."""
+        self._builds.close()
+
+    def _finished(self, source: Source, recipe: object, subject: str, new: Callable[[], B]) -> B:
+        kept = self._builds.find(source, recipe)
+        if kept is not None:
+            self._builds.kept.remove(kept)  # its result gets one owner
+            with closing(kept.build) as build:
+                if _finish_earlier_pass(build):
+                    build.begin_pass()
+                    while build.step():
+                        pass
+                    return cast(B, build)
+        return super()._finished(source, recipe, subject, new)
+
+
+def _finish_earlier_pass(build: Build) -> bool:
+    """Return False if the pass fails. Its rows are outdated, so its error says nothing about the current ones."""
+    try:
+        while build.step():
+            pass
+    except Error:
+        return False
+    return True
+
+
+class Rehearsal(Builder):
+    """Builds beside other commits. The caller holds no lock, and must not publish the tables and indexes that it gets.
+
+    Its methods raise AbandonedError once `builds` is closed.
+
+    Args:
+        builds: keeps the work, and may have some from earlier rehearsals.
+        commit_lock: of the database.
+        between_steps: called after each step.
+    """
+
+    def __init__(
+        self, builds: Builds, commit_lock: AbstractContextManager[Any], between_steps: Callable[[], None] = lambda: None
+    ) -> None:
+        super().__init__()
+        self._builds, self._commit_lock, self._between_steps = builds, commit_lock, between_steps
+        self._used: list[_Kept] = []
+
+    def catch_up(self) -> None:
+        """Apply the latest changes to the builds of this rehearsal, until few are left."""
+        for _ in range(MOST_ROUNDS):
+            began = thread_time()
+            for kept in self._used:
+                self._run_pass(kept)
+            if thread_time() - began < CAUGHT_UP_S:
+                return
+
+    def _finished(self, source: Source, recipe: object, subject: str, new: Callable[[], B]) -> B:
+        builds = self._builds
+        with self._commit_lock, builds.lock:
+            self._check_open()
+            kept = builds.find(source, recipe)
+            if kept is None:
+                kept = _Kept(source, recipe, new(), subject)
+                kept.build.begin_pass()
+                builds.kept = [*(other for other in builds.kept if other.is_usable), kept]
+        self._used.append(kept)
+        self._run_pass(kept)
+        return cast(B, kept.build)
+
+    def _run_pass(self, kept: _Kept) -> None:
+        builds = self._builds
+        with self._commit_lock, builds.lock:
+            self._check_open()
+            if not kept.is_usable:
+                return
+            if kept.build.steps is None:
+                kept.begin_pass()
+            builds.current = kept.subject, kept.build
+        while True:
+            with builds.lock:
+                self._check_open()
+                if not kept.step():
+                    return
+            self._between_steps()
+
+    def _check_open(self) -> None:
+        if self._builds.is_closed:
+            raise AbandonedError

@@ -1,0 +1,78 @@
+"""Divides work on many rows into short steps.
+
+A call into C, such as a sort, keeps the GIL until it returns. A commit needs the GIL many times, so its delay is a
+multiple of the longest such call.
+"""
+
+from bisect import bisect_left
+from collections.abc import Callable, Iterable, Iterator
+from time import thread_time
+from typing import Any, Final, TypeVar
+
+from exdbsql.engine.mvcc.gc_tuning import untrack
+from exdbsql.schema.base.steps import Steps
+
+T = TypeVar("T")
+
+SLICE_S: Final = 0.002
+FIRST_ROWS: Final = 8
+MOST_ROWS: Final = 4096
+RUN_VALUES: Final = 4096
+"""One call sorts about this many values."""
+
+_SAMPLES_PER_RUN: Final = 32
+
+
+def untracked_list(items: Iterable[T]) -> list[T]:
+    """Copy items into a list that the garbage collector does not visit. It must not become part of a cycle."""
+    copy = list(items)
+    untrack(copy)
+    return copy
+
+
+def time_slices(count: int) -> Iterator[slice]:
+    """Divide `count` items into slices that each take the caller about `SLICE_S` of processor time."""
+    start, size = 0, FIRST_ROWS
+    while start < count:
+        began = thread_time()
+        yield slice(start, min(start + size, count))
+        start += size
+        seconds = thread_time() - began
+        if seconds < SLICE_S / 2:
+            size = min(size * 2, MOST_ROWS)
+        elif seconds > SLICE_S * 2:
+            size = max(size // 2, 1)
+
+
+def sort_in_steps(
+    values: list[Any], sort: Callable[[list[Any]], list[Any]], append: Callable[[list[Any]], None]
+) -> Steps[None]:
+    """Sort distinct values by regular sampling (Shi and Schaeffer, 1992).
+
+    Args:
+        values: in any order.
+        sort: sorts a short list. Its results must be comparable with ``<``.
+        append: receives the result in ascending parts.
+    """
+    if len(values) <= RUN_VALUES:
+        append(sort(values))
+        return
+    runs, samples = [], []
+    for start in range(0, len(values), RUN_VALUES):
+        run = sort(values[start : start + RUN_VALUES])
+        untrack(run)
+        runs.append(run)
+        samples += run[:: max(RUN_VALUES // _SAMPLES_PER_RUN, 1)]
+        yield 0
+    samples.sort()
+    starts = [0] * len(runs)
+    for splitter in (*samples[_SAMPLES_PER_RUN::_SAMPLES_PER_RUN], None):
+        part = []
+        for number, run in enumerate(runs):
+            start = starts[number]
+            if start < len(run) and (splitter is None or run[start] < splitter):
+                end = starts[number] = len(run) if splitter is None else bisect_left(run, splitter, start)
+                part += run[start:end]
+        part.sort()
+        append(part)
+        yield 0

@@ -1,0 +1,88 @@
+"""Builds the rows of a converted table."""
+
+from collections.abc import Callable, Collection
+from dataclasses import dataclass
+
+from exdbsql.engine.builds.build import Build, Delta, Source
+from exdbsql.engine.builds.slices import time_slices
+from exdbsql.engine.mvcc.disposal import Disposal
+from exdbsql.engine.mvcc.gc_tuning import untrack_each
+from exdbsql.engine.mvcc.journal import Journal, Journals
+from exdbsql.engine.mvcc.versions import Key, Row
+from exdbsql.schema.base.steps import Steps
+from exdbsql.schema.errors import Error
+
+
+@dataclass(frozen=True, slots=True)
+class Conversion:
+    """How the rows of a table become those of its successor.
+
+    Attributes:
+        convert: returns the new rows of some old ones, under their new keys. It depends on nothing else.
+        keeps_keys: whether each row keeps its key.
+        duplicate: returns the error for a key that several rows get.
+        without: the old keys of the rows to leave out.
+    """
+
+    convert: Callable[[dict[Key, Row]], dict[Key, Row]]
+    keeps_keys: bool
+    duplicate: Callable[[Key], Error]
+    without: Collection[Key] = ()
+
+
+class TableBuild(Build):
+    """Converted rows. They are the source of the new table's index builds.
+
+    Attributes:
+        rows: by key.
+        size: their estimated bytes, or 0 without `size_of`.
+    """
+
+    def __init__(self, source: Source, conversion: Conversion, size_of: Callable[[Row], int] | None) -> None:
+        super().__init__(source)
+        self.rows: dict[Key, Row] = {}
+        self.size = 0
+        self._conversion = conversion
+        self._size_of = size_of
+        self._journals = Journals()
+        self._disposal = Disposal(self.rows)
+
+    def new_journal(self) -> Journal:
+        """See `Source`."""
+        return self._journals.new(self.rows)
+
+    def _first_pass(self, delta: Delta) -> Steps[None]:
+        return self._add(delta)
+
+    def _later_pass(self, delta: Delta, changed: list[Key]) -> Steps[None]:
+        rows, stays = self.rows, set(delta.new_keys) if self._conversion.keeps_keys else set()
+        for part in time_slices(len(delta.old_keys)):
+            removed = self._converted(delta.old_keys[part], delta.old_rows[part])
+            self._journals.note(removed)
+            self.size -= self._size(removed)
+            for key in removed:
+                if key not in stays:  # an updated row keeps its place in scans
+                    del rows[key]
+            yield 0
+        yield from self._add(delta)
+
+    def _add(self, delta: Delta) -> Steps[None]:
+        rows = self.rows
+        for part in time_slices(len(delta.new_keys)):
+            added = self._converted(delta.new_keys[part], delta.new_rows[part])
+            if not self._conversion.keeps_keys:
+                if not rows.keys().isdisjoint(added):
+                    raise self._conversion.duplicate(next(filter(rows.__contains__, added)))
+                untrack_each(added)
+            untrack_each(added.values())
+            self._journals.note(added)
+            rows.update(added)
+            self.size += self._size(added)
+            yield part.stop - part.start
+
+    def _converted(self, keys: list[Key], rows: list[Row]) -> dict[Key, Row]:
+        pairs, without = zip(keys, rows, strict=True), self._conversion.without
+        return self._conversion.convert({k: row for k, row in pairs if k not in without} if without else dict(pairs))
+
+    def _size(self, rows: dict[Key, Row]) -> int:
+        return 0 if self._size_of is None else sum(map(self._size_of, rows.values()))

@@ -1,0 +1,214 @@
+"""A build that follows commits ends like one that starts from the final rows (R15)."""
+
+import gc
+from functools import partial
+from random import Random
+
+import pytest
+
+import exdbsql.engine.query.prepare  # noqa: F401  # installs the compiler of index expressions
+from exdbsql.engine.builds import slices
+from exdbsql.engine.builds.builder import AbandonedError, Builder, Builds, Completion, Rehearsal
+from exdbsql.engine.builds.table_build import Conversion
+from exdbsql.engine.mvcc import disposal
+from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.engine.txn.rebuilds import build_index, duplicate_key, rekeyed, succeeding
+from exdbsql.schema.base.steps import run_steps
+from exdbsql.schema.ddl.parser import parse_ddl
+from exdbsql.schema.errors import Error
+from exdbsql.schema.model.dictionary import Dictionary
+
+pytestmark = pytest.mark.patches
+
+COLUMNS = "id int, few int, many int, word text"
+TABLE = f"CREATE TABLE t ({COLUMNS}, PRIMARY KEY (id))"
+INDEXES = (
+    "INDEX i ON t (many)",
+    "INDEX i ON t (few)",
+    "INDEX i ON t (few, many DESC)",
+    "INDEX i ON t (word NULLS FIRST, few, many)",
+    "INDEX i ON t (upper(word)) WHERE few > 0",
+    "INDEX i ON t ((100 / many))",
+    "UNIQUE INDEX i ON t (many)",
+    "UNIQUE INDEX i ON t (few, many) NULLS NOT DISTINCT",
+)
+KEYS = ("id", "id, extra", "many, id", "many", None)
+
+
+class Stop(Exception):
+    pass
+
+
+@pytest.fixture(autouse=True)
+def small_steps(monkeypatch):
+    monkeypatch.setattr(slices, "MOST_ROWS", 16)
+    monkeypatch.setattr(slices, "RUN_VALUES", 16)
+    monkeypatch.setattr(slices, "SLICE_S", 1e9)
+
+
+class Writer:
+    """Changes random rows. A few changes break an index, and the next one repairs it."""
+
+    def __init__(self, db, rng):
+        self.db, self.rng, self.store = db, rng, db.tables["t"]
+        self.broken = None
+        self.publish({key: self.row(key) for key in range(150)})
+
+    def row(self, key):
+        rng = self.rng
+        return key, rng.choice((0, 1, 2, None)), rng.randrange(1, 10**9), rng.choice((None, "a", f"w{key}"))
+
+    def publish(self, writes):
+        with self.db.commit_lock:
+            self.db.publish([(self.store, writes)], 0)
+
+    def write(self):
+        rng = self.rng
+        keys = rng.sample(range(200), rng.choice((1, 1, 3, 20)))
+        writes = {key: None if rng.random() < 0.3 else self.row(key) for key in keys}
+        if self.broken is not None:
+            writes[self.broken], self.broken = None, None
+        elif rng.random() < 0.03:
+            self.broken = key = rng.randrange(200, 300)
+            other = rng.choice(list(self.store.rows.values()))
+            writes[key] = (key, other[1], rng.choice((0, other[2])), None)
+        self.publish(writes)
+
+
+def outcome(make, builder):
+    try:
+        return make(builder)
+    except Error:
+        return None
+
+
+def rehearsed(db, writer, make):
+    """Rehearse beside commits, perhaps only in part, and complete."""
+    builds, rng = Builds(), writer.rng
+    steps = iter(range(rng.choice((3, 15, 40, 300))))
+
+    def between_steps():
+        if next(steps, None) is None:
+            raise Stop
+        if rng.random() < 0.3:
+            writer.write()
+
+    try:
+        rehearsal = Rehearsal(builds, db.commit_lock, between_steps)
+        make(rehearsal)
+        rehearsal.catch_up()
+    except (Stop, Error):
+        pass
+    writer.write()
+    return outcome(make, Completion(builds))
+
+
+def content(index):
+    return [(value, sorted(index.keys(value))) for value in (*index.sorted_part, None)]
+
+
+@pytest.mark.parametrize("text", INDEXES)
+def test_an_index_follows_commits(make_database, text):
+    for seed in range(15):
+        db = make_database(TABLE, debug=False)
+        store, writer = db.tables["t"], Writer(db, Random(seed))
+        made = db.dictionary.with_all(parse_ddl(f"CREATE {text}"))
+        reader = db.begin()
+        writer.write()
+
+        def make(builder, store=store, made=made):
+            return build_index(store, made.indexes["i"], made, builder=builder)
+
+        index, expected = rehearsed(db, writer, make), outcome(make, Builder())
+        assert (index is None) == (expected is None), seed
+        if index is not None:
+            assert content(index) == content(expected), seed
+            assert index.gone == expected.gone
+            store.adopt_indexes({"i": index})
+            store.check()
+            for key, row in store.rows_at(reader.snapshot).items():
+                if index.holds(value := index.value_of(row)):
+                    assert (key, row) in reader.seek_items(index, value) or index.is_null(value)
+
+
+@pytest.mark.parametrize("key", KEYS)
+def test_a_converted_table_follows_commits(make_database, key):
+    constraint = f", PRIMARY KEY ({key})" if key else ""
+    indexes = "CREATE INDEX ON t (few, many DESC); CREATE INDEX ON t (word) WHERE few > 0"
+    made = Dictionary().with_all(parse_ddl(f"CREATE TABLE t ({COLUMNS}, extra int{constraint}); {indexes}"))
+    for seed in range(15):
+        db = make_database(TABLE, debug=False, memory_limit=10**9)
+        old, writer = db.tables["t"], Writer(db, Random(seed))
+
+        def make(builder, old=old):
+            store = TableStore(made.tables["t"], 1, sized=True)
+            convert = partial(rekeyed, old, store, change=lambda values: (*values, 7))
+            conversion = Conversion(convert, key == "id", partial(duplicate_key, store), without={3, 4})
+            builder.fill_table(store, old, conversion, "recipe")
+            return succeeding(old, store, made, builder)
+
+        store, expected = rehearsed(db, writer, make), outcome(make, Builder())
+        assert (store is None) == (expected is None), seed
+        if store is not None:
+            assert store.rows == expected.rows, seed
+            assert {row[0] for row in store.rows.values()} == old.rows.keys() - {3, 4}
+            store.check()
+
+
+@pytest.fixture
+def indexing(make_database):
+    db = make_database(TABLE)
+    made = db.dictionary.with_all(parse_ddl(f"CREATE {INDEXES[0]}"))
+    return db, Writer(db, Random(0)), partial(build_index, db.tables["t"], made.indexes["i"], made)
+
+
+def test_a_completion_takes_the_entries_of_the_rehearsal(indexing):
+    db, writer, make = indexing
+    builds = Builds()
+    entries = make(builder=Rehearsal(builds, db.commit_lock)).entries
+    writer.write()
+    assert make(builder=Completion(builds)).entries is entries
+    assert not writer.store.journals
+
+
+def test_another_recipe_gets_another_build(indexing):
+    db, writer, make = indexing
+    builds = Builds()
+    make(builder=Rehearsal(builds, db.commit_lock))
+    made = db.dictionary.with_all(parse_ddl(f"CREATE {INDEXES[1]}"))
+    assert list(build_index(writer.store, made.indexes["i"], made, builder=Completion(builds)).sorted_part) == [0, 1, 2]
+
+
+def test_closing_stops_a_rehearsal_and_its_journal(indexing):
+    db, writer, make = indexing
+    builds = Builds()
+    with pytest.raises(AbandonedError):
+        make(builder=Rehearsal(builds, db.commit_lock, builds.close))
+    assert not writer.store.journals
+
+
+@pytest.mark.parametrize("count", [0, 16, 17, 5000])
+def test_sorting_in_steps(count):
+    values, parts = Random(count).sample(range(10**6), count), []
+    run_steps(slices.sort_in_steps(values, sorted, parts.append))
+    assert [value for part in parts for value in part] == sorted(values)
+
+
+def test_another_thread_frees_the_rows_of_a_large_table(monkeypatch):
+    monkeypatch.setattr(disposal, "LARGE", 2)
+    started, freed = [], []
+    monkeypatch.setattr(disposal._thread, "start_new_thread", lambda *call: started.append(call))
+
+    class Value:
+        def __del__(self):
+            freed.append(None)
+
+    gc.collect()
+    started.clear()
+    store = TableStore(Dictionary().with_all(parse_ddl("CREATE TABLE t (v int)")).tables["t"], 0)
+    store.load({key: (Value(),) for key in range(3)})
+    del store
+    assert not freed
+    ((function, arguments),) = started
+    function(*arguments)
+    assert len(freed) == 3
