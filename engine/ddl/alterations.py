@@ -22,7 +22,6 @@ from exdbsql.engine.mvcc.versions import Row
 from exdbsql.engine.txn.rebuilds import RowChange, has_labels_of
 from exdbsql.schema.base.coercion_rules import prefer_level_2
 from exdbsql.schema.changes.alter_changes import ordered
-from exdbsql.schema.changes.foreign_key_rules import referencing
 from exdbsql.schema.model.ddl_actions import SetType
 from exdbsql.schema.model.ddl_statements import AlterTable, AlterType, DdlStatement, RenameLabel
 from exdbsql.schema.model.dictionary import Dictionary
@@ -203,7 +202,7 @@ def check_using(step: DdlStatement, before: Dictionary, made: Dictionary) -> Non
     """Bind the conversion of a single step that changes the type of a column."""
     if isinstance(step, AlterTable) and isinstance(step.actions[0], SetType):
         row_change(step, before, before.tables[step.name], made, made.tables[step.name])
-        if step.actions[0].using and referencing(step.name, made.tables.values()):
+        if step.actions[0].using and made.referencing(step.name):
             prefer_level_2()  # level 1 does not check the references to the new values
 
 

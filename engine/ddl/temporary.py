@@ -10,8 +10,8 @@ Temporary ids are negative, so they cannot collide with permanent ones.
 """
 
 from collections.abc import Iterable
+from collections.abc import Set as AbstractSet
 from dataclasses import replace
-from types import MappingProxyType
 from typing import TYPE_CHECKING, Final
 
 from exdbsql.engine.ddl.private_catalog import execute_privately
@@ -21,11 +21,10 @@ from exdbsql.engine.txn.catalogs import (
     NO_DEFINITIONS,
     PrivateCatalog,
     Step,
-    merged_dictionary,
     no_temporary_tables,
-    visible_indexes,
 )
 from exdbsql.schema.changes.object_changes import create_view
+from exdbsql.schema.changes.temporary_objects import merged_dictionary, with_borrowed, without_borrowed
 from exdbsql.schema.changes.type_rules import dependents_of
 from exdbsql.schema.changes.view_dependencies import resolver
 from exdbsql.schema.ddl.names import TEMPORARY_SCHEMA
@@ -141,7 +140,7 @@ def _is_known(name: str, known: Iterable[str]) -> bool:
     return False
 
 
-def _dropped(statement: Drop, known: set[str]) -> DdlStatement | None:
+def _dropped(statement: Drop, known: AbstractSet[str]) -> DdlStatement | None:
     names = statement.names
     found = [name for name in names if (_plain(name) in known if statement.if_exists else _is_known(name, known))]
     if not found:
@@ -154,7 +153,7 @@ def _created(statement: CreateTable, known: Dictionary, below: Dictionary) -> Dd
     table = statement.table
     parents = {key.parent for key in table.foreign_keys} - {table.name}
     sort, wrong = (
-        ("temporary", below.tables.keys() - known.tables.keys())
+        ("temporary", {name for name in parents if name in below.tables and name not in known.tables})
         if table.is_temporary
         else (
             "permanent",
@@ -180,32 +179,9 @@ def execute_temporary(
     before = temporary or no_temporary_tables()
     if isinstance(statement, CreateView):
         return _with_view(before, statement, below)
-    names = {*before.tables, *([statement.table.name] if isinstance(statement, CreateTable) else ())}
-    others = {
-        name: replace(made, owned_by=None)
-        for name, made in below.sequences.items()
-        if name not in names and name not in before.dictionary.sequences
-    }
-    beside = {
-        name: index
-        for name, index in visible_indexes(below, names).items()
-        if name not in names and name not in before.dictionary.indexes
-    }
-    # Sequences and indexes get names that permanent ones do not have: some are found by name alone.
-    dictionary = replace(
-        before.dictionary,
-        types=below.types,
-        sequences=MappingProxyType({**before.dictionary.sequences, **others}),
-        indexes=MappingProxyType({**before.dictionary.indexes, **beside}),
-    )
+    dictionary = with_borrowed(before.dictionary, below, statement)
     after = execute_privately(transaction, replace(before, dictionary=dictionary), Step(statement, ""))
-    made = after.dictionary
-    own = replace(
-        made,
-        types=MappingProxyType({}),
-        sequences=MappingProxyType({name: one for name, one in made.sequences.items() if one.id < 0}),
-        indexes=MappingProxyType({name: one for name, one in made.indexes.items() if one.table in made.tables}),
-    )
+    own = without_borrowed(after.dictionary)
     return replace(after, base=own, dictionary=own, steps=())
 
 

@@ -1,19 +1,18 @@
 """The catalogs that a transaction sees: its uncommitted DDL and the temporary tables of its session."""
 
-from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
-from types import MappingProxyType
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from typing import Final, Protocol
 
 from exdbsql.engine.mvcc.catalog import Catalog, Definitions, definitions_in_force, table_of
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.foreign_keys import NO_LINKS, ForeignKeyGraph
 from exdbsql.engine.txn.sequences import SequenceValues
+from exdbsql.schema.changes.temporary_objects import merged_dictionary
 from exdbsql.schema.model.ddl_statements import (
     DdlStatement,
 )
 from exdbsql.schema.model.dictionary import Dictionary
-from exdbsql.schema.model.table import IndexDef
 
 _FIRST_ID: Final = -(2**62)
 NO_DEFINITIONS: Final = Dictionary(next_table_id=_FIRST_ID)
@@ -127,35 +126,6 @@ class SessionCatalog:
     def table(self, name: str) -> TableStore:
         """The table of that name; ProgrammingError 42P01 if there is none."""
         return table_of(self.tables, name)
-
-
-def merged_dictionary(below: Dictionary, temporary: Dictionary) -> Dictionary:
-    names = {*temporary.tables, *temporary.views}
-    hidden = frozenset(name for name in (*below.tables, *below.views) if name in names)
-    sequences = {
-        name: replace(made, owned_by=None) if made.owned_by is not None and made.owned_by[0] in hidden else made
-        for name, made in below.sequences.items()
-    }
-    return replace(
-        below,
-        tables=MappingProxyType(
-            {**{name: table for name, table in below.tables.items() if name not in hidden}, **temporary.tables}
-        ),
-        indexes=MappingProxyType({**visible_indexes(below, names), **temporary.indexes}),
-        sequences=MappingProxyType({**sequences, **temporary.sequences}),
-        views=MappingProxyType(
-            {**{name: view for name, view in below.views.items() if name not in names}, **temporary.views}
-        ),
-        comments=MappingProxyType(
-            {**{key: text for key, text in below.comments.items() if key.name not in names}, **temporary.comments}
-        ),
-        hidden=hidden,
-    )
-
-
-def visible_indexes(below: Dictionary, names: Iterable[str]) -> dict[str, IndexDef]:
-    """The indexes of permanent tables that no temporary one hides."""
-    return {name: index for name, index in below.indexes.items() if index.table not in names}
 
 
 def both_links(below: ForeignKeyGraph, temporary: ForeignKeyGraph) -> ForeignKeyGraph:

@@ -66,7 +66,7 @@ def split_seed(dictionary: Dictionary) -> tuple[Dictionary, Seed | None]:
 
 
 def _definitions(dictionary: Dictionary) -> dict[str, Any]:
-    return {part.name: getattr(dictionary, part.name) for part in fields(Dictionary)}
+    return {part.name: getattr(dictionary, part.name) for part in fields(Dictionary) if part.init}
 
 
 def load_startup_schema(source: str | Path) -> Dictionary:

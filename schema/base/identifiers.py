@@ -5,7 +5,7 @@ An unquoted name folds to lower case, and a quoted name is unchanged (PostgreSQL
 
 import difflib
 import re
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from contextvars import ContextVar
 from typing import Final
 
@@ -118,19 +118,18 @@ def did_you_mean(name: str, known: Iterable[str]) -> str | None:
     return f'did you mean "{near[0]}"?' if near else None
 
 
-def combined_name(table: str, columns: Iterable[str], suffix: str, taken: Iterable[str] = ()) -> str:
+def combined_name(table: str, columns: Iterable[str], suffix: str, taken: Container[str] = ()) -> str:
     """A name for an unnamed constraint or index, as PostgreSQL chooses it: ``table_column_suffix``, with a number if taken.
 
     Names that would be too long lose characters at the end of their longer part (PostgreSQL's makeObjectName).
     """
-    unavailable = set(taken)
     parts = [bare_name(table), "_".join(columns)]
     number = 0
     while True:
         ending = f"{suffix}{number or ''}"
         name = "_".join(part for part in (*_fitted(parts, MAX_NAME_BYTES - len(ending) - 1), ending) if part)
         name = sibling_name(table, name)
-        if name not in unavailable:
+        if name not in taken:
             return name
         number += 1
 

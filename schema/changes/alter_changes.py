@@ -60,6 +60,7 @@ from exdbsql.schema.model.expressions import (
     generated_expression,
     referenced_columns,
 )
+from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.table import Check, Column, Table, UniqueKey
 from exdbsql.schema.model.table_rules import complete_table, require_single_primary_key
 
@@ -94,9 +95,9 @@ def with_table(dictionary: "Dictionary", table: Table, **parts: Any) -> "Diction
     old = dictionary.tables[table.name]
     own = {table.name, *(key.name for key in old.unique_keys)}
     sequences = parts.get("sequences", dictionary.sequences)
-    taken = {*dictionary.relation_names(), *sequences} - own
+    taken = TakenNames(dictionary.relation_names(), sequences, freed=own)
     table = complete_foreign_keys(complete_table(table, taken), dictionary)
-    return dictionary.changed(tables={**dictionary.tables, table.name: table}, **parts)
+    return dictionary.changed(tables=dictionary.tables.set(table.name, table), **parts)
 
 
 def _add_column(dictionary: "Dictionary", table: Table, action: AddColumn) -> "Dictionary":
@@ -115,7 +116,7 @@ def _add_column(dictionary: "Dictionary", table: Table, action: AddColumn) -> "D
         made, sequence = with_own_sequence(made, column.name, action.sequence, dictionary.relation_names())
         numbered = replace(sequence, id=dictionary.next_table_id)
         parts = {
-            "sequences": {**dictionary.sequences, sequence.name: numbered},
+            "sequences": dictionary.sequences.set(sequence.name, numbered),
             "next_table_id": dictionary.next_table_id + 1,
         }
     changed = with_adapted_views(
@@ -145,7 +146,7 @@ def _add_constraint(dictionary: "Dictionary", table: Table, action: AddConstrain
 
 def _use_index(dictionary: "Dictionary", table: Table, action: UseIndex) -> "Dictionary":
     added = alter_constraints.key_of_index(dictionary, table, action)
-    others = {name: index for name, index in dictionary.indexes.items() if name != action.index}
+    others = dictionary.indexes.without((action.index,))
     made = _add_constraint(dictionary.changed(indexes=others), table, added)
     return alter_constraints.after_replacing(dictionary, made, dictionary.indexes[action.index], added.constraint.name)
 
@@ -184,15 +185,12 @@ def _drop_column(dictionary: "Dictionary", table: Table, action: DropColumn) -> 
         checks=tuple(check for check in table.checks if name not in referenced_columns(check.expression)),
         foreign_keys=tuple(key for key in table.foreign_keys if name not in key.columns),
     )
+    owned = [one.name for one in dictionary.sequences_of(table.name) if one.owned_by == (table.name, name)]
     changed = with_table(
-        dictionary,
-        made,
-        indexes={n: index for n, index in dictionary.indexes.items() if n not in gone},
-        sequences={n: s for n, s in dictionary.sequences.items() if s.owned_by != (table.name, name)},
+        dictionary, made, indexes=dictionary.indexes.without(gone), sequences=dictionary.sequences.without(owned)
     )
-    owned = dictionary.sequences.keys() - changed.sequences.keys()
-    if sequence_users(owned, changed.tables) and follows_level_2():
-        changed = changed.changed(tables=release_sequences(owned, changed.tables, cascade=action.cascade))
+    if sequence_users(changed, owned) and follows_level_2():
+        changed = changed.changed(tables=release_sequences(changed, owned, cascade=action.cascade))
     return with_adapted_views(dictionary, changed, RelationChange(table.name, table.name))
 
 
@@ -272,7 +270,7 @@ def _set_type(dictionary: "Dictionary", table: Table, action: SetType) -> "Dicti
     made = _with_column(table, replace(column, type=action.type, domain=action.domain, collation=action.collation))
     require_types(made, dictionary.types)
     changed = alter_identity.with_sequence_type(with_table(dictionary, made), made, action.name)
-    for child in changed.tables.values():
+    for child in (changed.tables[table.name], *(child for child, _ in changed.referencing(table.name))):
         complete_foreign_keys(child, changed)
     return changed
 

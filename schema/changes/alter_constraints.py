@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys, referencing
+from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_actions import AddConstraint, AlterConstraint, UseIndex
 from exdbsql.schema.model.table import CommentKey, IndexDef, Table, UniqueKey
@@ -55,10 +55,10 @@ def _usable_index(dictionary: "Dictionary", table: Table, name: str) -> IndexDef
 
 def after_replacing(before: "Dictionary", made: "Dictionary", index: IndexDef, name: str) -> "Dictionary":
     """`made`, in which the key `name` has replaced an index, with that index's comment. References must still fit."""
-    for child, _ in referencing(index.table, made.tables.values()):
+    for child, _ in made.referencing(index.table):
         complete_foreign_keys(child, made)
     comment = before.comments.get(CommentKey("INDEX", index.name))
-    return made if comment is None else made.changed(comments={**made.comments, CommentKey("INDEX", name): comment})
+    return made if comment is None else made.changed(comments=made.comments.set(CommentKey("INDEX", name), comment))
 
 
 def with_timing(table: Table, action: AlterConstraint) -> Table:

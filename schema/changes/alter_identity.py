@@ -5,6 +5,7 @@ from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import follows_level_2
+from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.changes.alter_rules import column_of
 from exdbsql.schema.changes.table_changes import release_sequences, with_own_sequence
 from exdbsql.schema.errors import ProgrammingError
@@ -32,12 +33,15 @@ def add_identity(dictionary: "Dictionary", table: Table, action: AddIdentity) ->
     _, sequence = with_own_sequence(table, column.name, options, dictionary.relation_names())
     # An identity column finds its sequence by ownership, so the sequence of a former serial column loses its owner.
     others = {
-        name: replace(other, owned_by=None) if other.owned_by == sequence.owned_by else other
-        for name, other in dictionary.sequences.items()
+        other.name: replace(other, owned_by=None)
+        for other in dictionary.sequences_of(table.name)
+        if other.owned_by == sequence.owned_by
     }
     return dictionary.changed(
         tables=_with_identity(dictionary, table, column.name, action.identity),
-        sequences={**others, sequence.name: replace(sequence, id=dictionary.next_table_id)},
+        sequences=dictionary.sequences.updated(
+            {**others, sequence.name: replace(sequence, id=dictionary.next_table_id)}
+        ),
         next_table_id=dictionary.next_table_id + 1,
     )
 
@@ -47,7 +51,7 @@ def set_identity(dictionary: "Dictionary", table: Table, action: SetIdentity) ->
     sequence = altered_sequence(identity_sequence(dictionary, table, action.name), action.options)
     return dictionary.changed(
         tables=_with_identity(dictionary, table, action.name, action.identity or table.column(action.name).identity),
-        sequences={**dictionary.sequences, sequence.name: sequence},
+        sequences=dictionary.sequences.set(sequence.name, sequence),
     )
 
 
@@ -60,7 +64,7 @@ def with_sequence_type(dictionary: "Dictionary", table: Table, name: str) -> "Di
     if sequence.type == column.type or not follows_level_2():
         return dictionary
     typed = altered_sequence(sequence, SequenceOptions(type=column.type))
-    return dictionary.changed(sequences={**dictionary.sequences, typed.name: typed})
+    return dictionary.changed(sequences=dictionary.sequences.set(typed.name, typed))
 
 
 def drop_identity(dictionary: "Dictionary", table: Table, action: DropIdentity) -> "Dictionary":
@@ -68,10 +72,10 @@ def drop_identity(dictionary: "Dictionary", table: Table, action: DropIdentity) 
     if action.if_exists and column_of(table, action.name).identity is None:
         return dictionary
     dropped = identity_sequence(dictionary, table, action.name).name
-    release_sequences({dropped}, dictionary.tables, cascade=False)
+    release_sequences(dictionary, {dropped}, cascade=False)
     return dictionary.changed(
         tables=_with_identity(dictionary, table, action.name, None),
-        sequences={name: sequence for name, sequence in dictionary.sequences.items() if name != dropped},
+        sequences=dictionary.sequences.without((dropped,)),
     )
 
 
@@ -79,13 +83,14 @@ def identity_sequence(dictionary: "Dictionary", table: Table, column: str) -> Se
     """The sequence of an identity column. Any other column raises ProgrammingError 55000."""
     if column_of(table, column).identity is None:
         raise _wrong_state(table, column, "is not an identity column")
-    owned = [sequence for sequence in dictionary.sequences.values() if sequence.owned_by == (table.name, column)]
-    return min(owned, key=lambda sequence: sequence.id)
+    return next(one for one in dictionary.sequences_of(table.name) if one.owned_by == (table.name, column))
 
 
-def _with_identity(dictionary: "Dictionary", table: Table, name: str, identity: Identity | None) -> dict[str, Table]:
+def _with_identity(
+    dictionary: "Dictionary", table: Table, name: str, identity: Identity | None
+) -> PersistentMap[str, Table]:
     columns = tuple(replace(c, identity=identity) if c.name == name else c for c in table.columns)
-    return {**dictionary.tables, table.name: replace(table, columns=columns)}
+    return dictionary.tables.set(table.name, replace(table, columns=columns))
 
 
 def _wrong_state(table: Table, column: str, problem: str) -> ProgrammingError:

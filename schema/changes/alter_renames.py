@@ -7,12 +7,13 @@ from typing import TYPE_CHECKING, Any
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import check_name
 from exdbsql.schema.changes.alter_rules import column_of, require_missing_column
+from exdbsql.schema.changes.comment_moves import moved_comments, renamed_comments
 from exdbsql.schema.changes.type_rules import require_no_such_type
 from exdbsql.schema.changes.view_dependencies import RelationChange, with_adapted_views
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_actions import RenameColumn, RenameConstraint, RenameTable
 from exdbsql.schema.model.expressions import with_renamed_column
-from exdbsql.schema.model.table import CommentKey, ForeignKey, IndexDef, Table, UniqueKey
+from exdbsql.schema.model.table import CommentKey, IndexDef, Table, UniqueKey
 from exdbsql.schema.model.table_rules import require_new_constraint, require_new_relation
 
 if TYPE_CHECKING:
@@ -25,27 +26,22 @@ def rename_table(dictionary: "Dictionary", table: Table, action: RenameTable) ->
     check_name(new)
     require_new_relation(new, dictionary.relation_names())
     require_no_such_type(new, dictionary.types)
-    renamed = replace(table, name=new)
-    tables = {(new if name == old else name): (renamed if name == old else t) for name, t in dictionary.tables.items()}
 
-    def follow(key: ForeignKey) -> ForeignKey:
-        return replace(key, parent=new) if key.parent == old else key
+    def follow(child: Table) -> Table:
+        keys = tuple(replace(key, parent=new) if key.parent == old else key for key in child.foreign_keys)
+        return replace(child, foreign_keys=keys)
 
+    tables = {child.name: follow(child) for child, _ in dictionary.referencing(old)}
+    tables[new] = replace(tables.pop(old, table), name=new)
     made = dictionary.changed(
-        tables={n: replace(t, foreign_keys=tuple(map(follow, t.foreign_keys))) for n, t in tables.items()},
-        indexes={n: replace(i, table=new) if i.table == old else i for n, i in dictionary.indexes.items()},
-        sequences={
-            n: replace(s, owned_by=(new, s.owned_by[1])) if s.owned_by and s.owned_by[0] == old else s
-            for n, s in dictionary.sequences.items()
-        },
-        comments={_of_table(key, old, new): text for key, text in dictionary.comments.items()},
+        tables=dictionary.tables.edited(tables.items(), (old,)),
+        indexes=dictionary.indexes.updated((i.name, replace(i, table=new)) for i in dictionary.indexes_of(old)),
+        sequences=dictionary.sequences.updated(
+            (s.name, replace(s, owned_by=(new, s.owned_by[1]))) for s in dictionary.sequences_of(old) if s.owned_by
+        ),
+        comments=renamed_comments(dictionary, old, new, "TABLE", "COLUMN", "CONSTRAINT"),
     )
     return with_adapted_views(dictionary, made, RelationChange(old, new))
-
-
-def _of_table(key: CommentKey, old: str, new: str) -> CommentKey:
-    is_ours = key.kind in ("TABLE", "COLUMN", "CONSTRAINT") and key.name == old
-    return replace(key, name=new) if is_ours else key
 
 
 def rename_column(dictionary: "Dictionary", table: Table, action: RenameColumn) -> "Dictionary":
@@ -54,22 +50,21 @@ def rename_column(dictionary: "Dictionary", table: Table, action: RenameColumn) 
     column_of(table, old)
     check_name(new)
     require_missing_column(table, new)
-    tables = {name: _following(t, table.name, old, new) for name, t in dictionary.tables.items()}
-    tables[table.name] = _renamed(tables[table.name], old, new)
+    tables = {child.name: _following(child, table.name, old, new) for child, _ in dictionary.referencing(table.name)}
+    tables[table.name] = _renamed(tables.get(table.name, table), old, new)
     made = dictionary.changed(
-        tables=tables,
-        indexes={
-            name: _renamed_in_index(index, old, new) if index.table == table.name else index
-            for name, index in dictionary.indexes.items()
-        },
-        sequences={
-            name: replace(s, owned_by=(table.name, new)) if s.owned_by == (table.name, old) else s
-            for name, s in dictionary.sequences.items()
-        },
-        comments={
-            replace(key, part=new) if key == CommentKey("COLUMN", table.name, old) else key: text
-            for key, text in dictionary.comments.items()
-        },
+        tables=dictionary.tables.updated(tables),
+        indexes=dictionary.indexes.updated(
+            (index.name, _renamed_in_index(index, old, new)) for index in dictionary.indexes_of(table.name)
+        ),
+        sequences=dictionary.sequences.updated(
+            (s.name, replace(s, owned_by=(table.name, new)))
+            for s in dictionary.sequences_of(table.name)
+            if s.owned_by == (table.name, old)
+        ),
+        comments=moved_comments(
+            dictionary, {CommentKey("COLUMN", table.name, old): CommentKey("COLUMN", table.name, new)}
+        ),
     )
     return with_adapted_views(dictionary, made, RelationChange(table.name, table.name, {old: new}))
 
@@ -145,8 +140,7 @@ def rename_constraint(dictionary: "Dictionary", table: Table, action: RenameCons
         checks=tuple(map(renamed, table.checks)),
         foreign_keys=tuple(map(renamed, table.foreign_keys)),
     )
-    key = CommentKey("CONSTRAINT", table.name, old)
-    comments = {replace(k, part=new) if k == key else k: text for k, text in dictionary.comments.items()}
-    if CommentKey("INDEX", old) in comments and any(unique.name == old for unique in table.unique_keys):
-        comments[CommentKey("INDEX", new)] = comments.pop(CommentKey("INDEX", old))
-    return dictionary.changed(tables={**dictionary.tables, table.name: made}, comments=comments)
+    keys = {CommentKey("CONSTRAINT", table.name, old): CommentKey("CONSTRAINT", table.name, new)}
+    if any(unique.name == old for unique in table.unique_keys):
+        keys[CommentKey("INDEX", old)] = CommentKey("INDEX", new)
+    return dictionary.changed(tables=dictionary.tables.set(table.name, made), comments=moved_comments(dictionary, keys))

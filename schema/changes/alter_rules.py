@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
-from exdbsql.schema.changes.foreign_key_rules import referencing, without_foreign_keys
+from exdbsql.schema.changes.foreign_key_rules import without_foreign_keys
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.expressions import referenced_columns
 from exdbsql.schema.model.table import Column, IndexDef, Table, UniqueKey
@@ -48,7 +48,7 @@ def require_unreferenced(
     """The dictionary without the foreign keys that need one of `keys`; ProgrammingError 2BP01 where not `cascade`."""
     lost = [set(key.columns) for key in keys]
     kept = [set(key.columns) for key in table.unique_keys if set(key.columns) not in lost]
-    for child, foreign_key in referencing(table.name, dictionary.tables.values()):
+    for child, foreign_key in dictionary.referencing(table.name) if lost else ():
         columns = set(foreign_key.parent_columns)
         if columns not in lost or columns in kept:
             continue
@@ -58,15 +58,15 @@ def require_unreferenced(
             code = sqlstate.DEPENDENT_OBJECTS_STILL_EXIST
             raise ProgrammingError(message, sqlstate=code, detail=detail, hint="Use CASCADE to drop it too.")
         freed = without_foreign_keys(dictionary.tables[child.name], [foreign_key.name])
-        dictionary = dictionary.changed(tables={**dictionary.tables, child.name: freed})
+        dictionary = dictionary.changed(tables=dictionary.tables.set(child.name, freed))
     return dictionary
 
 
 def release_indexes(dictionary: "Dictionary", names: set[str], *, cascade: bool) -> "Dictionary":
     """The dictionary without the foreign keys that need the indexes. Without `cascade`, such a key raises 2BP01."""
-    kept = [index for index in dictionary.indexes.values() if index.name not in names]
     for index in [dictionary.indexes[name] for name in sorted(names)]:
-        for child, key in referencing(index.table, dictionary.tables.values()):
+        kept = [other for other in dictionary.indexes_of(index.table) if other.name not in names]
+        for child, key in dictionary.referencing(index.table) if index.unique else ():
             is_served = has_unique_key(dictionary.tables[key.parent], key.parent_columns, kept)
             if is_served or set(key.parent_columns) != set(index.column_names):
                 continue
@@ -76,5 +76,5 @@ def release_indexes(dictionary: "Dictionary", names: set[str], *, cascade: bool)
                 code = sqlstate.DEPENDENT_OBJECTS_STILL_EXIST
                 raise ProgrammingError(message, sqlstate=code, detail=detail, hint="Use CASCADE to drop it too.")
             freed = without_foreign_keys(dictionary.tables[child.name], [key.name])
-            dictionary = dictionary.changed(tables={**dictionary.tables, child.name: freed})
+            dictionary = dictionary.changed(tables=dictionary.tables.set(child.name, freed))
     return dictionary

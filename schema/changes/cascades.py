@@ -5,7 +5,8 @@ from typing import TYPE_CHECKING
 
 from exdbsql.schema.changes.alter_changes import drop_column, with_table
 from exdbsql.schema.changes.table_changes import release_sequences, views_reading
-from exdbsql.schema.changes.type_rules import enum_of, indexes_with_type, views_with_type
+from exdbsql.schema.changes.type_rules import indexes_with_type, tables_with_type, views_with_type
+from exdbsql.schema.model.dependencies import user_type
 from exdbsql.schema.model.expressions import referenced_types
 from exdbsql.schema.model.table import Column
 
@@ -19,10 +20,10 @@ def without_uses_of_type(dictionary: "Dictionary", name: str) -> "Dictionary":
     views |= views_reading(dictionary, views)
     indexes = indexes_with_type(dictionary, name)
     dictionary = dictionary.changed(
-        views={one: view for one, view in dictionary.views.items() if one not in views},
-        indexes={one: index for one, index in dictionary.indexes.items() if one not in indexes},
+        views=dictionary.views.without(views),
+        indexes=dictionary.indexes.without(indexes),
     )
-    for table_name in sorted(dictionary.tables):
+    for table_name in tables_with_type(dictionary, name):
         for column in dictionary.table(table_name).columns:
             if dictionary.table(table_name).has_column(column.name) and _is_of_type(column, name):
                 dictionary = drop_column(dictionary, table_name, column.name)
@@ -31,7 +32,7 @@ def without_uses_of_type(dictionary: "Dictionary", name: str) -> "Dictionary":
 
 
 def _is_of_type(column: Column, name: str) -> bool:
-    enum = column.domain or enum_of(column.type)
+    enum = user_type(column)
     if enum is not None and enum.name == name:
         return True
     return column.generated is not None and name in referenced_types(column.generated)
@@ -50,5 +51,5 @@ def _without_expressions_of(dictionary: "Dictionary", table_name: str, name: str
 
 def without_defaults_from(dictionary: "Dictionary", sequences: set[str]) -> "Dictionary":
     """The dictionary without the defaults that take values from the sequences."""
-    tables = release_sequences(sequences, dictionary.tables, cascade=True)
-    return dictionary if tables == dictionary.tables else dictionary.changed(tables=tables)
+    tables = release_sequences(dictionary, sequences, cascade=True)
+    return dictionary if tables is dictionary.tables else dictionary.changed(tables=tables)

@@ -1,11 +1,13 @@
 """Applies ALTER TYPE and ALTER DOMAIN to a dictionary."""
 
+from collections.abc import Callable
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean, quote_text
-from exdbsql.schema.changes.type_rules import enum_of, require_domain, require_new_type, type_missing
+from exdbsql.schema.changes.comment_moves import renamed_comments
+from exdbsql.schema.changes.type_rules import enum_of, require_domain, require_new_type, type_missing, type_names
 from exdbsql.schema.errors import ConflictError, ProgrammingError
 from exdbsql.schema.model.canonical import with_renamed_type
 from exdbsql.schema.model.ddl_statements import (
@@ -15,7 +17,7 @@ from exdbsql.schema.model.ddl_statements import (
     RenameLabel,
     RenameType,
 )
-from exdbsql.schema.model.table import Column, CommentKey, IndexDef, Table
+from exdbsql.schema.model.table import Column, IndexDef, Table, View
 from exdbsql.schema.types.domain_types import Domain
 from exdbsql.schema.types.enum_types import check_labels
 from exdbsql.schema.types.sql_types import SqlType, array_of, enum_type
@@ -37,7 +39,7 @@ def alter_type(dictionary: "Dictionary", stmt: AlterType) -> "Dictionary":
     if made is old:
         return dictionary
     if isinstance(action, RenameType):
-        require_new_type(action.name, {*dictionary.types, *dictionary.tables, *dictionary.views, *dictionary.sequences})
+        require_new_type(action.name, type_names(dictionary))
     return _with_type(dictionary, old, made, action if isinstance(action, RenameLabel) else None)
 
 
@@ -120,11 +122,19 @@ def _with_type(dictionary: "Dictionary", old: SqlType, made: SqlType, renamed: R
         changed = replace(one, columns=parts, where=None if one.where is None else text(one.where))
         return one if changed == one else changed
 
-    key, new_key = CommentKey("TYPE", old.name), CommentKey("TYPE", made.name)
+    def view(one: View) -> View:
+        return replace(one, query=text(one.query))
+
+    dependents = dictionary.dependents(("type", old.name))
+
+    def users(part: str, change: Callable[[Any], Any]) -> Any:
+        entries = getattr(dictionary, part)
+        return entries.updated((key, change(entries[key])) for key in sorted(k for of, k in dependents if of == part))
+
     return dictionary.changed(
-        types=dict((made.name, made) if name == old.name else (name, t) for name, t in dictionary.types.items()),
-        tables={name: table(one) for name, one in dictionary.tables.items()},
-        indexes={name: index(one) for name, one in dictionary.indexes.items()},
-        views={name: replace(view, query=text(view.query)) for name, view in dictionary.views.items()},
-        comments={new_key if k == key else k: comment for k, comment in dictionary.comments.items()},
+        types=dictionary.types.edited([(made.name, made)], {old.name} - {made.name}),
+        tables=users("tables", table),
+        indexes=users("indexes", index),
+        views=users("views", view),
+        comments=renamed_comments(dictionary, old.name, made.name, "TYPE"),
     )

@@ -45,7 +45,7 @@ def _complete(key: ForeignKey, table: Table, dictionary: "Dictionary") -> Foreig
         message = f"{table.kind.value} table {table.name} cannot reference {parent.kind.value} table {parent.name}"
         hint = "A foreign key connects tables of the same kind."
         raise ProgrammingError(message, sqlstate=sqlstate.INVALID_TABLE_DEFINITION, hint=hint)
-    columns = _parent_columns(key, parent, dictionary.indexes.values())
+    columns = _parent_columns(key, parent, dictionary.indexes_of(parent.name))
     for name, parent_name in zip(key.columns, columns, strict=True):
         _require_same_family(key, table.column(name).type, name, parent.column(parent_name).type, parent_name)
     return replace(key, parent_columns=columns)
@@ -96,11 +96,6 @@ def _require_same_family(key: ForeignKey, own: SqlType, name: str, other: SqlTyp
     message = f'foreign key constraint "{key.name}" cannot be implemented'
     detail = f'Key columns "{name}" and "{parent_name}" are of incompatible types: {own} and {other}.'
     raise ProgrammingError(message, sqlstate=sqlstate.DATATYPE_MISMATCH, detail=detail)
-
-
-def referencing(parent: str, tables: Iterable[Table]) -> list[tuple[Table, ForeignKey]]:
-    """The foreign keys of `tables` that reference the table called `parent`."""
-    return [(table, key) for table in tables for key in table.foreign_keys if key.parent == parent]
 
 
 def without_foreign_keys(table: Table, names: Iterable[str]) -> Table:

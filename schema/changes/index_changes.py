@@ -19,7 +19,7 @@ def create_index(dictionary: "Dictionary", stmt: CreateIndex) -> "Dictionary":
     if stmt.if_not_exists and stmt.index.name in taken:
         return dictionary
     index = complete_index(stmt.index, dictionary.table(stmt.index.table), taken)
-    return dictionary.changed(indexes={**dictionary.indexes, index.name: index})
+    return dictionary.changed(indexes=dictionary.indexes.set(index.name, index))
 
 
 def drop_indexes(dictionary: "Dictionary", stmt: DropIndex) -> "Dictionary":
@@ -27,17 +27,16 @@ def drop_indexes(dictionary: "Dictionary", stmt: DropIndex) -> "Dictionary":
     for name in stmt.names:
         if name not in dictionary.indexes:
             _refuse(dictionary, name, if_exists=stmt.if_exists)
-    dictionary = release_indexes(dictionary, dictionary.indexes.keys() & stmt.names, cascade=stmt.cascade)
-    kept = {name: index for name, index in dictionary.indexes.items() if name not in stmt.names}
-    return dictionary.changed(indexes=kept) if len(kept) < len(dictionary.indexes) else dictionary
+    gone = {name for name in stmt.names if name in dictionary.indexes}
+    dictionary = release_indexes(dictionary, gone, cascade=stmt.cascade)
+    return dictionary.changed(indexes=dictionary.indexes.without(gone)) if gone else dictionary
 
 
 def _refuse(dictionary: "Dictionary", name: str, *, if_exists: bool) -> None:
     """Raises unless the index simply does not exist and need not."""
-    for table in dictionary.tables.values():
-        if any(key.name == name for key in table.unique_keys):
-            message = f"cannot drop index {name} because constraint {name} on table {table.name} requires it"
-            raise ProgrammingError(message, sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST)
+    if (table := dictionary.table_of_key(name)) is not None:
+        message = f"cannot drop index {name} because constraint {name} on table {table.name} requires it"
+        raise ProgrammingError(message, sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST)
     if name in dictionary.relation_names():
         right = f"Use DROP {dictionary.kind_of_relation(name)} to remove it."
         raise ProgrammingError(f'"{name}" is not an index', sqlstate=sqlstate.WRONG_OBJECT_TYPE, hint=right)

@@ -14,6 +14,7 @@ from exdbsql.schema.changes.object_changes import create_view
 from exdbsql.schema.changes.table_changes import create_table, drop_tables
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
+from exdbsql.schema.model.changed_objects import changed_tables
 from exdbsql.schema.model.ddl_actions import RenameColumn, RenameTable, StorageSetting
 from exdbsql.schema.model.table import View
 
@@ -60,8 +61,7 @@ MATERIALIZED_VIEW_CHANGES: Final[dict[type[ddl.DdlStatement], _Change]] = {
 
 def with_materialized_views(change: _Change, dictionary: "Dictionary", statement: ddl.DdlStatement) -> "Dictionary":
     """The result of `change`, including its effect on materialized views."""
-    views = {name: View(name, table.query) for name, table in dictionary.tables.items() if table.query is not None}
-    if not views:
+    if ("materialized",) not in dictionary.structure.entries:
         return change(dictionary, statement)
     targets: tuple[str, ...]
     match statement:
@@ -70,20 +70,31 @@ def with_materialized_views(change: _Change, dictionary: "Dictionary", statement
         case ddl.AlterTable() | ddl.AlterView() | ddl.AlterType() | ddl.AlterSequence():
             targets = (statement.name,)
         case _:
-            return _checked(change(dictionary, statement))
+            return _checked(dictionary, change(dictionary, statement))
     for name in targets:
-        if views.pop(name, None) is not None:
+        if name in dictionary.tables and dictionary.tables[name].query is not None:
             _require_applicable(statement, name)
-    before = replace(dictionary, views={**dictionary.views, **views})
+    views = _materialized_dependents(dictionary, targets)
+    before = replace(dictionary, views=dictionary.views.updated(views))
     after = change(before, statement)
     if after is before:
         return dictionary
     kept = {name: replace(after.tables[name], query=after.views[name].query) for name in views if name in after.views}
-    made = after.changed(
-        tables={**after.tables, **kept}, views={name: view for name, view in after.views.items() if name not in views}
-    )
+    made = after.changed(tables=after.tables.updated(kept), views=after.views.without(views))
     made = drop_tables(made, ddl.DropTable(tuple(name for name in views if name not in kept), cascade=True))
-    return _checked(replace(made, version=after.version))
+    return _checked(dictionary, replace(made, version=after.version))
+
+
+def _materialized_dependents(dictionary: "Dictionary", targets: tuple[str, ...]) -> dict[str, View]:
+    """The materialized views that depend on the targets, directly or not, as views."""
+    seen, todo = set(targets), list(targets)
+    for name in todo:
+        entries = dictionary.dependents(("name", name), ("columns", name), ("type", name))
+        more = {key for part, key in entries if part in ("tables", "views", "sequences")} - seen
+        seen |= more
+        todo += more
+    tables = (dictionary.tables[name] for name in sorted(seen.difference(targets)) if name in dictionary.tables)
+    return {table.name: View(table.name, table.query) for table in tables if table.query is not None}
 
 
 def _require_applicable(statement: ddl.DdlStatement, name: str) -> None:
@@ -94,10 +105,10 @@ def _require_applicable(statement: ddl.DdlStatement, name: str) -> None:
         raise _wrong_kind(name, "table", "The query defines the columns of a materialized view.")
 
 
-def _checked(dictionary: "Dictionary") -> "Dictionary":
+def _checked(before: "Dictionary", dictionary: "Dictionary") -> "Dictionary":
     """Reject foreign keys to materialized views."""
-    for table in dictionary.tables.values():
-        for key in table.foreign_keys:
+    for _, table in changed_tables(before, dictionary):
+        for key in () if table is None else table.foreign_keys:
             if dictionary.tables[key.parent].query is not None:
                 raise _wrong_kind(key.parent, "table")
     return dictionary

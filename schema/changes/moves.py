@@ -2,11 +2,14 @@
 
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from exdbsql.schema.base.stored_names import sibling_name, split_name
 from exdbsql.schema.changes.type_rules import require_new_type, require_no_such_type
+from exdbsql.schema.model.entry_wire import key_to_wire
+from exdbsql.schema.model.parts import Entry, value_of, with_entries
 from exdbsql.schema.model.references import with_moved_names
+from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.search_path import STORED_PATH, Names
 from exdbsql.schema.model.table import Column, CommentKey, IndexDef, Sequence, Table, View
 from exdbsql.schema.model.table_rules import require_new_relation, with_constraint_names
@@ -16,6 +19,14 @@ from exdbsql.schema.types.sql_types import SqlType, array_of
 if TYPE_CHECKING:
     from exdbsql.schema.model.dictionary import Dictionary
 
+_AFFECTED: Final = {
+    "relation": (("tables", "indexes", "sequences", "views"), ("name", "columns", "parent")),
+    "type": (("types",), ("name", "type")),
+    "schema": (("schemas",), ("schema",)),
+    "database": (("databases",), ("database",)),
+}
+"""For each kind of name, the parts that hold it and the terms by which entries refer to it."""
+
 
 def moved(dictionary: "Dictionary", **renames: Mapping[str, str]) -> "Dictionary":
     """The dictionary with new stored names. The keywords are relation, type, schema and database."""
@@ -24,24 +35,21 @@ def moved(dictionary: "Dictionary", **renames: Mapping[str, str]) -> "Dictionary
         require_new_relation(name, taken)
         require_no_such_type(name, dictionary.types)
     for name in sorted(renames.get("type", {}).values()):
-        require_new_type(name, {*taken, *dictionary.types})
-    move, access = _Move(dictionary, renames), dictionary.access
-    return dictionary.changed(
-        tables={one.name: one for one in map(move.table, dictionary.tables.values())},
-        indexes={one.name: one for one in map(move.index, dictionary.indexes.values())},
-        sequences={one.name: one for one in map(move.sequence, dictionary.sequences.values())},
-        views={one.name: one for one in map(move.view, dictionary.views.values())},
-        types={move.name(name, "type"): move.type(one) for name, one in dictionary.types.items()},
-        comments={move.comment(key): text for key, text in dictionary.comments.items()},
-        schemas=frozenset(move.name(name, "schema") for name in dictionary.schemas),
-        databases={move.name(name, "database"): values for name, values in dictionary.databases.items()},
-        access=replace(
-            access,
-            objects={key._replace(name=move.name(key.name, key.kind)): acl for key, acl in access.objects.items()},
-            defaults={key._replace(schema=move.name(key.schema, "schema")): g for key, g in access.defaults.items()},
-            view_options=frozenset((move.name(view), option) for view, option in access.view_options),
-        ),
-    )
+        require_new_type(name, TakenNames(taken, dictionary.types))
+    move = _Move(dictionary, renames)
+    entries = sorted(_affected(dictionary, renames), key=lambda entry: (entry[0], key_to_wire(*entry)))
+    new = dict(move.entry(part, key, value_of(dictionary, part, key)) for part, key in entries)
+    return dictionary.changed(**with_entries(dictionary, {**dict.fromkeys(entries), **new}))
+
+
+def _affected(dictionary: "Dictionary", renames: Mapping[str, Mapping[str, str]]) -> set[Entry]:
+    """The entries that are renamed, and those that refer to one."""
+    found: set[Entry] = set()
+    for kind, names in renames.items():
+        parts, words = _AFFECTED[kind]
+        found |= {(part, name) for name in names for part in parts if value_of(dictionary, part, name) is not None}
+        found |= dictionary.dependents(*((word, name) for name in names for word in words))
+    return found
 
 
 class _Move:
@@ -51,6 +59,23 @@ class _Move:
 
     def name(self, name: str, kind: str = "relation") -> str:
         return self._renames.get(kind, self._renames["relation"]).get(name, name)
+
+    def entry(self, part: str, key: Any, value: Any) -> tuple[Entry, Any]:
+        match part:
+            case "comments":
+                key = self.comment(key)
+            case "objects":
+                key = key._replace(name=self.name(key.name, key.kind))
+            case "defaults":
+                key = key._replace(schema=self.name(key.schema, "schema"))
+            case "view_options":
+                key = self.name(key[0]), key[1]
+            case "schemas" | "databases":
+                key = self.name(key, part[:-1])
+            case _:
+                value = getattr(self, "index" if part == "indexes" else part[:-1])(value)
+                key = value.name
+        return (part, key), value
 
     def _text(self, owner: str, text: str | None, *, query: bool = False) -> Any:
         names = Names(self._dictionary, STORED_PATH._replace(database=split_name(owner)[0]))

@@ -17,7 +17,7 @@ from exdbsql.schema.base.stored_names import (
 )
 from exdbsql.schema.changes.cascades import without_defaults_from
 from exdbsql.schema.changes.moves import moved
-from exdbsql.schema.changes.ownership import owned_objects, relation_key, require_schema
+from exdbsql.schema.changes.ownership import members_of, relation_key, require_schema
 from exdbsql.schema.changes.type_rules import type_missing
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model import ddl_statements as ddl
@@ -34,7 +34,9 @@ def _with_owner(access: Access, user: str, owner: str | None, *keys: ObjectKey) 
         raise denied(f'must be member of role "{owner}"')
     if owner == SUPERUSER:
         return access
-    return replace(access, objects={**access.objects, **{key: initial_acl(key.kind, owner, key.name) for key in keys}})
+    return replace(
+        access, objects=access.objects.updated((key, initial_acl(key.kind, owner, key.name)) for key in keys)
+    )
 
 
 def _require_new_schema(dictionary: "Dictionary", name: str, user: str) -> None:
@@ -65,16 +67,28 @@ def _in_schema(schema: str, name: str) -> str:
     return stored_name(split_name(schema)[0], bare_name(schema), bare_name(name))
 
 
+def _with_indexes(dictionary: "Dictionary", key: ObjectKey) -> list[str]:
+    """The names of a relation, its indexes and its keys."""
+    keys = dictionary.tables[key.name].unique_keys if key.kind == "table" else ()
+    return [key.name, *(index.name for index in dictionary.indexes_of(key.name)), *(unique.name for unique in keys)]
+
+
 def _with_schemas_renamed(dictionary: "Dictionary", schemas: dict[str, str], databases: dict[str, str]) -> "Dictionary":
+    members = members_of(dictionary, schemas)
     relations, types = (
         {name: _in_schema(schemas[schema_of(name)], name) for name in names if schema_of(name) in schemas}
-        for names in (dictionary.relation_names(), dictionary.types)
+        for names in (
+            [name for key in members if key.kind != "type" for name in _with_indexes(dictionary, key)],
+            [key.name for key in members if key.kind == "type"],
+        )
     )
     lists = {
         key: dictionary.access.acl(key)
         for key in (ObjectKey("schema", name) for name in schemas if name in dictionary.schemas)
     }
-    explicit = replace(dictionary.access, objects={**dictionary.access.objects, **lists})  # initial lists vary by name
+    explicit = replace(
+        dictionary.access, objects=dictionary.access.objects.updated(lists)
+    )  # initial lists vary by name
     return moved(
         replace(dictionary, access=explicit), relation=relations, type=types, schema=schemas, database=databases
     )
@@ -84,7 +98,7 @@ def _drop_schemas(dictionary: "Dictionary", statement: ddl.DropSchema) -> "Dicti
     gone = [name for name in statement.names if name in dictionary.schemas or not statement.if_exists]
     for name in gone:
         dictionary.access.require_owner(statement.role, require_schema(dictionary, name))
-        if not statement.cascade and (members := _members(dictionary, {name})):
+        if not statement.cascade and (members := members_of(dictionary, {name})):
             raise ProgrammingError(
                 f"cannot drop schema {name} because other objects depend on it",
                 sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
@@ -94,12 +108,8 @@ def _drop_schemas(dictionary: "Dictionary", statement: ddl.DropSchema) -> "Dicti
     return _without_schemas(dictionary, gone) if gone else dictionary
 
 
-def _members(dictionary: "Dictionary", schemas: Collection[str]) -> list[ObjectKey]:
-    return sorted(key for key in owned_objects(dictionary).values() if schema_of(key.name) in schemas)
-
-
 def _without_schemas(dictionary: "Dictionary", gone: Collection[str]) -> "Dictionary":
-    members = _members(dictionary, gone)
+    members = members_of(dictionary, gone)
     made = without_defaults_from(dictionary, {key.name for key in members if key.kind == "sequence"})
     materialized = tuple(key.name for key in members if key.kind == "table" and made.tables[key.name].query)
     made = made.with_ddl(ddl.DropMaterializedView(materialized, cascade=True))
@@ -108,8 +118,8 @@ def _without_schemas(dictionary: "Dictionary", gone: Collection[str]) -> "Dictio
         made = made.with_ddl(drop(tuple(key.name for key in members if key.kind == kind), True, True))
     access = replace(
         made.access,
-        objects={key: acl for key, acl in made.access.objects.items() if key.kind != "schema" or key.name not in gone},
-        defaults={key: grants for key, grants in made.access.defaults.items() if key.schema not in gone},
+        objects=made.access.objects.without(ObjectKey("schema", name) for name in gone),
+        defaults=made.access.defaults.without(key for key in made.access.defaults if key.schema in gone),
     )
     return made.changed(schemas=made.schemas.difference(gone), access=access)
 
@@ -126,9 +136,7 @@ def _set_schema(dictionary: "Dictionary", statement: ddl.SetSchema) -> "Dictiona
         return dictionary
     if key.kind == "type":
         return moved(dictionary, type={name: _in_schema(schema, name)})
-    names = [name, *(index.name for index in dictionary.indexes_of(name))]
-    names += [one.name for one in dictionary.sequences.values() if one.owned_by and one.owned_by[0] == name]
-    names += [unique.name for unique in dictionary.tables[name].unique_keys] if key.kind == "table" else []
+    names = _with_indexes(dictionary, key) + [sequence.name for sequence in dictionary.sequences_of(name)]
     return moved(dictionary, relation={one: _in_schema(schema, one) for one in names if schema_of(one) != schema})
 
 
@@ -179,7 +187,7 @@ def _create_database(dictionary: "Dictionary", statement: ddl.CreateDatabase) ->
     _require_new_database(dictionary, name, statement.role)
     keys = ObjectKey("database", name), ObjectKey("schema", public)
     return dictionary.changed(
-        databases={**dictionary.databases, name: {}},
+        databases=dictionary.databases.set(name, {}),
         schemas=dictionary.schemas | {public},
         access=_with_owner(dictionary.access, statement.role, statement.owner, *keys),
     )
@@ -189,7 +197,7 @@ def _schemas_of(dictionary: "Dictionary", database: str, verb: str) -> list[str]
     """The schemas of a database, and the name under which it keeps default privileges for all of them."""
     if not database:
         raise NotSupportedError(f"cannot {verb} the default database")
-    return [stored_schema(database, ""), *(name for name in dictionary.schemas if split_name(name)[0] == database)]
+    return [stored_schema(database, ""), *sorted(dictionary.structure.keys(("database", database), "schemas"))]
 
 
 def _alter_database(dictionary: "Dictionary", statement: ddl.AlterDatabase) -> "Dictionary":
@@ -202,7 +210,7 @@ def _alter_database(dictionary: "Dictionary", statement: ddl.AlterDatabase) -> "
     values = {key: value for key, value in dictionary.databases[name].items() if setting not in (key, None)}
     if setting is not None and statement.value is not None:
         values[setting] = statement.value
-    return dictionary.changed(databases={**dictionary.databases, name: values})
+    return dictionary.changed(databases=dictionary.databases.set(name, values))
 
 
 def _drop_database(dictionary: "Dictionary", statement: ddl.DropDatabase) -> "Dictionary":
@@ -212,8 +220,8 @@ def _drop_database(dictionary: "Dictionary", statement: ddl.DropDatabase) -> "Di
     dictionary.access.require_owner(statement.role, gone)
     made = _without_schemas(dictionary, _schemas_of(dictionary, gone.name, "drop"))
     return made.changed(
-        databases={name: values for name, values in made.databases.items() if name != gone.name},
-        access=replace(made.access, objects={key: acl for key, acl in made.access.objects.items() if key != gone}),
+        databases=made.databases.without((gone.name,)),
+        access=replace(made.access, objects=made.access.objects.without((gone,))),
     )
 
 

@@ -15,6 +15,7 @@ from exdbsql.schema.changes.type_rules import (
     require_no_such_type,
     require_unused,
     type_missing,
+    type_names,
 )
 from exdbsql.schema.changes.view_dependencies import with_replaced_view, without_views_naming
 from exdbsql.schema.errors import ProgrammingError
@@ -42,8 +43,8 @@ if TYPE_CHECKING:
 def create_type(dictionary: "Dictionary", stmt: CreateType) -> "Dictionary":
     """The dictionary with the enum type."""
     made = stmt.type
-    require_new_type(made.name, {*dictionary.types, *dictionary.tables, *dictionary.views, *dictionary.sequences})
-    return dictionary.changed(types={**dictionary.types, made.name: made})
+    require_new_type(made.name, type_names(dictionary))
+    return dictionary.changed(types=dictionary.types.set(made.name, made))
 
 
 def drop_types(dictionary: "Dictionary", stmt: DropType) -> "Dictionary":
@@ -61,7 +62,7 @@ def drop_types(dictionary: "Dictionary", stmt: DropType) -> "Dictionary":
             dictionary = without_uses_of_type(dictionary, name)
         else:
             require_unused(name, dictionary)
-    return dictionary.changed(types={name: made for name, made in dictionary.types.items() if name not in gone})
+    return dictionary.changed(types=dictionary.types.without(gone))
 
 
 def create_sequence(dictionary: "Dictionary", stmt: CreateSequence) -> "Dictionary":
@@ -72,7 +73,7 @@ def create_sequence(dictionary: "Dictionary", stmt: CreateSequence) -> "Dictiona
     require_new_relation(stmt.name, taken)
     made = replace(made_sequence(stmt.name, stmt.options), id=dictionary.next_table_id)
     made = _with_owner(dictionary, made, stmt.options.owned_by)
-    return dictionary.changed(sequences={**dictionary.sequences, made.name: made}, next_table_id=made.id + 1)
+    return dictionary.changed(sequences=dictionary.sequences.set(made.name, made), next_table_id=made.id + 1)
 
 
 def alter_sequence(dictionary: "Dictionary", stmt: AlterSequence) -> "Dictionary":
@@ -85,7 +86,7 @@ def alter_sequence(dictionary: "Dictionary", stmt: AlterSequence) -> "Dictionary
     if stmt.new_name is not None:
         return rename_sequence(dictionary, stmt)
     made = _with_owner(dictionary, altered_sequence(sequence, stmt.options), stmt.options.owned_by)
-    return dictionary.changed(sequences={**dictionary.sequences, made.name: made})
+    return dictionary.changed(sequences=dictionary.sequences.set(made.name, made))
 
 
 def _with_owner(dictionary: "Dictionary", sequence: Sequence, owner: tuple[str, ...] | None) -> Sequence:
@@ -122,9 +123,8 @@ def drop_sequences(dictionary: "Dictionary", stmt: DropSequence) -> "Dictionary"
         dictionary = without_views_naming(dictionary, name, cascade=stmt.cascade)
     if stmt.cascade:
         dictionary = without_defaults_from(dictionary, gone)
-    release_sequences(gone, dictionary.tables, cascade=False)
-    kept = {name: made for name, made in dictionary.sequences.items() if name not in gone}
-    return dictionary.changed(sequences=kept) if gone else dictionary
+    release_sequences(dictionary, gone, cascade=False)
+    return dictionary.changed(sequences=dictionary.sequences.without(gone)) if gone else dictionary
 
 
 def create_view(dictionary: "Dictionary", stmt: CreateView) -> "Dictionary":
@@ -145,7 +145,7 @@ def create_view(dictionary: "Dictionary", stmt: CreateView) -> "Dictionary":
     if read_relations(stmt.view.query) & views_reading(dictionary, {name}):
         message = f"view {name} would read itself through another view"
         raise ProgrammingError(message, sqlstate=sqlstate.INVALID_OBJECT_DEFINITION)
-    made = dictionary.changed(views={**dictionary.views, name: stmt.view})
+    made = dictionary.changed(views=dictionary.views.set(name, stmt.view))
     return with_replaced_view(dictionary, made, name) if name in dictionary.views else made
 
 
@@ -158,8 +158,7 @@ def drop_views(dictionary: "Dictionary", stmt: DropView) -> "Dictionary":
         message = f"cannot drop view {', '.join(sorted(gone))} because other objects depend on it"
         detail = "\n".join(f"view {name} depends on it" for name in sorted(readers))
         raise ProgrammingError(message, sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST, detail=detail)
-    kept = {name: view for name, view in dictionary.views.items() if name not in gone | readers}
-    return dictionary.changed(views=kept) if gone else dictionary
+    return dictionary.changed(views=dictionary.views.without(gone | readers)) if gone else dictionary
 
 
 def _require_known(
@@ -188,10 +187,12 @@ def comment_on(dictionary: "Dictionary", stmt: CommentOn) -> "Dictionary":
     """The dictionary with the comment set, or taken away."""
     if not dictionary.has_object(stmt.key):
         raise _nothing_to_comment(dictionary, stmt.key)
-    comments = {key: text for key, text in dictionary.comments.items() if key != stmt.key}
-    if stmt.text is not None:
-        comments[stmt.key] = stmt.text
-    return dictionary.changed(comments=comments) if comments != dictionary.comments else dictionary
+    comments = dictionary.comments
+    if comments.get(stmt.key) == stmt.text:
+        return dictionary
+    return dictionary.changed(
+        comments=comments.without((stmt.key,)) if stmt.text is None else comments.set(stmt.key, stmt.text)
+    )
 
 
 def _nothing_to_comment(dictionary: "Dictionary", key: CommentKey) -> ProgrammingError:

@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import check_name, did_you_mean
 from exdbsql.schema.changes.alter_renames import rename_constraint
+from exdbsql.schema.changes.comment_moves import moved_comments, renamed_comments
 from exdbsql.schema.changes.type_rules import require_no_such_type
 from exdbsql.schema.changes.view_dependencies import (
     RelationChange,
@@ -26,9 +27,8 @@ if TYPE_CHECKING:
 
 def rename_index(dictionary: "Dictionary", stmt: AlterIndex) -> "Dictionary":
     """The dictionary with the index, or the constraint that it is of, called otherwise."""
-    for table in dictionary.tables.values():
-        if any(key.name == stmt.name for key in table.unique_keys):
-            return rename_constraint(dictionary, table, RenameConstraint(stmt.name, stmt.new_name))
+    if (table := dictionary.table_of_key(stmt.name)) is not None:
+        return rename_constraint(dictionary, table, RenameConstraint(stmt.name, stmt.new_name))
     return _renamed(dictionary, stmt, "INDEX")
 
 
@@ -50,9 +50,8 @@ def _rename_view_column(dictionary: "Dictionary", view: View, old: str, new: str
         message = f'column "{new}" of relation "{view.name}" already exists'
         raise ProgrammingError(message, sqlstate=sqlstate.DUPLICATE_COLUMN)
     renamed = replace(view, columns=tuple(new if name == old else name for name in names))
-    commented = CommentKey("COLUMN", view.name, old)
-    comments = {replace(key, part=new) if key == commented else key: text for key, text in dictionary.comments.items()}
-    made = dictionary.changed(views={**dictionary.views, view.name: renamed}, comments=comments)
+    comments = moved_comments(dictionary, {CommentKey("COLUMN", view.name, old): CommentKey("COLUMN", view.name, new)})
+    made = dictionary.changed(views=dictionary.views.set(view.name, renamed), comments=comments)
     return with_adapted_views(dictionary, made, RelationChange(view.name, view.name, {old: new}))
 
 
@@ -71,7 +70,8 @@ def rename_sequence(dictionary: "Dictionary", stmt: AlterSequence) -> "Dictionar
         )
         return table if columns == table.columns else replace(table, columns=columns)
 
-    made = made.changed(tables={name: follow(table) for name, table in made.tables.items()})
+    users = sorted(made.references.keys(("name", stmt.name), "tables"))
+    made = made.changed(tables=made.tables.updated((name, follow(made.tables[name])) for name in users))
     return with_renamed_constants(made, stmt.name, stmt.new_name)
 
 
@@ -94,10 +94,6 @@ def _renamed(dictionary: "Dictionary", stmt: Any, kind: str) -> "Dictionary":
     require_new_relation(stmt.new_name, dictionary.relation_names())
     if kind != "INDEX":  # which is of no type
         require_no_such_type(stmt.new_name, dictionary.types)
-    moved = {(stmt.new_name if name == stmt.name else name): one for name, one in holders.items()}
-    moved[stmt.new_name] = replace(moved[stmt.new_name], name=stmt.new_name)
-    comments = {
-        replace(key, name=stmt.new_name) if key.name == stmt.name and key.kind in (kind, "COLUMN") else key: text
-        for key, text in dictionary.comments.items()
-    }
+    moved = holders.edited([(stmt.new_name, replace(holders[stmt.name], name=stmt.new_name))], (stmt.name,))
+    comments = renamed_comments(dictionary, stmt.name, stmt.new_name, kind, "COLUMN")
     return dictionary.changed(**{part: moved, "comments": comments})

@@ -1,9 +1,10 @@
 """Checks the privileges that DDL needs, and keeps owners and privileges in step with the definitions.
 
-The checks are part of applying a statement. They run again at commit and on every node, so a concurrent REVOKE or change
-of owner takes effect in log order.
+The checks are part of applying a statement. A delta requires that its roles keep their rights, so a concurrent REVOKE or
+change of owner takes effect in log order.
 """
 
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
@@ -15,12 +16,14 @@ from exdbsql.schema.model.access import (
     DATABASE,
     INITIAL_ACCESS,
     VIEW_OPTIONS,
+    Access,
     Acl,
     DefaultsKey,
     ObjectKey,
     denied,
     schema_key,
 )
+from exdbsql.schema.model.changed_objects import changed_sequences, changed_tables
 from exdbsql.schema.model.ddl_actions import AddColumn, AddConstraint, RenameTable
 from exdbsql.schema.model.queries import read_relations
 from exdbsql.schema.model.search_path import missing_schema
@@ -37,17 +40,16 @@ def relation_key(dictionary: "Dictionary", name: str) -> ObjectKey | None:
         return ObjectKey("table", dictionary.indexes[name].table)
     if kind != "constraint":
         return ObjectKey(kind, name)
-    tables = dictionary.tables.values()
-    return next((ObjectKey("table", t.name) for t in tables for key in t.unique_keys if key.name == name), None)
+    table = dictionary.table_of_key(name)
+    return None if table is None else ObjectKey("table", table.name)
 
 
-def owned_objects(dictionary: "Dictionary") -> dict[object, ObjectKey]:
-    """Tables and sequences by ID, then views and types by their keys."""
-    found: dict[object, ObjectKey] = {table.id: ObjectKey("table", name) for name, table in dictionary.tables.items()}
-    found.update((sequence.id, ObjectKey("sequence", name)) for name, sequence in dictionary.sequences.items())
-    for kind, names in (("view", dictionary.views), ("type", dictionary.types)):
-        found.update((ObjectKey(kind, name), ObjectKey(kind, name)) for name in names)
-    return found
+def members_of(dictionary: "Dictionary", schemas: Iterable[str]) -> list[ObjectKey]:
+    """The tables, sequences, views and types in the schemas, sorted."""
+    entries = dictionary.dependents(*(("schema", name) for name in schemas))
+    return sorted(
+        ObjectKey(part[:-1], key) for part, key in entries if part in ("tables", "sequences", "views", "types")
+    )
 
 
 def authorize_ddl(dictionary: "Dictionary", statement: ddl.DdlStatement) -> None:
@@ -152,37 +154,58 @@ def with_owners(before: "Dictionary", made: "Dictionary", statement: ddl.DdlStat
     access, options = made.access, made.access.view_options
     if access is INITIAL_ACCESS and not isinstance(statement, ddl.CreateView):
         return made
-    former = owned_objects(before)
+    renamed: dict[ObjectKey, ObjectKey] = {}
     match statement:
         case ddl.CreateView(view):
             options -= {(view.name, option) for option in VIEW_OPTIONS}
             options |= {(view.name, option) for option in statement.options}
         case ddl.AlterView(name, new_name):
-            former[ObjectKey("view", new_name)] = ObjectKey("view", name)
+            renamed[ObjectKey("view", new_name)] = ObjectKey("view", name)
             options |= {(new_name, option) for of, option in options if of == name}
         case ddl.AlterType(name, ddl.RenameType(new_name)):
-            former[ObjectKey("type", new_name)] = ObjectKey("type", name)
-    lists = {key: acl for key, acl in access.objects.items() if key.kind in ("schema", "database")}
-    for identity, key in owned_objects(made).items():
+            renamed[ObjectKey("type", new_name)] = ObjectKey("type", name)
+    gone: list[ObjectKey] = []
+    lists: dict[ObjectKey, Acl] = {}
+    for old, key in _changed_objects(before, made):
+        gone += [old] if old is not None and old != key else []
+        if key is None:
+            continue
         column = made.sequences[key.name].owned_by if key.kind == "sequence" else None
-        table_owner = None if column is None else lists[ObjectKey("table", column[0])].owner
-        if identity in former:
-            lists[key] = access.acl(former[identity])
+        table = None if column is None else ObjectKey("table", column[0])
+        table_owner = None if table is None else (lists.get(table) or access.acl(table)).owner
+        if former := renamed.get(key, old):
+            lists[key] = access.acl(former)
         else:
             owner = statement.role if table_owner is None or isinstance(statement, ddl.CreateSequence) else table_owner
-            scope = DefaultsKey(
-                owner, "table" if key.kind == "view" else key.kind, stored_schema(split_name(key.name)[0], "")
-            )
-            grants = access.default_grants(scope) | access.default_grants(scope._replace(schema=schema_of(key.name)))
-            lists[key] = Acl(owner, grants)
+            lists[key] = _new_acl(access, key, owner)
         if table_owner not in (None, lists[key].owner):
             raise OperationalError(
                 "sequence must have same owner as table it is linked to",
                 sqlstate=sqlstate.OBJECT_NOT_IN_PREREQUISITE_STATE,
             )
-    objects = {key: acl for key, acl in lists.items() if acl != INITIAL_ACCESS.acl(key)}
-    new = replace(access, objects=objects, view_options=frozenset(pair for pair in options if pair[0] in made.views))
+    initial = {key for key, acl in lists.items() if acl == INITIAL_ACCESS.acl(key)}
+    objects = access.objects.edited([item for item in lists.items() if item[0] not in initial], [*gone, *initial])
+    if views := [key.name for key in gone if key.kind == "view"]:
+        options -= {(view, option) for view in views for option in VIEW_OPTIONS}
+    new = replace(access, objects=objects, view_options=options)
     return made if new == access else replace(made, access=new)
+
+
+def _changed_objects(before: "Dictionary", made: "Dictionary") -> Iterator[tuple[ObjectKey | None, ObjectKey | None]]:
+    """The old and new key of each changed object that has an owner. Tables come first."""
+    for kind, pairs in (("table", changed_tables(before, made)), ("sequence", changed_sequences(before, made))):
+        for old, new in pairs:
+            yield None if old is None else ObjectKey(kind, old.name), None if new is None else ObjectKey(kind, new.name)
+    for kind in ("view", "type"):
+        former, current = getattr(before, f"{kind}s"), getattr(made, f"{kind}s")
+        for name in former.changed_keys(current):
+            key = ObjectKey(kind, name)
+            yield key if name in former else None, key if name in current else None
+
+
+def _new_acl(access: Access, key: ObjectKey, owner: str) -> Acl:
+    scope = DefaultsKey(owner, "table" if key.kind == "view" else key.kind, stored_schema(split_name(key.name)[0], ""))
+    return Acl(owner, access.default_grants(scope) | access.default_grants(scope._replace(schema=schema_of(key.name))))
 
 
 def set_view_options(dictionary: "Dictionary", statement: ddl.SetViewOptions) -> "Dictionary":

@@ -9,7 +9,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
 from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name, split_name, stored_schema
-from exdbsql.schema.changes.ownership import owned_objects, relation_key, require_schema
+from exdbsql.schema.changes.ownership import members_of, relation_key, require_schema
 from exdbsql.schema.changes.role_changes import RoleChanges, with_role_replaced
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model import access_actions as actions
@@ -56,8 +56,7 @@ def _invalid(message: str) -> ProgrammingError:
 
 class _Changes(RoleChanges):
     def __init__(self, dictionary: "Dictionary", user: str, database: str) -> None:
-        super().__init__(dictionary.access, user)
-        self.dictionary = dictionary
+        super().__init__(dictionary, user)
         self._database = database
 
     def apply(self, action: actions.AccessAction) -> None:
@@ -87,15 +86,15 @@ class _Changes(RoleChanges):
                 self.access = action
 
     def _set_acl(self, key: ObjectKey, acl: Acl) -> None:
-        objects = {**self.access.objects, key: acl}
-        if acl == INITIAL_ACCESS.acl(key):
-            del objects[key]
+        objects = self.access.objects
+        objects = objects.without((key,)) if acl == INITIAL_ACCESS.acl(key) else objects.set(key, acl)
         self.access = replace(self.access, objects=objects)
 
     def _set_defaults(self, key: DefaultsKey, grants: frozenset[Grant]) -> None:
-        defaults = {**self.access.defaults, key: grants}
-        if grants == INITIAL_ACCESS.default_grants(key):
-            del defaults[key]
+        defaults = self.access.defaults
+        defaults = (
+            defaults.without((key,)) if grants == INITIAL_ACCESS.default_grants(key) else defaults.set(key, grants)
+        )
         self.access = replace(self.access, defaults=defaults)
 
     def _require_member(self, role: str, *, inherited: bool = False) -> None:
@@ -131,9 +130,8 @@ class _Changes(RoleChanges):
             return
         if action.names is None:
             kinds = ("table", "view") if action.kind == "table" else (action.kind,)
-            schemas = [require_schema(self.dictionary, name) for name in action.schemas]
-            objects = owned_objects(self.dictionary).values()
-            keys = sorted(key for key in objects if key.kind in kinds and schema_key(key.name) in schemas)
+            schemas = [require_schema(self.dictionary, name).name for name in action.schemas]
+            keys = [key for key in members_of(self.dictionary, schemas) if key.kind in kinds]
         else:
             keys = [self._find(action.kind, name) for name in action.names]
         grantees = self.existing(action.grantees, public=True)
@@ -206,8 +204,7 @@ class _Changes(RoleChanges):
             self.access.require(owner, container, "CREATE")
         keys = [key]
         if key.kind == "table":
-            sequences = self.dictionary.sequences.values()
-            keys += [ObjectKey("sequence", s.name) for s in sequences if s.owned_by and s.owned_by[0] == key.name]
+            keys += [ObjectKey("sequence", sequence.name) for sequence in self.dictionary.sequences_of(key.name)]
         elif key.kind == "database":
             public = ObjectKey("schema", stored_schema(key.name, PUBLIC_SCHEMA))
             if public.name in self.dictionary.schemas and self.access.acl(public).owner == self.access.acl(key).owner:
@@ -224,7 +221,7 @@ class _Changes(RoleChanges):
                 "cannot reassign or drop all objects of the built-in superuser",
                 sqlstate=sqlstate.DEPENDENT_OBJECTS_STILL_EXIST,
             )
-        return sorted(key for key, acl in self.access.objects.items() if acl.owner in roles and self._is_here(key))
+        return [key for key, acl in self.lists_naming(*roles) if acl.owner in roles and self._is_here(key)]
 
     def _is_here(self, key: ObjectKey) -> bool:
         return key.kind == "database" or split_name(key.name)[0] == self._database
@@ -246,7 +243,7 @@ class _Changes(RoleChanges):
         schemas = tuple(key.name for key in owned if key.kind == "schema" and bare_name(key.name) != PUBLIC_SCHEMA)
         self.dictionary = self.dictionary.with_ddl(DropSchema(schemas, True, action.cascade))
         self.access = self.dictionary.access
-        for key, (owner, grants) in self.access.objects.items():
+        for key, (owner, grants) in self.lists_naming(*roles):
             if owner not in roles and self._is_here(key) and self.access.owns(self.user, key):
                 kept = frozenset(grant for grant in grants if grant.grantee not in roles)
                 self._set_acl(key, Acl(owner, _derived_from(owner, kept)))

@@ -2,11 +2,16 @@
 
 from dataclasses import replace
 from itertools import product
+from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.errors import OperationalError, ProgrammingError
-from exdbsql.schema.model.access import ATTRIBUTES, PUBLIC, SUPERUSER, Access, Acl, Grant, Role, denied
+from exdbsql.schema.model.access import ATTRIBUTES, PUBLIC, SUPERUSER, Acl, Grant, ObjectKey, Role, denied
 from exdbsql.schema.model.access_actions import ConfigureRole, DefineRole, DropRoles, GrantRoles, RenameRole
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
 
 
 def with_role_replaced(grants: frozenset[Grant], old: str, new: str) -> frozenset[Grant]:
@@ -21,12 +26,14 @@ class RoleChanges:
     """The state of one statement that `user` executes.
 
     Attributes:
+        dictionary: the definitions.
         access: the result so far.
         notices: messages for the client.
     """
 
-    def __init__(self, access: Access, user: str) -> None:
-        self.access = access
+    def __init__(self, dictionary: "Dictionary", user: str) -> None:
+        self.dictionary = dictionary
+        self.access = dictionary.access
         self.user = user
         self.notices: list[str] = []
 
@@ -42,8 +49,17 @@ class RoleChanges:
                 self.notices.append(f'NOTICE: role "{name}" does not exist, skipping')
         return found
 
+    def lists_naming(self, *roles: str) -> list[tuple[ObjectKey, Acl]]:
+        """The objects that named one of the roles as owner, grantee or grantor in `dictionary`, sorted."""
+        keys = {key for role in roles for key in self.dictionary.structure.keys(("role", role), "objects")}
+        return [(key, self.access.acl(key)) for key in sorted(keys)]
+
+    def _members(self, name: str) -> list[Role]:
+        members = sorted(self.dictionary.structure.keys(("role", name), "roles"))
+        return [self.access.roles[member] for member in members if member in self.access.roles]
+
     def _put(self, role: Role) -> None:
-        self.access = replace(self.access, roles={**self.access.roles, role.name: role})
+        self.access = replace(self.access, roles=self.access.roles.set(role.name, role))
 
     def _require_manager(self, what: str, *, superuser: bool) -> None:
         own = self.access.role(self.user)
@@ -103,14 +119,18 @@ class RoleChanges:
 
         roles = [
             replace(role, name=named(role.name), member_of={named(of): admin for of, admin in role.member_of.items()})
-            for role in access.roles.values()
+            for role in (access.roles[old], *self._members(old))
         ]
-        self.access = Access(
-            {role.name: role for role in roles},
-            {key: Acl(named(a.owner), with_role_replaced(a.grants, old, new)) for key, a in access.objects.items()},
-            {key._replace(role=named(key.role)): with_role_replaced(g, old, new) for key, g in access.defaults.items()},
-            access.next_role_id,
-            access.view_options,
+        self.access = replace(
+            access,
+            roles=access.roles.edited([(role.name, role) for role in roles], (old,)),
+            objects=access.objects.updated(
+                (key, Acl(named(a.owner), with_role_replaced(a.grants, old, new))) for key, a in self.lists_naming(old)
+            ),
+            defaults=PersistentMap(
+                (key._replace(role=named(key.role)), with_role_replaced(g, old, new))
+                for key, g in access.defaults.items()
+            ),
         )
 
     def drop(self, action: DropRoles) -> None:
@@ -130,16 +150,13 @@ class RoleChanges:
                 )
             roles = {
                 role.name: replace(role, member_of={of: admin for of, admin in role.member_of.items() if of != name})
-                for role in self.access.roles.values()
-                if role.name != name
+                for role in self._members(name)
             }
-            self.access = replace(self.access, roles=roles)
+            self.access = replace(self.access, roles=self.access.roles.edited(roles.items(), (name,)))
 
     def _dependents(self, name: str) -> list[str]:
         found = [
-            f"owner of {key}" if acl.owner == name else f"privileges for {key}"
-            for key, acl in self.access.objects.items()
-            if acl.owner == name or any(name in (grant.grantee, grant.grantor) for grant in acl.grants)
+            f"owner of {key}" if acl.owner == name else f"privileges for {key}" for key, acl in self.lists_naming(name)
         ]
         found += [
             f"default privileges on new {key.kind}s of role {key.role}"

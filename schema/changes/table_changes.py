@@ -1,18 +1,19 @@
 """Applies CREATE TABLE and DROP TABLE to a dictionary."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Container
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import needs_level_2
 from exdbsql.schema.base.identifiers import combined_name, did_you_mean, quote_name, quote_text
-from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys, referencing, without_foreign_keys
+from exdbsql.schema.base.persistent_map import PersistentMap
+from exdbsql.schema.changes.foreign_key_rules import complete_foreign_keys, without_foreign_keys
 from exdbsql.schema.changes.type_rules import require_no_such_type, require_types
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.ddl_statements import CreateTable, DropTable
 from exdbsql.schema.model.expressions import referenced_sequences
-from exdbsql.schema.model.queries import read_relations
+from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.sequences import SequenceOptions, made_sequence
 from exdbsql.schema.model.table import Sequence, Table
 from exdbsql.schema.model.table_rules import complete_table, require_new_relation
@@ -32,21 +33,25 @@ def create_table(dictionary: "Dictionary", stmt: CreateTable) -> "Dictionary":
     table = stmt.table
     sequences: list[Sequence] = []
     for column, options in stmt.sequences:
-        table, sequence = with_own_sequence(table, column, options, {*taken, *(made.name for made in sequences)})
+        table, sequence = with_own_sequence(
+            table, column, options, TakenNames(taken, [made.name for made in sequences])
+        )
         sequences.append(sequence)
-    table = complete_table(table, {*taken, *(made.name for made in sequences)})
+    table = complete_table(table, TakenNames(taken, [made.name for made in sequences]))
     table = replace(complete_foreign_keys(table, dictionary), id=dictionary.next_table_id)
     numbered = {made.name: replace(made, id=table.id + 1 + i) for i, made in enumerate(sequences)}
     return dictionary.changed(
-        tables={**dictionary.tables, table.name: table},
-        sequences={**dictionary.sequences, **numbered},
+        tables=dictionary.tables.set(table.name, table),
+        sequences=dictionary.sequences.updated(numbered),
         next_table_id=table.id + 1 + len(numbered),
     )
 
 
-def with_own_sequence(table: Table, column: str, options: SequenceOptions, taken: set[str]) -> tuple[Table, Sequence]:
+def with_own_sequence(
+    table: Table, column: str, options: SequenceOptions, taken: Container[str]
+) -> tuple[Table, Sequence]:
     """The table with the column taking values from a sequence of its own, and that sequence, without an id."""
-    name = options.name or combined_name(table.name, (column,), "seq", {*taken, table.name})
+    name = options.name or combined_name(table.name, (column,), "seq", TakenNames(taken, (table.name,)))
     require_new_relation(name, taken)
     sequence = replace(made_sequence(name, options), owned_by=(table.name, column))
     if options.serial:
@@ -64,21 +69,22 @@ def drop_tables(dictionary: "Dictionary", stmt: DropTable) -> "Dictionary":
             _require_may_be_missing(dictionary, name, stmt.if_exists)
     if not gone:
         return dictionary
-    tables = {name: table for name, table in dictionary.tables.items() if name not in gone}
-    owned = {name for name, made in dictionary.sequences.items() if made.owned_by and made.owned_by[0] in gone}
+    owned = {made.name for name in gone for made in dictionary.sequences_of(name)}
     views = views_reading(dictionary, gone)
-    blocked = _references(tables, gone)
+    blocked = _references(dictionary, gone)
     if not stmt.cascade:
         _require_unused(gone, blocked, views)
-    for child, names in blocked.items():
-        tables[child] = without_foreign_keys(tables[child], names)
-    if stmt.cascade and sequence_users(owned, tables):
+    tables = dictionary.tables.without(gone).updated(
+        (child, without_foreign_keys(dictionary.tables[child], names)) for child, names in blocked.items()
+    )
+    rest = replace(dictionary, tables=tables)
+    if stmt.cascade and sequence_users(rest, owned):
         needs_level_2("DROP TABLE ... CASCADE for a sequence that another table uses")
     return dictionary.changed(
-        tables=release_sequences(owned, tables, cascade=stmt.cascade),
-        indexes={name: index for name, index in dictionary.indexes.items() if index.table not in gone},
-        sequences={name: made for name, made in dictionary.sequences.items() if name not in owned},
-        views={name: view for name, view in dictionary.views.items() if name not in views},
+        tables=release_sequences(rest, owned, cascade=stmt.cascade),
+        indexes=dictionary.indexes.without(index.name for name in gone for index in dictionary.indexes_of(name)),
+        sequences=dictionary.sequences.without(owned),
+        views=dictionary.views.without(views),
     )
 
 
@@ -93,24 +99,24 @@ def _require_may_be_missing(dictionary: "Dictionary", name: str, if_exists: bool
         raise ProgrammingError(message, sqlstate=sqlstate.UNDEFINED_TABLE, hint=hint)
 
 
-def _references(tables: Mapping[str, Table], gone: set[str]) -> dict[str, list[str]]:
+def _references(dictionary: "Dictionary", gone: set[str]) -> dict[str, list[str]]:
     """By table that stays, the foreign keys that reference one that goes."""
     found: dict[str, list[str]] = {}
     for parent in sorted(gone):
-        for child, key in referencing(parent, tables.values()):
-            found.setdefault(child.name, []).append(key.name)
+        for child, key in dictionary.referencing(parent):
+            if child.name not in gone:
+                found.setdefault(child.name, []).append(key.name)
     return found
 
 
 def views_reading(dictionary: "Dictionary", relations: set[str]) -> set[str]:
     """The views that read one of the relations, directly or through other views."""
     found: set[str] = set()
-    while more := {
-        name
-        for name, view in dictionary.views.items()
-        if name not in found and read_relations(view.query) & (relations | found)
-    }:
+    todo = list(relations)
+    while todo:
+        more = {view.name for view in dictionary.views_reading(todo.pop())} - found
         found |= more
+        todo += more
     return found
 
 
@@ -127,21 +133,22 @@ def _require_unused(gone: set[str], references: dict[str, list[str]], views: set
         )
 
 
-def sequence_users(names: set[str], tables: Mapping[str, Table]) -> list[tuple[str, str, str]]:
+def sequence_users(dictionary: "Dictionary", names: Collection[str]) -> list[tuple[str, str, str]]:
     """The table, column and sequence of each default that takes values from one of the sequences."""
+    users = {table for name in names for table in dictionary.references.keys(("name", name), "tables")}
     return [
         (table.name, column.name, sequence)
-        for table in (tables.values() if names else ())
+        for table in sorted(map(dictionary.table, users), key=lambda table: table.id)
         for column in table.columns
         if column.default is not None
-        for sequence in sorted(referenced_sequences(column.default) & names)
+        for sequence in sorted(referenced_sequences(column.default).intersection(names))
     ]
 
 
-def release_sequences(names: set[str], tables: Mapping[str, Table], *, cascade: bool) -> dict[str, Table]:
+def release_sequences(dictionary: "Dictionary", names: Collection[str], *, cascade: bool) -> PersistentMap[str, Table]:
     """The tables without the defaults that use the sequences. Without `cascade`, such a default raises 2BP01."""
-    made = dict(tables)
-    for name, column, sequence in sequence_users(names, tables):
+    made = dictionary.tables
+    for name, column, sequence in sequence_users(dictionary, names):
         if not cascade:
             raise ProgrammingError(
                 f"cannot drop sequence {sequence} because other objects depend on it",
@@ -150,5 +157,5 @@ def release_sequences(names: set[str], tables: Mapping[str, Table], *, cascade: 
                 hint="Drop the default first.",
             )
         columns = tuple(replace(c, default=None) if c.name == column else c for c in made[name].columns)
-        made[name] = replace(made[name], columns=columns)
+        made = made.set(name, replace(made[name], columns=columns))
     return made

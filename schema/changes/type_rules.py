@@ -6,8 +6,10 @@ from typing import TYPE_CHECKING
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import check_name, did_you_mean
 from exdbsql.schema.errors import ProgrammingError
+from exdbsql.schema.model.dependencies import user_type
 from exdbsql.schema.model.expressions import referenced_types
 from exdbsql.schema.model.queries import types_in_query
+from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.table import Table
 from exdbsql.schema.model.table_rules import index_expressions
 from exdbsql.schema.types.domain_types import Domain
@@ -26,6 +28,11 @@ def require_new_type(name: str, taken: Container[str] = ()) -> None:
     require_no_such_type(name, taken)
 
 
+def type_names(dictionary: "Dictionary") -> Container[str]:
+    """The names that a new type cannot have."""
+    return TakenNames(dictionary.types, dictionary.tables, dictionary.views, dictionary.sequences)
+
+
 def require_no_such_type(name: str, types: Container[str]) -> None:
     """A relation is not called like a type that CREATE TYPE made (42710); built-in types are in a schema of their own."""
     if name in types:
@@ -39,7 +46,7 @@ def _taken(name: str) -> ProgrammingError:
 def require_types(table: Table, types: Mapping[str, SqlType]) -> None:
     """The enum types of a table's columns exist, with the same labels (42704)."""
     for column in table.columns:
-        enum = column.domain or enum_of(column.type)
+        enum = user_type(column)
         if enum is not None and types.get(enum.name) != enum:
             raise type_missing(enum.name, types)
 
@@ -62,8 +69,7 @@ def type_missing(name: str, types: Iterable[str]) -> ProgrammingError:
 
 def dependents_of(name: str, dictionary: "Dictionary") -> list[str]:
     """A line for each column, default, check, index or view that needs the type."""
-    tables = sorted(dictionary.tables.values(), key=lambda table: table.name)
-    lines = [line for table in tables for line in _uses(name, table)]
+    lines = [line for table in tables_with_type(dictionary, name) for line in _uses(name, dictionary.tables[table])]
     lines += [f"index {index} depends on type {name}" for index in sorted(indexes_with_type(dictionary, name))]
     lines += [f"view {view} depends on type {name}" for view in sorted(views_with_type(dictionary, name))]
     return lines
@@ -82,7 +88,7 @@ def require_unused(name: str, dictionary: "Dictionary") -> None:
 def _uses(name: str, table: Table) -> list[str]:
     lines = []
     for column in table.columns:
-        enum = column.domain or enum_of(column.type)
+        enum = user_type(column)
         if (
             enum is not None
             and enum.name == name
@@ -104,15 +110,21 @@ def enum_of(sql_type: SqlType) -> SqlType | None:
     return innermost if innermost.is_enum else None
 
 
+def tables_with_type(dictionary: "Dictionary", name: str) -> list[str]:
+    """The tables whose columns or expressions may use the type, by name."""
+    return sorted(key for part, key in dictionary.dependents(("type", name)) if part == "tables")
+
+
 def indexes_with_type(dictionary: "Dictionary", name: str) -> set[str]:
     """The indexes whose expressions mention the type."""
     return {
-        index.name
-        for index in dictionary.indexes.values()
-        if any(name in referenced_types(text) for text, _ in index_expressions(index))
+        index
+        for index in dictionary.references.keys(("type", name), "indexes")
+        if any(name in referenced_types(text) for text, _ in index_expressions(dictionary.indexes[index]))
     }
 
 
 def views_with_type(dictionary: "Dictionary", name: str) -> set[str]:
     """The views whose queries mention the type."""
-    return {view.name for view in dictionary.views.values() if name in types_in_query(view.query)}
+    views = dictionary.references.keys(("type", name), "views")
+    return {view for view in views if name in types_in_query(dictionary.views[view].query)}

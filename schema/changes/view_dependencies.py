@@ -11,7 +11,7 @@ from exdbsql.schema import sqlstate
 from exdbsql.schema.base.coercion_rules import follows_level_2, needs_level_2
 from exdbsql.schema.changes.table_changes import views_reading
 from exdbsql.schema.errors import Error, NotSupportedError, ProgrammingError
-from exdbsql.schema.model.queries import mentioned_names, read_relations
+from exdbsql.schema.model.queries import mentioned_names
 from exdbsql.schema.model.references import names_in_string, with_renamed_string
 from exdbsql.schema.model.table import View
 
@@ -53,8 +53,9 @@ def resolver() -> ViewResolver:
     return _resolver
 
 
-def _readers(dictionary: "Dictionary", relation: str) -> list[View]:
-    return [view for _, view in sorted(dictionary.views.items()) if relation in read_relations(view.query)]
+def _views_naming(dictionary: "Dictionary", relation: str) -> list[View]:
+    """The views that may name a relation in a string constant."""
+    return [dictionary.views[name] for name in sorted(dictionary.references.keys(("name", relation), "views"))]
 
 
 def _refused_by_level_1(view: View, column: str) -> bool:
@@ -64,7 +65,7 @@ def _refused_by_level_1(view: View, column: str) -> bool:
 def views_using(dictionary: "Dictionary", table: str, column: str) -> list[str]:
     """The views that depend on a column."""
     found = []
-    for view in _readers(dictionary, table):
+    for view in dictionary.views_reading(table):
         if _refused_by_level_1(view, column):
             needs_level_2("changing a column under a view")
         try:
@@ -91,7 +92,7 @@ def _without(dictionary: "Dictionary", views: set[str], dropped: str, cascade: b
             hint="Use DROP ... CASCADE to drop the dependent objects too.",
         )
     views |= views_reading(dictionary, views)
-    return dictionary.changed(views={name: view for name, view in dictionary.views.items() if name not in views})
+    return dictionary.changed(views=dictionary.views.without(views))
 
 
 def require_no_view_uses(dictionary: "Dictionary", table: str, column: str) -> None:
@@ -104,7 +105,7 @@ def require_no_view_uses(dictionary: "Dictionary", table: str, column: str) -> N
 def with_adapted_views(before: "Dictionary", after: "Dictionary", change: RelationChange) -> "Dictionary":
     """`after`, in which the views that read the changed relation return what they did in `before`."""
     adapted = {}
-    for view in _readers(before, change.name):
+    for view in before.views_reading(change.name):
         if change.name != change.new_name or any(_refused_by_level_1(view, old) for old in change.renamed_columns):
             needs_level_2("renaming a relation or a column under a view")
         if view.name in after.views and follows_level_2():
@@ -115,7 +116,7 @@ def with_adapted_views(before: "Dictionary", after: "Dictionary", change: Relati
 
 def with_renamed_constants(dictionary: "Dictionary", name: str, new_name: str) -> "Dictionary":
     """The dictionary in whose views constants such as that of ``nextval('s')`` follow a renamed relation."""
-    queries = {view: with_renamed_string(view.query, name, new_name) for view in dictionary.views.values()}
+    queries = {view: with_renamed_string(view.query, name, new_name) for view in _views_naming(dictionary, name)}
     renamed = {view.name: replace(view, query=query) for view, query in queries.items() if query != view.query}
     return _with_views(dictionary, renamed) if renamed and follows_level_2() else dictionary
 
@@ -123,18 +124,18 @@ def with_renamed_constants(dictionary: "Dictionary", name: str, new_name: str) -
 def _with_views(dictionary: "Dictionary", views: Mapping[str, View]) -> "Dictionary":
     if not views:
         return dictionary
-    return replace(dictionary.changed(views={**dictionary.views, **views}), version=dictionary.version)
+    return replace(dictionary.changed(views=dictionary.views.updated(views)), version=dictionary.version)
 
 
 def without_views_naming(dictionary: "Dictionary", sequence: str, *, cascade: bool) -> "Dictionary":
     """The dictionary without the views that take values from a sequence. Without `cascade`, such a view raises 2BP01."""
-    views = {name for name, view in dictionary.views.items() if names_in_string(view.query, sequence)}
+    views = {view.name for view in _views_naming(dictionary, sequence) if names_in_string(view.query, sequence)}
     return _without(dictionary, views, f"sequence {sequence}", cascade) if views and follows_level_2() else dictionary
 
 
 def with_replaced_view(before: "Dictionary", after: "Dictionary", name: str) -> "Dictionary":
     """Like `with_adapted_views`, after CREATE OR REPLACE VIEW."""
-    if _readers(before, name):
+    if before.views_reading(name):
         resolver().resolved_query(after.views[name].query, after)  # An error in the new query comes first.
     return with_adapted_views(before, after, RelationChange(name, name))
 

@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 from typing import Any, Final, NamedTuple
 
 from exdbsql.schema import sqlstate
+from exdbsql.schema.base.persistent_map import PersistentMap, persistent
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SYSTEM_SCHEMAS, bare_name, schema_of, split_name
 from exdbsql.schema.errors import ProgrammingError
 
@@ -149,12 +150,18 @@ class Access:
         view_options: pairs of a view and one of VIEW_OPTIONS that is on.
     """
 
-    roles: Mapping[str, Role] = field(default_factory=lambda: {SUPERUSER: Role(SUPERUSER, 10, frozenset(ATTRIBUTES))})
-    objects: Mapping[ObjectKey, Acl] = field(default_factory=dict)
-    defaults: Mapping[DefaultsKey, frozenset[Grant]] = field(default_factory=dict)
+    roles: PersistentMap[str, Role] = field(
+        default_factory=lambda: PersistentMap({SUPERUSER: Role(SUPERUSER, 10, frozenset(ATTRIBUTES))})
+    )
+    objects: PersistentMap[ObjectKey, Acl] = field(default_factory=PersistentMap)
+    defaults: PersistentMap[DefaultsKey, frozenset[Grant]] = field(default_factory=PersistentMap)
     next_role_id: int = 16384
     view_options: frozenset[tuple[str, str]] = frozenset()
     _allowed_uses: set[object] = field(default_factory=set, init=False, compare=False, repr=False)
+
+    def __post_init__(self) -> None:
+        for part in ("roles", "objects", "defaults"):
+            object.__setattr__(self, part, persistent(getattr(self, part)))
 
     def role(self, name: str) -> Role:
         """The role called `name`. Raises ProgrammingError 42704 if it does not exist."""
@@ -236,14 +243,7 @@ INITIAL_ACCESS: Final = Access()
 
 def access_to_wire(access: Access) -> list[Any]:
     """Convert to plain lists. The result contains the verifiers and must not reach a client."""
-    roles = [
-        [
-            *(role.name, role.id, sorted(role.attributes), role.verifier),
-            None if role.valid_until is None else role.valid_until.isoformat(),
-            *(_lists(role.member_of.items()), _lists(role.settings.items())),
-        ]
-        for _, role in sorted(access.roles.items())
-    ]
+    roles = [role_to_wire(role) for _, role in sorted(access.roles.items())]
     objects = sorted([*key, acl.owner, _lists(acl.grants)] for key, acl in access.objects.items())
     defaults = sorted([*key, _lists(grants)] for key, grants in access.defaults.items())
     return [roles, objects, defaults, access.next_role_id, _lists(access.view_options)]
@@ -257,15 +257,25 @@ def access_from_wire(packed: Any) -> Access:
     """The inverse of `access_to_wire`. Malformed data raises TypeError or ValueError."""
     roles, objects, defaults, next_role_id, view_options = packed
     return Access(
-        {role.name: role for role in map(_role_from_wire, roles)},
-        {ObjectKey(*key): Acl(owner, frozenset(map(Grant._make, grants))) for *key, owner, grants in objects},
-        {DefaultsKey(*key): frozenset(map(Grant._make, grants)) for *key, grants in defaults},
+        PersistentMap((role.name, role) for role in map(role_from_wire, roles)),
+        PersistentMap((ObjectKey(*key), Acl(owner, frozenset(map(Grant._make, of)))) for *key, owner, of in objects),
+        PersistentMap((DefaultsKey(*key), frozenset(map(Grant._make, grants))) for *key, grants in defaults),
         int(next_role_id),
         frozenset(map(tuple, view_options)),
     )
 
 
-def _role_from_wire(packed: Any) -> Role:
+def role_to_wire(role: Role) -> list[Any]:
+    """Convert a role to plain lists, including its verifier."""
+    return [
+        *(role.name, role.id, sorted(role.attributes), role.verifier),
+        None if role.valid_until is None else role.valid_until.isoformat(),
+        *(_lists(role.member_of.items()), _lists(role.settings.items())),
+    ]
+
+
+def role_from_wire(packed: Any) -> Role:
+    """The inverse of `role_to_wire`."""
     name, role_id, attributes, verifier, until, member_of, settings = packed
     valid_until = None if until is None else datetime.fromisoformat(until)
     return Role(name, role_id, frozenset(attributes), verifier, valid_until, dict(member_of), dict(settings))

@@ -3,16 +3,19 @@
 A DDL statement creates a new dictionary, so a reader always sees consistent definitions and detects a change by the
 version. All nodes of a cluster apply the same statements in the same order, so their dictionaries and IDs are equal.
 IDs are never reused: a table that is dropped and created again has a new ID.
+
+Versions share the storage of their unchanged entries, and two lookups find entries by what they depend on. A change
+therefore costs in proportion to the objects that it touches, provided that it iterates over no part.
 """
 
 import hashlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
-from types import MappingProxyType
-from typing import Any
+from typing import Any, Final
 
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base.identifiers import did_you_mean
+from exdbsql.schema.base.persistent_map import EMPTY_MAP, PersistentMap, persistent
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, without_prefixes
 from exdbsql.schema.changes.apply import apply_ddl
 from exdbsql.schema.errors import ProgrammingError, ProtocolError
@@ -20,7 +23,11 @@ from exdbsql.schema.model.access import INITIAL_ACCESS, Access, access_from_wire
 from exdbsql.schema.model.ddl_statements import (
     DdlStatement,
 )
+from exdbsql.schema.model.dependencies import structural_terms, textual_terms
 from exdbsql.schema.model.difference import SIDES, Definitions, Sides, differences
+from exdbsql.schema.model.lookups import Lookup, Term
+from exdbsql.schema.model.parts import Entry, changed_entries, parts_of
+from exdbsql.schema.model.relation_names import RelationNames
 from exdbsql.schema.model.script import dictionary_sql
 from exdbsql.schema.model.table import (
     Check,
@@ -45,6 +52,7 @@ from exdbsql.schema.model.wire import (
     type_from_wire,
     type_to_wire,
     view_from_wire,
+    view_to_wire,
 )
 from exdbsql.schema.types.sql_types import SqlType
 
@@ -66,8 +74,7 @@ __all__ = [
 ]
 
 
-def _empty() -> Mapping[Any, Any]:
-    return MappingProxyType({})
+_MAPS: Final = ("tables", "indexes", "types", "sequences", "views", "comments", "databases")
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,25 +96,68 @@ class Dictionary:
         databases: the default settings of each database. The default database is "".
     """
 
-    tables: Mapping[str, Table] = field(default_factory=_empty)
-    indexes: Mapping[str, IndexDef] = field(default_factory=_empty)
+    tables: PersistentMap[str, Table] = field(default_factory=PersistentMap)
+    indexes: PersistentMap[str, IndexDef] = field(default_factory=PersistentMap)
     version: int = 0
     next_table_id: int = 1
-    types: Mapping[str, SqlType] = field(default_factory=_empty)
-    sequences: Mapping[str, Sequence] = field(default_factory=_empty)
-    views: Mapping[str, View] = field(default_factory=_empty)
-    comments: Mapping[CommentKey, str] = field(default_factory=_empty)
+    types: PersistentMap[str, SqlType] = field(default_factory=PersistentMap)
+    sequences: PersistentMap[str, Sequence] = field(default_factory=PersistentMap)
+    views: PersistentMap[str, View] = field(default_factory=PersistentMap)
+    comments: PersistentMap[CommentKey, str] = field(default_factory=PersistentMap)
     hidden: frozenset[str] = frozenset()
     access: Access = INITIAL_ACCESS
     schemas: frozenset[str] = frozenset({PUBLIC_SCHEMA})
-    databases: Mapping[str, Mapping[str, str]] = field(default_factory=lambda: {"": {}})
+    databases: PersistentMap[str, Mapping[str, str]] = field(default_factory=lambda: PersistentMap({"": {}}))
+    # A copy inherits the lookups of its original, and brings them up to date when it first uses them.
+    _structure: Lookup = field(default=Lookup(structural_terms), compare=False, repr=False)
+    _references: Lookup = field(default=Lookup(textual_terms), compare=False, repr=False)
+    _current: set[str] = field(default_factory=set, init=False, compare=False, repr=False)
+
+    def __post_init__(self) -> None:
+        for part in _MAPS:
+            if type(entries := getattr(self, part)) is not PersistentMap:
+                object.__setattr__(self, part, persistent(entries))
+
+    @property
+    def structure(self) -> Lookup:
+        """The entries by the terms that their fields give (:mod:`exdbsql.schema.model.dependencies`)."""
+        if "_structure" not in self._current:
+            self._update("_structure", EMPTY_MAP)
+        return self._structure
+
+    @property
+    def references(self) -> Lookup:
+        """The entries by the terms that their SQL text names."""
+        if "_references" not in self._current:
+            self._update("_references", EMPTY_MAP)
+        return self._references
+
+    def _update(self, lookup: str, known: Mapping[Entry, tuple[Term, ...]]) -> None:
+        object.__setattr__(self, lookup, getattr(self, lookup).following(parts_of(self), known))
+        self._current.add(lookup)
+
+    def indexed(self, references: Mapping[Entry, tuple[Term, ...]] = EMPTY_MAP) -> "Dictionary":
+        """This dictionary, with current lookups for its copies to inherit. The given `references` are not parsed."""
+        if len(self._current) < 2:
+            self._update("_structure", EMPTY_MAP)
+            self._update("_references", references)
+        return self
+
+    def terms_of(self, part: str, key: Any) -> tuple[Term, ...]:
+        """What an entry depends on."""
+        return self.structure.terms.get((part, key), ()) + self.references.terms.get((part, key), ())
+
+    def dependents(self, *terms: Term) -> set[Entry]:
+        """The entries that depend on any of the terms."""
+        lookups = self.structure, self.references
+        return {entry for lookup in lookups for term in terms for entry in lookup.entries.get(term, ())}
 
     def with_ddl(self, stmt: DdlStatement) -> "Dictionary":
         """The dictionary after `stmt`; `self` itself where IF [NOT] EXISTS makes the statement do nothing.
 
         Raises ProgrammingError: 42P07, 42P01, 42704, 42701, 42703, 42710, 42P16, 54011, 2BP01.
         """
-        return apply_ddl(self, stmt)
+        return apply_ddl(self.indexed(), stmt).indexed()
 
     def with_all(self, statements: Iterable[DdlStatement]) -> "Dictionary":
         """The dictionary after all `statements`. If one fails, none takes effect."""
@@ -126,11 +176,44 @@ class Dictionary:
 
     def table_by_id(self, table_id: int) -> Table | None:
         """The table with this ID, or None if it does not exist."""
-        return next((table for table in self.tables.values() if table.id == table_id), None)
+        return next((self.tables[name] for name in self.structure.keys(("id", table_id), "tables")), None)
+
+    def sequence_by_id(self, sequence_id: int) -> Sequence | None:
+        """The sequence with this ID, or None if it does not exist."""
+        return next((self.sequences[name] for name in self.structure.keys(("id", sequence_id), "sequences")), None)
+
+    def table_of_key(self, name: str) -> Table | None:
+        """The table that has a PRIMARY KEY or UNIQUE constraint of this name, or None."""
+        return next(iter(self._tables_with(("key name", name))), None)
+
+    def tables_with_constraint(self, name: str) -> list[Table]:
+        """The tables that have a constraint of this name, by ID."""
+        return self._tables_with(("constraint name", name))
+
+    def _tables_with(self, term: Term) -> list[Table]:
+        return sorted((self.tables[name] for name in self.structure.keys(term, "tables")), key=lambda table: table.id)
+
+    def referencing(self, parent: str) -> list[tuple[Table, ForeignKey]]:
+        """The foreign keys that reference a table, each with its own table, in the order of the tables' IDs."""
+        children = self._tables_with(("parent", parent))
+        return [(child, key) for child in children for key in child.foreign_keys if key.parent == parent]
 
     def indexes_of(self, table: str) -> list[IndexDef]:
         """The indexes that CREATE INDEX made on the table, by name."""
-        return sorted((i for i in self.indexes.values() if i.table == table), key=lambda i: i.name)
+        return [self.indexes[name] for name in sorted(self.structure.keys(("columns", table), "indexes"))]
+
+    def sequences_of(self, table: str) -> list[Sequence]:
+        """The sequences that the columns of a table own, by ID."""
+        owned = (self.sequences[name] for name in self.structure.keys(("owner", table), "sequences"))
+        return sorted(owned, key=lambda sequence: sequence.id)
+
+    def views_reading(self, relation: str) -> list[View]:
+        """The views that read a table or view directly, by name. Materialized views are not included."""
+        return [self.views[name] for name in sorted(self.references.keys(("columns", relation), "views"))]
+
+    def comments_on(self, name: str) -> list[CommentKey]:
+        """The keys of the comments on the relation or type of this name, and on its columns and constraints."""
+        return self.structure.keys(("name", name), "comments")
 
     def indexes_by_table(self) -> dict[str, list[IndexDef]]:
         """The result of `indexes_of` for every table, computed in one pass."""
@@ -160,13 +243,13 @@ class Dictionary:
         sequences = {name: replace(made, id=0) for name, made in self.sequences.items()}
         return Definitions(self.types, without_ids, self.indexes, sequences, self.views, self.comments)
 
-    def relation_names(self) -> set[str]:
+    def relation_names(self) -> RelationNames:
         """The names of all tables, indexes, keys, sequences and views. They share one namespace."""
-        keys = (key.name for table in self.tables.values() for key in table.unique_keys)
-        return {*self.tables, *self.indexes, *self.sequences, *self.views, *keys}
+        return RelationNames(self)
 
     def kind_of_relation(self, name: str) -> str:
         """TABLE, INDEX, SEQUENCE or VIEW; CONSTRAINT for any other name."""
+        holders: dict[str, Container[str]]
         holders = {"TABLE": self.tables, "INDEX": self.indexes, "SEQUENCE": self.sequences, "VIEW": self.views}
         return next((kind for kind, held in holders.items() if name in held), "CONSTRAINT")
 
@@ -178,12 +261,12 @@ class Dictionary:
         if key.kind == "COLUMN" and key.name in self.views:
             return True  # The query layer checks the column when it binds the view.
         if key.kind == "INDEX" and key.name not in self.indexes:
-            return any(unique.name == key.name for owner in self.tables.values() for unique in owner.unique_keys)
+            return self.table_of_key(key.name) is not None
         if key.kind == "COLUMN":
             return table is not None and table.has_column(key.part)
         if key.kind == "CONSTRAINT":
             return table is not None and key.part in table.constraint_names
-        holders = {
+        holders: dict[str, Container[str]] = {
             "TABLE": self.tables,
             "INDEX": self.indexes,
             "SEQUENCE": self.sequences,
@@ -194,14 +277,23 @@ class Dictionary:
 
     def changed(self, **parts: Any) -> "Dictionary":
         """A copy with `parts` replaced and the next version. Comments on dropped objects are removed."""
-        frozen: dict[str, Any] = {
-            name: MappingProxyType(dict(part)) if isinstance(part, Mapping) else part for name, part in parts.items()
-        }
-        made = replace(self, version=self.version + 1, **frozen)
-        if all(made.has_object(key) for key in made.comments):
+        made = replace(self, version=self.version + 1, **parts)
+        if not made.comments:
             return made
-        kept = {key: text for key, text in made.comments.items() if made.has_object(key)}
-        return replace(made, comments=MappingProxyType(kept))
+        orphans = [key for key in _affected_comments(self, made) if not made.has_object(key)]
+        return replace(made, comments=made.comments.without(orphans)) if orphans else made
+
+
+def _affected_comments(before: Dictionary, after: Dictionary) -> Iterator[CommentKey]:
+    """The comments that are new, or whose objects have changed."""
+    for part, key, old, _ in changed_entries(parts_of(before), parts_of(after)):
+        if part == "comments":
+            yield key
+        elif part in ("schemas", "databases"):
+            yield CommentKey(part[:-1].upper(), key)
+        elif old is not None and part in _MAPS:
+            yield from before.comments_on(key)
+            yield from (CommentKey("INDEX", unique.name) for unique in (old.unique_keys if part == "tables" else ()))
 
 
 def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> dict[str, Any]:
@@ -211,7 +303,10 @@ def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> d
     """
     has_access = not for_client and dictionary.access != INITIAL_ACCESS
     databases = {name: {} if for_client else dict(values) for name, values in sorted(dictionary.databases.items())}
+    terms = {} if for_client else dictionary.references.terms
+    references = [[*entry, list(map(list, named))] for entry, named in sorted(terms.items())]
     return {
+        **({"references": references} if references else {}),
         **({"schemas": sorted(dictionary.schemas)} if dictionary.schemas != {PUBLIC_SCHEMA} else {}),
         **({"databases": databases} if databases != {"": {}} else {}),
         **({"access": access_to_wire(dictionary.access)} if has_access else {}),
@@ -221,7 +316,7 @@ def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> d
         "tables": [table_to_wire(table) for _, table in sorted(dictionary.tables.items())],
         "indexes": [index_to_wire(index) for _, index in sorted(dictionary.indexes.items())],
         "sequences": [sequence_to_wire(made) for _, made in sorted(dictionary.sequences.items())],
-        "views": [[view.name, view.query, list(view.columns)] for _, view in sorted(dictionary.views.items())],
+        "views": [view_to_wire(view) for _, view in sorted(dictionary.views.items())],
         "comments": sorted([key.kind, key.name, key.part, text] for key, text in dictionary.comments.items()),
     }
 
@@ -229,23 +324,31 @@ def dictionary_to_wire(dictionary: Dictionary, *, for_client: bool = False) -> d
 def dictionary_from_wire(packed: Any) -> Dictionary:
     """The dictionary that `dictionary_to_wire` gave; ProtocolError where `packed` is none."""
     try:
-        types = {made.name: made for made in map(type_from_wire, packed["types"])}
+        types = {one.name: one for one in map(type_from_wire, packed["types"])}
         tables = [table_from_wire(table, types) for table in packed["tables"]]
         indexes = [index_from_wire(index) for index in packed["indexes"]]
-        sequences = [sequence_from_wire(made) for made in packed["sequences"]]
+        sequences = [sequence_from_wire(one) for one in packed["sequences"]]
         views = [view_from_wire(view) for view in packed["views"]]
-        return Dictionary(
-            tables=MappingProxyType({table.name: table for table in tables}),
-            indexes=MappingProxyType({index.name: index for index in indexes}),
+        made = Dictionary(
+            tables=PersistentMap({table.name: table for table in tables}),
+            indexes=PersistentMap({index.name: index for index in indexes}),
             version=int(packed["version"]),
             next_table_id=int(packed["next_table_id"]),
-            types=MappingProxyType(types),
-            sequences=MappingProxyType({made.name: made for made in sequences}),
-            views=MappingProxyType({view.name: view for view in views}),
-            comments=MappingProxyType({CommentKey(*map(str, key)): str(text) for *key, text in packed["comments"]}),
+            types=PersistentMap(types),
+            sequences=PersistentMap({one.name: one for one in sequences}),
+            views=PersistentMap({view.name: view for view in views}),
+            comments=PersistentMap({CommentKey(*map(str, key)): str(text) for *key, text in packed["comments"]}),
             access=access_from_wire(packed["access"]) if "access" in packed else INITIAL_ACCESS,
             schemas=frozenset(map(str, packed.get("schemas", (PUBLIC_SCHEMA,)))),
-            databases={name: dict(values) for name, values in dict(packed.get("databases", {"": {}})).items()},
+            databases=PersistentMap((name, dict(of)) for name, of in dict(packed.get("databases", {"": {}})).items()),
         )
+        return _with_references(made, packed["references"]) if "references" in packed else made
     except (KeyError, TypeError, ValueError, ProgrammingError) as problem:
         raise ProtocolError(f"malformed dictionary data: {problem}") from problem
+
+
+def _with_references(dictionary: Dictionary, packed: Any) -> Dictionary:
+    """The dictionary with its stored references, so that no node has to parse its definitions to apply a delta."""
+    parts = ("types", "tables", "indexes", "views")
+    references: dict[Entry, tuple[Term, ...]] = {(part, key): () for part in parts for key in getattr(dictionary, part)}
+    return dictionary.indexed(references | {(part, key): tuple(map(tuple, terms)) for part, key, terms in packed})

@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from exdbsql.schema.base.identifiers import quote_name, quote_text
+from exdbsql.schema.base.persistent_map import PersistentMap
 from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, bare_name, split_name
 from exdbsql.schema.model.access import PUBLIC, SUPERUSER, Grant, ObjectKey, initial_acl
 from exdbsql.schema.model.dictionary import Dictionary
@@ -33,7 +34,7 @@ class DumpScript:
         self._database = database
         parts = ("tables", "indexes", "types", "sequences", "views")
         own: dict[str, Any] = {part: self._own(getattr(dictionary, part)) for part in parts}
-        self._dictionary = Dictionary(**own, schemas=frozenset(), databases={})
+        self._dictionary = Dictionary(**own, schemas=frozenset(), databases=PersistentMap())
         stored = {name: _loadable(table) for name, table in own["tables"].items() if table.query is None}
         self.tables, _ = tables_in_order(stored)
 
@@ -54,8 +55,10 @@ class DumpScript:
             for name, made in own.types.items()
             if isinstance(made, Domain)
         }
-        tables = {**own.tables, **{table.name: table for table in self.tables}}
-        yield from map(self.names.shown_sql, dictionary_sql(replace(own, tables=tables, types={**own.types, **types})))
+        tables = own.tables.updated((table.name, table) for table in self.tables)
+        yield from map(
+            self.names.shown_sql, dictionary_sql(replace(own, tables=tables, types=own.types.updated(types)))
+        )
         yield "COMMIT;"
 
     def after_rows(self, upcoming: Mapping[int, int]) -> Iterator[str]:

@@ -1,7 +1,7 @@
 """Resolves the names that a session writes to stored names (:mod:`exdbsql.schema.base.stored_names`), and back."""
 
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -19,7 +19,6 @@ from exdbsql.schema.base.stored_names import (
 )
 from exdbsql.schema.errors import NotSupportedError, ProgrammingError
 from exdbsql.schema.model.access import SUPERUSER, ObjectKey
-from exdbsql.schema.model.table import Table
 from exdbsql.schema.types.sql_types import SqlType
 
 if TYPE_CHECKING:
@@ -93,25 +92,16 @@ class Names:
         if stored in known.sequences:
             return known.sequences[stored].id < 0
         name = known.indexes[stored].table if stored in known.indexes else stored
-        relation = known.tables.get(name) or known.views.get(name) or self._temporary_keys.get(name)
+        relation = known.tables.get(name) or known.views.get(name) or known.table_of_key(name)
         return relation is not None and relation.is_temporary
-
-    @cached_property
-    def _temporary_keys(self) -> dict[str, Table]:
-        tables = self.dictionary.tables.values()
-        return {key.name: table for table in tables if table.is_temporary for key in table.unique_keys}
 
     def in_database(self, stored: str) -> bool:
         """Whether an object is temporary or belongs to the session's database."""
         return split_name(stored)[0] == self.path.database or self.is_temporary(stored)
 
-    @cached_property
-    def _relations(self) -> set[str]:
-        return self.dictionary.relation_names()
-
     def is_relation(self, stored: str) -> bool:
         """Whether a relation has this stored name."""
-        return stored in self.dictionary.tables or stored in self._relations
+        return stored in self.dictionary.relation_names()
 
     def relation(self, parts: Sequence[str]) -> str:
         """The stored name for ``[[database.]schema.]name``. The relation need not exist."""
@@ -130,10 +120,10 @@ class Names:
 
     def constraint(self, parts: Sequence[str]) -> str:
         """Like `relation`, for a constraint."""
-        known = {name: table for table in self.dictionary.tables.values() for name in table.constraint_names}
-        if parts[0] in known and known[parts[0]].is_temporary:
+        tables_with = self.dictionary.tables_with_constraint
+        if any(table.is_temporary for table in tables_with(parts[0])):
             return parts[0]
-        return self._resolve(parts, known.__contains__)
+        return self._resolve(parts, lambda name: bool(tables_with(name)))
 
     def new(self, parts: Sequence[str]) -> str:
         """The stored name for an object that is being created."""
@@ -157,21 +147,10 @@ class Names:
     def _is_own_database(self, name: str) -> bool:
         return name == (self.path.database or self.path.default_database)
 
-    @cached_property
+    @property
     def types(self) -> Mapping[str, SqlType]:
         """The database's types for the parsers: by stored name, by schema and name, and by name if visible."""
-        if self.path.is_stored:
-            return self.dictionary.types
-        found = {}
-        for stored, made in self.dictionary.types.items():
-            database, schema, name = split_name(stored)
-            if database == self.path.database:
-                found[f"{schema}{SEPARATOR}{name}"] = made
-                if stored != name:
-                    found[stored] = made
-                if self.type((name,)) == stored:
-                    found[name] = made
-        return found
+        return self.dictionary.types if self.path.is_stored else _VisibleTypes(self)
 
     def is_visible(self, stored: str) -> bool:
         """Whether the unqualified name of a relation or type means that object."""
@@ -199,3 +178,37 @@ class Names:
             return quote_name(bare_name(stored)) if is_member else self.shown(stored)
 
         return _QUOTED_STORED.sub(show, text)
+
+
+class _VisibleTypes(Mapping[str, SqlType]):
+    """The value of `Names.types`. It resolves a name when it is looked up."""
+
+    def __init__(self, names: Names) -> None:
+        self._names = names
+
+    def __getitem__(self, spelling: str) -> SqlType:
+        database = self._names.path.database
+        schema, is_qualified, name = spelling.partition(SEPARATOR)
+        if not is_qualified:
+            stored = self._names.type((spelling,))
+        else:
+            stored = stored_name(database, schema, name) if schema else spelling
+        if split_name(stored)[0] != database:
+            raise KeyError(spelling)
+        return self._names.dictionary.types[stored]
+
+    def __iter__(self) -> Iterator[str]:
+        for stored in self._names.dictionary.types:
+            database, schema, name = split_name(stored)
+            if database == self._names.path.database:
+                yield f"{schema}{SEPARATOR}{name}"
+                if stored != name:
+                    yield stored
+                if self._names.type((name,)) == stored:
+                    yield name
+
+    def __len__(self) -> int:
+        return sum(1 for _ in self)
+
+    def __bool__(self) -> bool:
+        return bool(self._names.dictionary.types)

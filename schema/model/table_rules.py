@@ -4,7 +4,7 @@ Each rule is a separate function, so the parser can report its error with a posi
 `complete_index` apply all rules, for definitions that were not parsed from text. The SQLSTATEs are PostgreSQL's.
 """
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Container, Iterable, Mapping
 from dataclasses import replace
 from typing import Any, Final
 
@@ -13,6 +13,7 @@ from exdbsql.schema.base.identifiers import check_name, combined_name, did_you_m
 from exdbsql.schema.base.stored_names import sibling_name
 from exdbsql.schema.errors import ProgrammingError
 from exdbsql.schema.model.expressions import called_function, check_expression, referenced_columns
+from exdbsql.schema.model.relation_names import TakenNames
 from exdbsql.schema.model.table import Check, ForeignKey, IndexColumn, IndexDef, Table, UniqueKey
 from exdbsql.schema.types.sql_types import JSON, SqlType
 
@@ -55,7 +56,7 @@ def require_single_primary_key(table: str, *, exists: bool) -> None:
         raise ProgrammingError(message, sqlstate=sqlstate.INVALID_TABLE_DEFINITION)
 
 
-def require_new_constraint(table: str, name: str, known: Collection[str]) -> None:
+def require_new_constraint(table: str, name: str, known: Container[str]) -> None:
     """A table's constraints have different names (42710)."""
     check_name(name)
     if name in known:
@@ -63,7 +64,7 @@ def require_new_constraint(table: str, name: str, known: Collection[str]) -> Non
         raise ProgrammingError(message, sqlstate=sqlstate.DUPLICATE_OBJECT)
 
 
-def complete_table(table: Table, taken: Collection[str]) -> Table:
+def complete_table(table: Table, taken: Container[str]) -> Table:
     """`table` with the rules checked, all constraints named, and NOT NULL on the columns of the primary key.
 
     `taken`: names of all tables, indexes and keys of the dictionary, which no key of this table may bear (42P07).
@@ -76,11 +77,11 @@ def complete_table(table: Table, taken: Collection[str]) -> Table:
     for key in table.unique_keys:
         _check_key(key.columns, types)
     primary = table.declared_primary_key.columns if table.declared_primary_key else ()
-    columns = tuple(replace(c, not_null=True) if c.name in primary else c for c in table.columns)
+    columns = tuple(replace(c, not_null=True) if c.name in primary and not c.not_null else c for c in table.columns)
     return _name_constraints(replace(table, columns=columns), taken)
 
 
-def complete_index(index: IndexDef, table: Table, taken: Collection[str]) -> IndexDef:
+def complete_index(index: IndexDef, table: Table, taken: Container[str]) -> IndexDef:
     """`index` with the rules checked and a name."""
     types = {column.name: column.type for column in table.columns}
     if not index.columns:
@@ -110,13 +111,13 @@ def _part_name(column: IndexColumn) -> str:
     return column.name if column.expression is None else called_function(column.expression) or "expr"
 
 
-def require_new_relation(name: str, taken: Collection[str]) -> None:
+def require_new_relation(name: str, taken: Container[str]) -> None:
     """Tables, indexes and keys share one namespace (42P07)."""
     if name in taken:
         raise ProgrammingError(f'relation "{name}" already exists', sqlstate=sqlstate.DUPLICATE_TABLE)
 
 
-def default_check_name(table: str, expression: str, taken: Collection[str] = ()) -> str:
+def default_check_name(table: str, expression: str, taken: Container[str] = ()) -> str:
     """The name of an unnamed CHECK: with the column's name where the expression has exactly one."""
     columns = referenced_columns(expression)
     return combined_name(table, columns if len(columns) == 1 else (), "check", taken)
@@ -130,14 +131,14 @@ def _check_key(columns: tuple[str, ...], known: Mapping[str, SqlType], *, may_be
         require_order(name, known[name])
 
 
-def _name_constraints(table: Table, taken: Collection[str]) -> Table:
+def _name_constraints(table: Table, taken: Container[str]) -> Table:
     """Unnamed constraints named as PostgreSQL does, in the order primary key, unique, check; explicit names first."""
-    own: list[str] = []
-    relations = {table.name, *taken}
+    own: set[str] = set()
+    relations = TakenNames((table.name,), taken)
     for name in table.constraint_names:
         if name:
             require_new_constraint(table.name, name, own)
-            own.append(name)
+            own.add(name)
     for key in table.unique_keys:
         if key.name:
             require_new_relation(key.name, relations)
@@ -145,22 +146,23 @@ def _name_constraints(table: Table, taken: Collection[str]) -> Table:
     def named_key(key: UniqueKey, suffix: str, columns: tuple[str, ...]) -> UniqueKey:
         if key.name:
             return key
-        name = combined_name(table.name, columns, suffix, relations.union(own))
-        own.append(name)
+        name = combined_name(table.name, columns, suffix, TakenNames(relations, own))
+        own.add(name)
         return replace(key, name=name)
 
     def named_check(check: Check) -> Check:
         if check.name:
             return check
         name = default_check_name(table.name, check.expression, own)
-        own.append(name)
+        own.add(name)
         return replace(check, name=name)
 
     def named_foreign_key(key: ForeignKey) -> ForeignKey:
         if key.name:
             return key
-        own.append(combined_name(table.name, key.columns, "fkey", own))
-        return replace(key, name=own[-1])
+        name = combined_name(table.name, key.columns, "fkey", own)
+        own.add(name)
+        return replace(key, name=name)
 
     primary = named_key(table.primary_key, "pkey", ()) if table.primary_key else None
     return replace(

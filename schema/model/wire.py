@@ -32,7 +32,7 @@ def table_to_wire(table: Table) -> list[Any]:
         table.id,
         table.name,
         table.kind.value,
-        [_column_to_wire(column) for column in table.columns],
+        [column_to_wire(column) for column in table.columns],
         _key_to_wire(table.primary_key) if table.primary_key else None,
         [_key_to_wire(key) for key in table.uniques],
         [[check.name, check.expression, *_validity(check)] for check in table.checks],
@@ -122,6 +122,11 @@ def sequence_from_wire(packed: Any) -> Sequence:
     )
 
 
+def view_to_wire(view: View) -> list[Any]:
+    """name, query, names of columns."""
+    return [view.name, view.query, list(view.columns)]
+
+
 def view_from_wire(packed: Any) -> View:
     """The view of name, query, names of columns."""
     name, query, columns = packed
@@ -177,7 +182,8 @@ def _key_from_wire(packed: Any) -> UniqueKey:
     return UniqueKey(_text(name), tuple(map(_text, columns)), deferrable, deferred, nulls_not_distinct, is_primary)
 
 
-def _column_to_wire(column: Column) -> list[Any]:
+def column_to_wire(column: Column) -> list[Any]:
+    """name, type, NOT NULL, default, generation expression, identity; the collation if there is one."""
     identity = column.identity.value if column.identity else None
     packed = [column.name, str(column.domain or column.type), column.not_null, column.default, column.generated]
     return [*packed, identity, column.collation] if column.collation else [*packed, identity]

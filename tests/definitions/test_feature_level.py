@@ -83,6 +83,11 @@ print(json.dumps([failed, made.digest(), codec.pack(dictionary.dictionary_to_wir
 """
 
 
+def without_references(dictionary):
+    """The wire form without the key that the release ignores."""
+    return {key: value for key, value in dictionary_to_wire(dictionary).items() if key != "references"}
+
+
 def test_exactly_the_statements_that_the_release_rejects_need_the_level():
     before = Dictionary().with_all(parse_ddl(SCHEMA))
     failed, digest, packed = json.loads(released.run(APPLY, *SCHEMA.split(";"), *OLD, *NEW))
@@ -90,7 +95,7 @@ def test_exactly_the_statements_that_the_release_rejects_need_the_level():
     gated = [text for text in OLD + NEW if new_feature(text, before) or new_expression(parse_ddl(text)[0], before)]
     assert gated == NEW
     after = before.with_all(parse_ddl(";".join(OLD)))
-    assert (after.digest(), codec.pack(dictionary_to_wire(after)).hex()) == (digest, packed)
+    assert (after.digest(), codec.pack(without_references(after)).hex()) == (digest, packed)
 
 
 def test_functions_that_the_release_lacks_are_listed():

@@ -62,7 +62,7 @@ class BoundSource(CatalogSource):
 
     def needs_primary_key(self, query: str, table: Table) -> bool:
         if "GROUP BY" in query.upper():
-            tables = {**self.dictionary.tables, table.name: replace(table, primary_key=None)}
+            tables = self.dictionary.tables.set(table.name, replace(table, primary_key=None))
             try:
                 _query_columns(query, replace(self.dictionary, tables=tables))
             except ProgrammingError:

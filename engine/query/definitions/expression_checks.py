@@ -49,18 +49,18 @@ def check_definitions(before: Dictionary, made: Dictionary) -> None:
         NotSupportedError: what exdbsql lacks.
     """
     _check_new_expressions(before, made)
-    for name, domain in made.types.items():
-        if isinstance(domain, Domain) and before.types.get(name) != domain:
-            _check_table(as_table(domain), made)
-    for name, table in made.tables.items():
-        if before.tables.get(name) is not table:
-            _check_table(table, made)
-    for name, index in made.indexes.items():
-        own = made.tables.get(
-            index.table
-        )  # None where only the name counts: an index beside a session's temporary tables
-        is_old = before.indexes.get(name) is index and before.tables.get(index.table) is own
-        if not index.is_plain and not is_old and own is not None:
+    for name in before.types.changed_keys(made.types):
+        if isinstance(domain := made.types.get(name), Domain) and before.types.get(name) != domain:
+            _check_table(as_table(domain), None, made)
+    indexes = {name for name in before.indexes.changed_keys(made.indexes) if name in made.indexes}
+    for name in before.tables.changed_keys(made.tables):
+        if name in made.tables:
+            old, table = before.tables.get(name), made.tables[name]
+            keeps_columns = old is not None and table.columns[: len(old.columns)] == old.columns
+            _check_table(table, old if keeps_columns else None, made)
+            indexes.update(() if keeps_columns else (index.name for index in made.indexes_of(name)))
+    for index in (made.indexes[name] for name in sorted(indexes)):
+        if not index.is_plain and index.table in made.tables:  # Temporary tables borrow indexes without their tables.
             _check_index(index, made)
 
 
@@ -80,21 +80,23 @@ def _check_new_expressions(before: Dictionary, made: Dictionary) -> None:
 def _changed_expressions(dictionary: Dictionary, other: Dictionary) -> list[tuple[Table, str, str]]:
     """The table, place and text of each expression in the tables and indexes that differ in `other`."""
     found: list[tuple[Table, str, str | None]] = []
-    for name, table in dictionary.tables.items():
-        if other.tables.get(name) is not table:
+    for table in map(dictionary.tables.get, other.tables.changed_keys(dictionary.tables)):
+        if table is not None:
             for column in table.columns:
                 found += [(table, "DEFAULT", column.default), (table, "GENERATED", column.generated)]
             found += [(table, "CHECK", check.expression) for check in table.checks]
-    for name, index in dictionary.indexes.items():
-        if other.indexes.get(name) is not index and index.table in dictionary.tables:
+    for index in map(dictionary.indexes.get, other.indexes.changed_keys(dictionary.indexes)):
+        if index is not None and index.table in dictionary.tables:
             table = dictionary.tables[index.table]
             found += [(table, "an index expression", part.expression) for part in index.columns]
             found.append((table, "an index predicate", index.where))
     return [(table, place, text) for table, place, text in found if text is not None]
 
 
-def _check_table(table: Table, dictionary: Dictionary) -> None:
-    for position, column in enumerate(table.columns):
+def _check_table(table: Table, checked: Table | None, dictionary: Dictionary) -> None:
+    """Bind the expressions of a table, except those of `checked`, an earlier definition whose columns it keeps."""
+    first = 0 if checked is None else len(checked.columns)
+    for position, column in enumerate(table.columns[first:], first):
         if column.default is not None:
             with _placed(column.default):
                 bound_default(dictionary, table, position)
@@ -103,9 +105,11 @@ def _check_table(table: Table, dictionary: Dictionary) -> None:
                 _, _, value = stored_expression(column.generated, dictionary, table, _ROW, "GENERATED")
                 _require_immutable(value, column.generated, "GENERATED")
                 bound_generated(dictionary, table, position, _ROW)
+    known = set() if checked is None else {check.expression for check in checked.checks}
     for check in table.checks:
-        with _placed(check.expression):
-            bound_check(dictionary, table, check.expression)
+        if check.expression not in known:
+            with _placed(check.expression):
+                bound_check(dictionary, table, check.expression)
 
 
 def _check_index(index: IndexDef, dictionary: Dictionary) -> None:

@@ -2,6 +2,7 @@
 
 from exdbsql.engine.query.binder.definitions import check_view
 from exdbsql.schema.base.coercion_rules import bind_stored
+from exdbsql.schema.changes.table_changes import views_reading
 from exdbsql.schema.model.dictionary import Dictionary
 from exdbsql.schema.model.table import Table
 
@@ -15,25 +16,26 @@ def check_views(before: Dictionary, made: Dictionary) -> None:
         ProgrammingError: unknown names, wrong types, or two columns of one name (42701), more names than columns (42P16).
         NotSupportedError: what exdbsql lacks.
     """
-    unaffected = set(before.views) if _keeps_views_valid(before, made) else set()
-    if made.comments is not before.comments:
-        unaffected -= {key.name for key in made.comments.keys() - before.comments.keys()}
-    for view in made.views.values():
-        if view.is_temporary or view.name in unaffected:
+    for name in sorted(_affected_views(before, made)):
+        view = made.views[name]
+        if view.is_temporary:
             continue
-        if before.views.get(view.name) == view or before.tables != made.tables:
+        if before.views.get(name) == view or before.tables != made.tables:
             bind_stored(check_view, view, made)
         else:
             check_view(view, made)
 
 
-def _keeps_views_valid(before: Dictionary, made: Dictionary) -> bool:
-    """Whether all types, views, columns and keys are still there, as after nearly every statement of a dump."""
-    return (
-        before.types.items() <= made.types.items()
-        and before.views.items() <= made.views.items()
-        and all(name in made.tables and _extends(made.tables[name], old) for name, old in before.tables.items())
-    )
+def _affected_views(before: Dictionary, made: Dictionary) -> set[str]:
+    """The views that are new, changed or newly commented, and those that depend on a changed relation or type."""
+    changed = {name for name in before.views.changed_keys(made.views) if before.views.get(name) != made.views.get(name)}
+    for name in before.types.changed_keys(made.types):
+        changed.update(made.references.keys(("type", name), "views") if name in before.types else ())
+    for name in before.tables.changed_keys(made.tables):
+        if name in before.tables and not (name in made.tables and _extends(made.tables[name], before.tables[name])):
+            changed.add(name)
+    commented = {key.name for key in before.comments.changed_keys(made.comments) if key not in before.comments}
+    return {name for name in changed | commented | views_reading(made, changed) if name in made.views}
 
 
 def _extends(new: Table, old: Table) -> bool:

@@ -58,7 +58,8 @@ def _bound(text: str, dictionary: Dictionary) -> _BoundQuery:
 
 def _stored(dictionary: Dictionary) -> Dictionary:
     """DDL lists a materialized view among the views too. A query reads its table."""
-    return replace(dictionary, views={name: v for name, v in dictionary.views.items() if name not in dictionary.tables})
+    views = dictionary.views.without(dictionary.structure.keys(("materialized",), "tables"))
+    return dictionary if views is dictionary.views else replace(dictionary, views=views)
 
 
 def column_names(relation: str, dictionary: Dictionary) -> Sequence[str]:

@@ -1,0 +1,75 @@
+"""Combines a session's temporary definitions with the permanent ones, at the cost of the temporary ones."""
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from exdbsql.schema.base.persistent_map import EMPTY_MAP
+from exdbsql.schema.model.ddl_actions import SetType
+from exdbsql.schema.model.ddl_statements import AlterTable, CreateTable, DdlStatement
+from exdbsql.schema.model.dependencies import expression_terms
+
+if TYPE_CHECKING:
+    from exdbsql.schema.model.dictionary import Dictionary
+
+
+def merged_dictionary(below: "Dictionary", temporary: "Dictionary") -> "Dictionary":
+    """What a session sees. A temporary table or view hides the permanent one of its name, and its indexes and comments."""
+    names = [*temporary.tables, *temporary.views]
+    hidden = [name for name in names if name in below.tables or name in below.views]
+    disowned = [(one.name, replace(one, owned_by=None)) for name in hidden for one in below.sequences_of(name)]
+    indexes = [index.name for name in hidden for index in below.indexes_of(name)]
+    comments = [key for name in names for key in below.comments_on(name)]
+    return replace(
+        below,
+        tables=below.tables.edited(temporary.tables.items(), hidden),
+        indexes=below.indexes.edited(temporary.indexes.items(), indexes),
+        sequences=below.sequences.updated([*disowned, *temporary.sequences.items()]),
+        views=below.views.edited(temporary.views.items(), hidden),
+        comments=below.comments.edited(temporary.comments.items(), comments),
+        hidden=frozenset(hidden),
+    )
+
+
+def with_borrowed(temporary: "Dictionary", below: "Dictionary", statement: DdlStatement) -> "Dictionary":
+    """The dictionary on which a statement about temporary objects runs.
+
+    It borrows the permanent types, and the permanent sequences and indexes whose names the statement would use or take.
+    Some of these are found by name alone, so temporary ones must get other names.
+    """
+    tables = {*temporary.tables, *([statement.table.name] if isinstance(statement, CreateTable) else ())}
+    made = replace(temporary, types=below.types)
+    while True:
+        names = [name for name in _names_in_use(made.with_ddl(statement), statement) if name not in tables]
+        sequences = {
+            name: replace(below.sequences[name], owned_by=None)
+            for name in names
+            if name in below.sequences and name not in made.sequences
+        }
+        indexes = {
+            name: below.indexes[name]
+            for name in names
+            if name in below.indexes and name not in made.indexes and below.indexes[name].table not in tables
+        }
+        if not (sequences or indexes):
+            return made
+        made = replace(made, sequences=made.sequences.updated(sequences), indexes=made.indexes.updated(indexes))
+
+
+def _names_in_use(dictionary: "Dictionary", statement: DdlStatement) -> Iterator[str]:
+    yield from dictionary.relation_names()
+    terms = [*dictionary.references.entries]
+    for action in statement.actions if isinstance(statement, AlterTable) else ():
+        if isinstance(action, SetType) and action.using is not None:
+            terms += expression_terms(action.using, "")
+    yield from (term[1] for term in terms if term[0] == "name")
+
+
+def without_borrowed(made: "Dictionary") -> "Dictionary":
+    """The temporary objects of a dictionary that derives from the result of `with_borrowed`."""
+    return replace(
+        made,
+        types=EMPTY_MAP,
+        sequences=made.sequences.without(name for name, one in made.sequences.items() if one.id > 0),
+        indexes=made.indexes.without(name for name, one in made.indexes.items() if one.table not in made.tables),
+    )

@@ -1,0 +1,133 @@
+"""What each entry of a dictionary depends on, as the terms of its two lookups.
+
+| Term | The entry depends on |
+|---|---|
+| ``("name", n)`` | the relation or type that has this name |
+| ``("columns", n)`` | the columns and primary key of a table, or the query of a view |
+| ``("key", table, *columns)`` | a unique key |
+| ``("column", table, c)``, ``("constraint", table, c)`` | the existence of one column or constraint |
+| ``("owner", table)`` | the owner of a table |
+| ``("type", n)``, ``("schema", n)``, ``("database", n)``, ``("role", n)`` | that object |
+
+The terms "id", "key name", "constraint name", "parent" and "materialized" only serve to find entries.
+
+`structural_terms` reads the fields of a definition. `textual_terms` parses its SQL text, so a delta carries its result.
+"""
+
+from collections.abc import Iterable, Iterator
+from functools import lru_cache
+from typing import Any, Final
+
+from exdbsql.schema.base.stored_names import PUBLIC_SCHEMA, SEPARATOR, bare_name, schema_of, split_name, stored_name
+from exdbsql.schema.base.tokens import tokenize
+from exdbsql.schema.model.access import PUBLIC, SUPERUSER, Grant
+from exdbsql.schema.model.expressions import referenced_sequences, referenced_types
+from exdbsql.schema.model.lookups import Term
+from exdbsql.schema.model.queries import read_relations, types_in_query
+from exdbsql.schema.model.references import expression_references
+from exdbsql.schema.model.table import Column, CommentKey, Table
+from exdbsql.schema.model.table_rules import index_expressions
+from exdbsql.schema.types.domain_types import Domain
+from exdbsql.schema.types.sql_types import SqlType
+
+_SIGNS_OF_REFERENCES: Final = ("'", "$", "::", "cast", "CAST")
+"""An expression without any of these has no string constant and no cast."""
+
+
+def user_type(column: Column) -> SqlType | None:
+    """The domain or enum type of a column or of its elements."""
+    innermost = column.type.element or column.type
+    return column.domain or (innermost if innermost.is_enum else None)
+
+
+def key_term(table: str, columns: Iterable[str]) -> Term:
+    """The term for a unique key. The order of its columns does not matter."""
+    return ("key", table, *sorted(columns))
+
+
+def structural_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
+    """The terms of an entry that its fields give."""
+    if part in ("tables", "sequences", "views", "types"):
+        yield "schema", schema_of(key)
+    match part:
+        case "tables":
+            yield from _table_terms(value)
+        case "indexes":
+            yield "columns", value.table
+        case "sequences":
+            yield "id", value.id
+            if value.owned_by is not None:
+                yield from (("columns", value.owned_by[0]), ("owner", value.owned_by[0]))
+        case "comments":
+            yield from _comment_terms(key)
+        case "schemas":
+            yield "database", split_name(key)[0]
+        case "roles":
+            yield from (("role", of) for of in sorted(value.member_of))
+        case "objects":
+            yield key.kind if key.kind in ("schema", "database") else "name", key.name
+            yield from _role_terms(value.owner, value.grants)
+        case "defaults":
+            yield ("schema", key.schema) if bare_name(key.schema) else ("database", split_name(key.schema)[0])
+            yield from _role_terms(key.role, value)
+        case "view_options":
+            yield "name", key[0]
+
+
+def _table_terms(table: Table) -> Iterator[Term]:
+    yield "id", table.id
+    yield from (("key name", key.name) for key in table.unique_keys)
+    yield from (("constraint name", name) for name in table.constraint_names)
+    for key in table.foreign_keys:
+        yield from (("parent", key.parent), key_term(key.parent, key.parent_columns))
+    yield from (("type", made.name) for made in map(user_type, table.columns) if made is not None)
+    if table.query is not None:
+        yield ("materialized",)
+
+
+def _comment_terms(key: CommentKey) -> Iterator[Term]:
+    yield key.kind.lower() if key.kind in ("SCHEMA", "DATABASE") else "name", key.name
+    if key.part:
+        yield key.kind.lower(), key.name, key.part
+
+
+def _role_terms(owner: str, grants: Iterable[Grant]) -> list[Term]:
+    roles = {owner, *(role for grant in grants for role in (grant.grantee, grant.grantor))}
+    return [("role", role) for role in sorted(roles - {PUBLIC, SUPERUSER})]
+
+
+def textual_terms(part: str, key: Any, value: Any) -> Iterator[Term]:
+    """The relations and types that the expressions or the query of an entry may name."""
+    texts: list[str | None] = []
+    if part == "tables":
+        texts = [text for column in value.columns for text in (column.default, column.generated)]
+        texts += [check.expression for check in value.checks]
+    elif part == "indexes":
+        texts = [text for text, _ in index_expressions(value)]
+    elif part == "types" and isinstance(value, Domain):
+        texts = [value.default, *(check.expression for check in value.checks)]
+    for text in filter(None, texts):
+        yield from expression_terms(text, split_name(key)[0])
+    if part in ("tables", "views") and value.query is not None:
+        yield from (("columns", name) for name in sorted(read_relations(value.query)))
+        yield from (("type", name) for name in sorted(types_in_query(value.query)))
+        yield from _token_terms(value.query, split_name(key)[0])
+
+
+@lru_cache(maxsize=4096)
+def expression_terms(text: str, database: str) -> tuple[Term, ...]:
+    """The relations and types that an expression of a database may name."""
+    if not any(sign in text for sign in _SIGNS_OF_REFERENCES):
+        return ()
+    sequences = [("name", name) for name in sorted(referenced_sequences(text))]
+    return (*sequences, *(("type", name) for name in sorted(referenced_types(text))), *_token_terms(text, database))
+
+
+def _token_terms(text: str, database: str) -> Iterator[Term]:
+    """The names that a rename or a move would rewrite."""
+    for reference in expression_references(tokenize(text)):
+        *_, schema, name = PUBLIC_SCHEMA, *reference.parts
+        word = "type" if reference.kind == "type" else "name"
+        yield word, name
+        if SEPARATOR not in name:
+            yield word, stored_name(database, schema, name)

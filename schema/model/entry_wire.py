@@ -1,0 +1,77 @@
+"""Converts single entries of a dictionary (:mod:`exdbsql.schema.model.parts`) to and from plain lists.
+
+Malformed data raises the errors of :mod:`exdbsql.schema.model.wire`.
+"""
+
+from collections.abc import Callable, Mapping
+from typing import Any, Final
+
+from exdbsql.schema.model import wire
+from exdbsql.schema.model.access import Acl, DefaultsKey, Grant, ObjectKey, role_from_wire, role_to_wire
+from exdbsql.schema.model.table import CommentKey
+from exdbsql.schema.types.sql_types import SqlType
+
+
+def _grants(packed: Any) -> frozenset[Grant]:
+    return frozenset(map(Grant._make, packed))
+
+
+_KEYS: Final[dict[str, Callable[..., Any]]] = {
+    "comments": CommentKey,
+    "objects": ObjectKey,
+    "defaults": DefaultsKey,
+    "view_options": lambda view, option: (view, option),
+}
+_TO_WIRE: Final[dict[str, Callable[[Any], Any]]] = {
+    "databases": lambda settings: sorted(map(list, settings.items())),
+    "schemas": bool,
+    "types": wire.type_to_wire,
+    "tables": wire.table_to_wire,
+    "indexes": wire.index_to_wire,
+    "sequences": wire.sequence_to_wire,
+    "views": wire.view_to_wire,
+    "comments": str,
+    "roles": role_to_wire,
+    "objects": lambda acl: [acl.owner, sorted(map(list, acl.grants))],
+    "defaults": lambda grants: sorted(map(list, grants)),
+    "view_options": bool,
+}
+_FROM_WIRE: Final[dict[str, Callable[[Any], Any]]] = {
+    "databases": dict,
+    "schemas": bool,
+    "types": wire.type_from_wire,
+    "indexes": wire.index_from_wire,
+    "sequences": wire.sequence_from_wire,
+    "views": wire.view_from_wire,
+    "comments": str,
+    "roles": role_from_wire,
+    "objects": lambda packed: Acl(packed[0], _grants(packed[1])),
+    "defaults": _grants,
+    "view_options": bool,
+}
+
+
+def key_to_wire(part: str, key: Any) -> list[str]:
+    """A key as a list of names."""
+    if part == "comments":
+        return [key.kind, key.name, key.part]
+    return list(key) if part in _KEYS else [key]
+
+
+def key_from_wire(part: str, packed: Any) -> Any:
+    """The inverse of `key_to_wire`."""
+    if part not in _TO_WIRE:
+        raise KeyError(part)
+    return _KEYS.get(part, str)(*map(str, packed))
+
+
+def value_to_wire(part: str, value: Any) -> Any:
+    """A value as plain data. None stands for an absent entry."""
+    return None if value is None else _TO_WIRE[part](value)
+
+
+def value_from_wire(part: str, packed: Any, types: Mapping[str, SqlType]) -> Any:
+    """The inverse of `value_to_wire`. `types` has the types of a table's columns."""
+    if packed is None:
+        return None
+    return wire.table_from_wire(packed, types) if part == "tables" else _FROM_WIRE[part](packed)
