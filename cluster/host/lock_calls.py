@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from typing import cast
 
+from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
 from exdbsql.cluster.host.listener import Listener
 from exdbsql.cluster.locks.client import LockClient
 from exdbsql.cluster.locks.table import LockInfo, LockRequest, Owner
@@ -22,6 +23,11 @@ class LockCalls:
     def client(self) -> LockClient:
         """The lock client of the current runtime."""
         return self._listener.runtime.locks.service.client
+
+    @property
+    def advisory(self) -> AdvisoryWatch:
+        """The watch over the advisory locks of the current runtime."""
+        return self._listener.runtime.locks.advisory
 
     def acquire(self, *requests: LockRequest) -> Call | int:
         """Return the outcome, or a call that will have it or an error. The caller must be shielded from cancellation."""

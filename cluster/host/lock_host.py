@@ -4,6 +4,7 @@ import time
 from typing import Any
 
 from exdbsql.cluster.features import TABLE_LOCKS, MemberLevels
+from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
 from exdbsql.cluster.host.ready_loop import ReadyLoop
 from exdbsql.cluster.locks.messages import LOCK_LEVEL
 from exdbsql.cluster.locks.service import LockService
@@ -21,6 +22,7 @@ class NodeLockHost:
         self._levels = levels
         self._term = self._term_start = 0
         self.service = LockService(self._core.id, self, weak)
+        self.advisory = AdvisoryWatch(self._core.id, self.service, self.now)
         ready_loop.lock_client = self.service.client
 
     def follow(self) -> None:
@@ -35,9 +37,12 @@ class NodeLockHost:
         else:
             is_released = core.leader is not None and not self._supports_locks(core.leader)
             self.service.follow(core.term, serves=is_released, peers=())
+        is_connected = core.leader == core.id or core.leader in transport.up_peers()
+        self.advisory.look(reaches_leader=is_connected and core.has_quorum())
 
     def close(self) -> None:
-        """End all waits."""
+        """End all waits, and the holders of advisory locks."""
+        self.advisory.close()
         self.service.client.close(ClusterStoppedError("this node's cluster runtime stopped during a lock wait"))
 
     def _supports_locks(self, node_id: int) -> bool:

@@ -18,6 +18,7 @@ class LockClient:
     Attributes:
         guarded: the spaces in which optimistic commits must take locks. Any thread may read it.
         has_level_1_server: whether the server knows neither weak locks nor requests of several parts.
+        on_lost: called with a lock that a new server has refused, before the client forgets it.
     """
 
     def __init__(
@@ -25,6 +26,7 @@ class LockClient:
     ) -> None:
         self.guarded: frozenset[Space] = frozenset()
         self.has_level_1_server = False
+        self.on_lost: Callable[[LockRequest], None] = lambda request: None
         self._node_id = node_id
         self._send = send
         self._applied = applied
@@ -110,7 +112,9 @@ class LockClient:
             case (messages.CONTESTED, int(serial), tables, int(position)):
                 self._report(serial, frozenset(tables), position)
             case (messages.LOST, fields):
-                self._held.unlock(messages.from_wire(self._node_id, fields))
+                request = messages.from_wire(self._node_id, fields)
+                self.on_lost(request)
+                self._held.unlock(request)
             case _:
                 raise ValueError("unknown kind of message")
 

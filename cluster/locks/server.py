@@ -14,10 +14,13 @@ from typing import Final
 from exdbsql.cluster.locks import messages
 from exdbsql.cluster.locks.channel import Message
 from exdbsql.cluster.locks.table import GRANTED, LockRequest, LockTable, Space
-from exdbsql.schema.base.lock_modes import OBJECT_LOCKS, RELATIONS, UNREPORTED
+from exdbsql.schema.base.lock_modes import ADVISORY, OBJECT_LOCKS, RELATIONS, UNREPORTED
 
 GRACE_S: Final = 2.0
 """The longest wait for the nodes to reclaim their locks."""
+
+LINGER_S: Final = GRACE_S + 0.5
+"""How long the advisory locks of a disconnected node stay unavailable. By then, their holders no longer rely on them."""
 
 
 class LockServer:
@@ -57,6 +60,9 @@ class LockServer:
         """Release the locks of a node."""
         self._reporters.discard(node_id)
         self._deferred = [entry for entry in self._deferred if entry[0] != node_id]
+        for held in list(self.table.held()):
+            if held.owner[0] == node_id and held.space[0] == ADVISORY:
+                self.table.grant(LockRequest((-1, node_id), held.space, held.keys, held.mode, lease_s=LINGER_S))
         self.table.release_node(node_id)
         self._stop_awaiting({node_id})
 

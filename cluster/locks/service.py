@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any, Protocol
 
-from exdbsql.cluster.locks.channel import Channel, Message
+from exdbsql.cluster.locks.channel import Channel, Epoch, Message
 from exdbsql.cluster.locks.client import LockClient
 from exdbsql.cluster.locks.server import LockServer
 from exdbsql.cluster.locks.weak import WeakLocks
@@ -49,6 +49,12 @@ class LockService:
         self._upstream: Channel | None = None
         self._own_messages: deque[Message] = deque()
 
+    @property
+    def epoch(self) -> Epoch | None:
+        """Identifies the client's connection to its server, if it has one. Any thread may read it."""
+        upstream = self._upstream
+        return (self._term, 0) if self.server is not None else None if upstream is None else upstream.epoch
+
     def follow(self, term: int, *, serves: bool, peers: Sequence[int]) -> None:
         """Start or stop the server as the leadership requires. `peers` are the other nodes that it should serve."""
         if term < self._term:
@@ -82,6 +88,7 @@ class LockService:
     def peer_lost(self, node_id: int) -> None:
         """Release the locks of a disconnected node."""
         if self._clients.pop(node_id, None) is not None and self.server is not None:
+            self.server.table.now = self._host.now()
             self.server.disconnect(node_id)
             self.flush()
 

@@ -52,6 +52,7 @@ class Settings:
         "current_user",
         "identity_changed",
         "is_restricted",
+        "is_standby",
         "is_superuser",
         "session_user",
         "values",
@@ -67,6 +68,7 @@ class Settings:
         self.check_identity: Callable[[str, str], None] = lambda name, value: None
         self.identity_changed: Callable[[], None] = lambda: None
         self.is_restricted = False
+        self.is_standby: Callable[[], bool] = bool
         self.is_superuser: Callable[[str], bool] = lambda role: role == SUPERUSER
 
     def set_defaults(self, defaults: Mapping[str, str]) -> None:
@@ -95,6 +97,8 @@ class Settings:
         """
         if name == "is_superuser":
             return "on" if self.is_superuser(self.current_user) else "off"
+        if name == "in_hot_standby":
+            return "on" if self.is_standby() else "off"
         setting = self._find(name)
         if setting is CUSTOM and name not in self._custom:
             raise unknown_setting(name)
@@ -111,7 +115,7 @@ class Settings:
         """The current values, independent of the session."""
         other = Settings()
         other.values, other._custom, other._defaults = self.values, self._custom, self._defaults
-        other.is_superuser, other.current_user = self.is_superuser, self.current_user
+        other.is_superuser, other.current_user, other.is_standby = self.is_superuser, self.current_user, self.is_standby
         return other
 
     def date_style(self) -> DateStyle:

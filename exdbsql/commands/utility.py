@@ -278,6 +278,8 @@ def _set(session: CommandSession, statement: SetVariable) -> Answer:
     name, in_transaction = statement.name, not session.block.autocommitting
     if statement.from_current:
         current = session.block.modes.shown(name) if name in OF_TRANSACTION else session.settings.get(name)
+        if name == "transaction_read_only":  # a standby shows "on" in either mode
+            current = "on" if session.block.modes.read_only else "off"
         statement = replace(statement, value=current)
     if name in OF_TRANSACTION:
         _set_modes(session, session.block.modes.of_setting(name, statement.value), False)

@@ -88,6 +88,7 @@ class MessageHandler:
         self._settings: object = None
         self._encoding_settings: object = None
         self._reported: dict[str, str] = {}
+        self._is_standby = False
         self._copy_in: CopyIn | None = None
         self._after_copy: list[Message] = []
         session.activity.statement_views.unnamed_portal = self._unnamed_portal_text
@@ -358,7 +359,9 @@ class MessageHandler:
             self._is_implicit = False
             session.commit()
             self._send_notices()
-        if session.settings.values is not self._settings or self._settings is not self._encoding_settings:
+        settings = session.settings
+        is_changed = settings.values is not self._settings or self._settings is not self._encoding_settings
+        if is_changed or settings.is_standby() is not self._is_standby:
             self._report_settings()
         state = session.transaction_state
         if state == IDLE:
@@ -531,6 +534,7 @@ class MessageHandler:
         self._settings = self.session.settings.values
         self._follow_encoding()
         before, self._reported = self._reported, reported(self.session)
+        self._is_standby = self._reported["in_hot_standby"] == "on"
         for name, value in self._reported.items():
             if before.get(name) != value:
                 self._out += backend.parameter_status(name, value, self.encoding)

@@ -19,7 +19,7 @@ _PRIVILEGED: Final = tuple(name for name, setting in SETTINGS.items() if setting
 _REPORTED: Final = (
     *("application_name", "client_encoding", "DateStyle", "default_transaction_read_only", "integer_datetimes"),
     *("IntervalStyle", "server_encoding", "session_authorization", "standard_conforming_strings", "TimeZone"),
-    *("is_superuser", "server_version"),
+    *("is_superuser", "server_version", "in_hot_standby"),
 )
 
 
@@ -58,7 +58,4 @@ def parse_options(text: str) -> Iterator[tuple[str, str]]:
 def reported(session: Session) -> dict[str, str]:
     """The values that a client must be told when they change."""
     settings = session.settings
-    return {
-        **{name: settings.get(name.lower()) for name in _REPORTED},
-        "in_hot_standby": "off",
-    }
+    return {name: settings.get(name.lower()) for name in _REPORTED}

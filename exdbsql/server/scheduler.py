@@ -182,9 +182,23 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
                 if handler.is_statement(request):
                     handler.session.block.fail()
                 raise _cancelled()
+            if handler.session.coordination.verifies:
+                self._confirm_advisory_locks(request)
             return handler.reply(request)
         except Error as error:  # also a reply that is too long
             return handler.refuse(request, error)
+
+    def _confirm_advisory_locks(self, request: Request) -> None:
+        """A session must not act as the holder of a lock that it may have lost."""
+        handler, locks = self._handler, self._handler.session.coordination
+        locks.begin_statement()
+        try:
+            locks.confirm_advisory_locks()
+        except Error:
+            handler.ending = handler.ending or locks.ended_by
+            if handler.is_statement(request):
+                handler.session.block.fail()
+            raise
 
     def _finished(self, reply: bytes) -> None:
         """Send the reply."""
@@ -261,7 +275,7 @@ class ScheduledConnection(asyncio.Protocol, ABC, Generic[Request]):
             self._say_goodbye(error)
 
     def _end_by_command(self, error: Error) -> None:
-        """``pg_terminate_backend``. A client that does not read is cut off."""
+        """``pg_terminate_backend``, or the loss of an advisory lock. A client that does not read is cut off."""
         if self in self._service.links:
             self.end(error)
             asyncio.get_running_loop().call_later(TERMINATE_S, self.cut_off)

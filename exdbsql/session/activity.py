@@ -51,6 +51,16 @@ class Activity:
         self.segments = SegmentFunctions(session, self._database)
         self._client: tuple[str | None, int | None] = None, None
         self._disconnect: Callable[[Error], None] | None = None
+        session.coordination.end_session = self.end
+
+    def end(self, error: Error) -> None:
+        """End the session without waiting, from any thread. A remote client receives the error."""
+        if self._disconnect is not None:
+            self._disconnect(error)
+        else:
+            Thread(target=self._session.end, args=(inf,), name="exdbsql end session", daemon=True).start()
+            self._session.begin_shutdown()
+            self._session.cancel()
 
     def serve(self, peer: object, disconnect: Callable[[Error], None]) -> None:
         """Register the client's socket address, and a thread-safe function that ends its connection."""
@@ -138,12 +148,7 @@ class Activity:
         if other is None:
             return False
         log.warning("role %r terminates session %d", self._session.settings.current_user, pid)
-        if other.activity._disconnect is not None:
-            other.activity._disconnect(_terminated())
-        else:
-            Thread(target=other.end, args=(inf,), name="exdbsql end session", daemon=True).start()
-            other.begin_shutdown()
-            other.cancel()
+        other.activity.end(_terminated())
         if other is self._session:
             raise _terminated()
         return not timeout_ms or self._await_end(other, timeout_ms)

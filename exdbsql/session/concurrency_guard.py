@@ -128,7 +128,7 @@ class ConcurrencyGuard:
     def why_not(self) -> Error:
         """The error for a session that is closed or in use."""
         if self.running.has_ended:
-            return InterfaceError(
+            return self._block.locks.ended_by or InterfaceError(
                 "the connection is closed", sqlstate=states.CONNECTION_DOES_NOT_EXIST, hint=hint_after_fork()
             )
         if self.running.thread == get_ident():

@@ -2,10 +2,12 @@
 
 They follow savepoints and transaction ends through the hooks of the row locks, so other sessions pay nothing for them.
 
-Certification cannot validate what an application protects with LOCK TABLE or an advisory lock. A holder therefore asks the leader before
-each replicated commit, and fails if a partition has cost it a lock.
+Certification cannot validate what an application protects with LOCK TABLE or an advisory lock. A holder therefore asks
+the leader before each replicated commit, and fails if it has lost a lock. The loss of an advisory lock also ends the
+session (:mod:`exdbsql.cluster.host.advisory_watch`).
 """
 
+import logging
 from collections import Counter
 from collections.abc import Callable, Collection, Hashable, Mapping
 from contextlib import suppress
@@ -13,25 +15,32 @@ from time import monotonic
 from typing import Any, Final
 
 from exdbsql.cluster.features import TABLE_LOCKS
+from exdbsql.cluster.host.advisory_watch import AdvisoryWatch
 from exdbsql.cluster.locks.table import ALL, LockRequest, Space
+from exdbsql.cluster.threads.request_queue import Call
 from exdbsql.commands.settings import Settings
 from exdbsql.common.cancellation import Cancellation
 from exdbsql.common.notifications import Notification
+from exdbsql.common.workers import blocking
 from exdbsql.engine.mvcc.table import TableStore
 from exdbsql.engine.txn.lock_needs import rows_of
 from exdbsql.engine.txn.transaction import Transaction
 from exdbsql.schema import sqlstate
 from exdbsql.schema.base import lock_modes as modes
-from exdbsql.schema.errors import ClusterError, ConflictError, OperationalError
+from exdbsql.schema.errors import ClusterError, ConflictError, Error, OperationalError
 from exdbsql.schema.model.table import REPLICATED
-from exdbsql.session.lock_owner import Wanted
+from exdbsql.session.lock_owner import POLL_S, Wanted
 from exdbsql.session.lock_status import lock_status
 from exdbsql.session.locks import SessionLocks
 from exdbsql.session.notifications import SessionNotifications
 from exdbsql.session.owner import SessionOwner
 
+log = logging.getLogger("exdbsql.service")
+
 _CALLS: Final = -(2**63)
 """In the place of a sequence's id in `SessionValues`: the calls of a statement and their results."""
+
+_ADVISORY_MODES: Final = (modes.SHARE_LOCK, modes.EXCLUSIVE_LOCK)
 
 _ROW_MODES: Final = {
     modes.SHARE_LOCK: modes.SHARED,
@@ -48,6 +57,7 @@ class SessionCoordination(SessionLocks):
     Attributes:
         advisory: how often the session has taken each session-level advisory lock, by key and mode.
         database_name: the scope of advisory keys and channels. It is empty for the default database.
+        end_session: ends the session with an error, from any thread.
     """
 
     def __init__(
@@ -56,6 +66,8 @@ class SessionCoordination(SessionLocks):
         super().__init__(database.locks, database.engine, running, SessionNotifications(database.broker))
         self.advisory: Counter[tuple[Hashable, int]] = Counter()
         self.database = database
+        self.end_session: Callable[[Error], None] = lambda error: None
+        self._watch: AdvisoryWatch | None = None
         self._settings = settings
         self._notice = notice
         self.conflicts = database.statistics.conflicts
@@ -94,6 +106,8 @@ class SessionCoordination(SessionLocks):
     def close(self) -> None:
         """Release all locks and stop listening."""
         self.notifications.unlisten_all()
+        if self._watch is not None:
+            self._watch.holders.pop(self.owner, None)
         super().close()
 
     # Locks
@@ -162,35 +176,73 @@ class SessionCoordination(SessionLocks):
 
     @property
     def _advisory_space(self) -> Space:
-        return ("advisory", self.database_name)
+        return (modes.ADVISORY, self.database_name)
 
     def advisory_lock(self, shared: bool, for_session: bool, waits: bool, *key: int) -> bool:
         """Take an advisory lock, or return False."""
         mode = modes.SHARE_LOCK if shared else modes.EXCLUSIVE_LOCK
         self._need_leader()
+        self.confirm_advisory_locks()
+        self._watch = self._current_watch()
+        if self._watch is not None:
+            self._watch.holders[self.owner] = self._lose_advisory_lock
         if not for_session:
-            return self.acquire(self._advisory_space, [key], mode, waits=waits)
-        if (key, mode) in self.advisory:
-            self.verify()
-        elif not self.acquire_for_session(self._advisory_space, key, mode, waits=waits):
-            return False
-        self.advisory[key, mode] += 1
-        return True
+            is_granted = self.acquire(self._advisory_space, [key], mode, waits=waits)
+        elif is_granted := (key, mode) in self.advisory or self.acquire_for_session(
+            self._advisory_space, key, mode, waits=waits
+        ):
+            self.advisory[key, mode] += 1
+        self.confirm_advisory_locks()  # a leader that has stalled can grant a lock before it learns of its successor
+        return is_granted
+
+    def _current_watch(self) -> AdvisoryWatch | None:
+        cluster = self.manager.cluster
+        return None if cluster is None else cluster.advisory
+
+    def _holds_advisory_lock(self) -> bool:
+        space = self._advisory_space
+        return bool(self.advisory or any(self._held.get((space, mode)) for mode in _ADVISORY_MODES))
+
+    def confirm_advisory_locks(self) -> None:
+        """Wait while the node is in doubt about this session's advisory locks. Raises 57P01 if one is lost."""
+        while self.ended_by is None and self._holds_advisory_lock():
+            watch = self._current_watch()
+            if watch is not self._watch:
+                self._lose_advisory_lock("Its node has joined or left the cluster.")
+            elif watch is None or watch.is_certain:
+                break
+            else:
+                self._check_cancelled()
+                with blocking():
+                    Call().wait(POLL_S)
+        if self.ended_by is not None:
+            raise self.ended_by
+
+    def _lose_advisory_lock(self, cause: str) -> None:
+        """End the session. Callable from any thread."""
+        log.warning("ending session %d, which lost an advisory lock. %s", self.notifications.pid, cause)
+        self.ended_by = OperationalError(
+            "terminating connection because the session lost an advisory lock",
+            sqlstate=sqlstate.ADMIN_SHUTDOWN,
+            detail=cause,
+            hint="Connect again and take the lock again. Another session may have held it meanwhile.",
+        )
+        self.end_session(self.ended_by)
 
     def advisory_unlock(self, shared: bool, *key: int) -> bool:
         """Undo one session-level `advisory_lock`. Return whether the session had the lock."""
         mode = modes.SHARE_LOCK if shared else modes.EXCLUSIVE_LOCK
+        self.confirm_advisory_locks()
         count = self.advisory.pop((key, mode), 0)
-        is_held = count > 0 and self._still_holds(self._session_request(key, mode))
-        if is_held and count > 1:
+        if count > 1:
             self.advisory[key, mode] = count - 1
         elif count:
             self.release_for_session(self._advisory_space, key, mode)
             with suppress(ClusterError):  # the lock must be free on all nodes when the call returns
                 self._reach_leader()
-        if not is_held:
+        else:
             self._notice(f"WARNING: you don't own a lock of type {modes.NAMES[mode]}")
-        return is_held
+        return count > 0
 
     def advisory_unlock_all(self) -> None:
         """Release all session-level advisory locks."""
@@ -217,7 +269,7 @@ class SessionCoordination(SessionLocks):
             cluster.unlock(request)
 
     def verify(self) -> None:
-        """Raise OperationalError 55P03 if the session has lost a table or advisory lock."""
+        """Raise OperationalError if the session has lost a table lock (55P03) or an advisory lock (57P01)."""
         if not self.verifies:
             return
         cluster = self.manager.cluster
@@ -227,11 +279,12 @@ class SessionCoordination(SessionLocks):
         if held:
             self.begin_statement()
             self._reach_leader()
+            self.confirm_advisory_locks()
             if not all(map(self._still_holds, held)):
                 raise OperationalError(
-                    "the session lost a table or advisory lock while its node was disconnected from the leader",
+                    "the session lost a table lock while its node was disconnected from the leader",
                     sqlstate=sqlstate.LOCK_NOT_AVAILABLE,
-                    hint="Roll back, call pg_advisory_unlock_all(), and take the locks again.",
+                    hint="Roll back, and take the locks again.",
                 )
 
     def lock_status(self) -> list[tuple[Any, ...]]:

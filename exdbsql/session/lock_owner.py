@@ -45,6 +45,7 @@ class LockOwner:
         weak: the weak table locks of the transaction's statements.
         contested: the tables on which weak locks must be requested.
         on_wait: called when a wait begins.
+        ended_by: the error with which the loss of a lock has ended the session, or None.
         lock_timeout_s, statement_timeout_s: the settings, or infinity.
     """
 
@@ -57,6 +58,7 @@ class LockOwner:
         self.active = False
         self.counters = DatabaseCounters()
         self.awaited: tuple[LockRequest, float] | None = None
+        self.ended_by: Error | None = None
         self.lock_timeout_s = self.statement_timeout_s = inf
         self._running = running
         self._is_cancelled = False
@@ -239,6 +241,8 @@ class LockOwner:
         return call.result
 
     def _check_cancelled(self) -> None:
+        if self.ended_by is not None:
+            raise self.ended_by
         if self._is_cancelled or self._running.has_ended:
             raise OperationalError(StatementCancelled.message, sqlstate=StatementCancelled.sqlstate)
         if monotonic() >= self._statement_ends:

@@ -6,6 +6,7 @@ raise 25P02 until ROLLBACK or ROLLBACK TO SAVEPOINT.
 
 from _thread import start_new_thread
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from time import monotonic, perf_counter, sleep
 from typing import Any, TypeVar
 
@@ -23,6 +24,7 @@ from exdbsql.common.notifications import Notification
 from exdbsql.common.result import Parameters, Result, result_of
 from exdbsql.engine.mvcc.catalog import Catalog
 from exdbsql.engine.mvcc.table import TableStore
+from exdbsql.replication.standby import is_standby
 from exdbsql.schema import sqlstate as states
 from exdbsql.schema.base.notices import Notice
 from exdbsql.schema.errors import InterfaceError, ProgrammingError
@@ -68,6 +70,8 @@ class Session:
         self._database, self._running, self._cluster = database, Cancellation(), NodeCalls(database, self)
         self.notices: list[Notice] = []
         in_cluster = database.replication is not None
+        if database.replication is not None:
+            self.settings.is_standby = partial(is_standby, database.replication)
         locks = SessionCoordination(database, self.settings, self._running, self.notice)
         self.coordination: SessionCoordination = locks
         block = TransactionBlock(database.engine, self.settings, locks, in_cluster=in_cluster)

@@ -83,6 +83,8 @@ class TransactionModes:
         """The value of `transaction_isolation`, `transaction_read_only` or `transaction_deferrable`."""
         if name == "transaction_isolation":
             return self.isolation_name
+        if name == "transaction_read_only" and self._settings.is_standby():
+            return "on"  # clients look for a primary with it; `read_only` decides about writes
         is_on = self.read_only if name == "transaction_read_only" else self.chosen.deferrable
         return self._settings.get(f"default_{name}") if is_on is None else "on" if is_on else "off"
 

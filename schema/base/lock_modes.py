@@ -5,6 +5,9 @@ from typing import Final
 RELATIONS: Final = ("relation",)
 """The lock space whose keys are table ids."""
 
+ADVISORY: Final = "advisory"
+"""With the name of a database, the lock space of its advisory locks."""
+
 CATALOG: Final = ("catalog",)
 """The lock space whose keys are the names of new relations and of types, and 0 for the right to commit DDL."""
 

@@ -46,5 +46,6 @@ def test_advisory_seeds(seeds):
 
 def test_an_advisory_lock_that_is_reclaimed_too_late_is_detected(monkeypatch):
     monkeypatch.setattr("exdbsql.cluster.locks.server.OBJECT_LOCKS", 0)
+    monkeypatch.setattr("exdbsql.cluster.locks.server.LINGER_S", 0.001)  # it outlasts the faults of these seeds
     with pytest.raises(Violation, match="did not notice"):
         [AdvisoryWorld(seed).run() for seed in range(100)]

@@ -39,14 +39,18 @@ def _setting(transaction: Any, name: str, missing_ok: bool = False) -> str | Non
     return SETTINGS.get(key)
 
 
+def _is_in_recovery(transaction: Any) -> bool:
+    return _setting(transaction, "in_hot_standby", missing_ok=True) == "on"
+
+
 def without_session(template: str) -> str:
     """The template of a ``current_setting`` call that sees only the preset options."""
-    return template.replace("(txn,", "(None,")
+    return template.replace("(txn", "(None")
 
 
 def preset_option(call: Expr) -> Expr | None:
-    """For `rewrite`: make a ``current_setting`` call independent of the session."""
-    if not isinstance(call, Call) or call.name != "current_setting":
+    """For `rewrite`: make a call that reads a setting independent of the session."""
+    if not isinstance(call, Call) or call.name not in ("current_setting", "pg_is_in_recovery"):
         return None
     return replace(call, template=without_session(call.template), args=rewrite(call.args, preset_option))
 
@@ -186,7 +190,7 @@ def _functions() -> list[Function]:
         _function("pg_encoding_to_char", (INTEGER,), TEXT, "({0} is not None and 'UTF8')"),
         _function("pg_char_to_encoding", (TEXT,), INTEGER, "(6 if {0}.upper() in ('UTF8', 'UTF-8') else -1)"),
         _function("getdatabaseencoding", (), TEXT, "'UTF8'"),
-        _function("pg_is_in_recovery", (), BOOLEAN, "False"),
+        _function("pg_is_in_recovery", (), BOOLEAN, "in_recovery(txn)", names=(("in_recovery", _is_in_recovery),)),
         _function("pg_relation_is_publishable", (BIGINT,), BOOLEAN, "({0} is None)"),
         _function("pg_get_statisticsobjdef_columns", (BIGINT,), TEXT, "None", nullable=True),
         _function("pg_is_other_temp_schema", (BIGINT,), BOOLEAN, "({0} is None)"),

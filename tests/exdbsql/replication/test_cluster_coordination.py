@@ -61,16 +61,45 @@ def test_notifying_transactions_of_all_kinds_survive_a_restart(cluster):
     assert cluster.connect(1).execute("SELECT * FROM own, x").fetchall() == [(1, 2)]
 
 
-def test_a_session_that_lost_its_lock_cannot_write(cluster):
+def disconnect_holder(cluster, sql):
+    """Return a follower's session whose lock the leader has given to another session."""
     leader = next(node for node in range(3) if cluster.node(node).locks._listener.runtime.locks.service.server)
     follower = (leader + 1) % 3
     holder, other = cluster.connect(follower), cluster.connect(leader)
-    holder.execute("SELECT pg_advisory_lock(1)")
+    run(holder, sql)
     listener = cluster.node(leader).locks._listener
     listener.call("disconnecting", lambda call: call.settle(listener.runtime.locks.service.peer_lost(follower)))
-    run(other, "SELECT pg_advisory_lock(1); SELECT pg_advisory_unlock(1)")
-    for sql in ("UPDATE c SET n = 1", "DROP TABLE c"):
-        with pytest.raises(exdbsql.OperationalError, match="lost a table or advisory lock"):
-            holder.execute(sql)
-    assert holder.execute("SELECT pg_advisory_unlock(1)").fetchone() == (False,)
+    run(other, sql)
+    other.close()
+    return holder
+
+
+def test_a_session_that_lost_a_table_lock_cannot_commit(cluster):
+    holder = disconnect_holder(cluster, "BEGIN; LOCK c")
+    with pytest.raises(exdbsql.OperationalError, match="lost a table lock"):
+        run(holder, "UPDATE c SET n = 1; COMMIT")
     assert holder.execute("UPDATE c SET n = 1").rowcount == 1
+
+
+@pytest.mark.parametrize(
+    "sql",
+    ["SELECT pg_advisory_lock(1)", pytest.param("BEGIN; SELECT pg_advisory_xact_lock(1)", marks=pytest.mark.slow)],
+)
+def test_a_session_that_lost_an_advisory_lock_is_ended(cluster, sql):
+    holder = disconnect_holder(cluster, sql)
+    with pytest.raises(exdbsql.OperationalError, match="lost an advisory lock") as caught:
+        holder.execute("SELECT 1")
+    assert caught.value.sqlstate == "57P01"
+
+
+def test_detaching_and_attaching_end_the_holders_of_advisory_locks(cluster):
+    operator = cluster.connect(2)
+    for change in (operator.detach, operator.attach):
+        holder, former = cluster.connect(2), cluster.connect(2)
+        run(holder, "SELECT pg_advisory_lock_shared(1)")
+        run(former, "SELECT pg_advisory_lock(2); SELECT pg_advisory_unlock(2)")
+        change()
+        with pytest.raises(exdbsql.OperationalError, match="lost an advisory lock"):
+            holder.execute("UPDATE c SET n = 1")
+        assert former.execute("SELECT pg_try_advisory_lock(2)").fetchone() == (True,)
+        former.close()

@@ -42,7 +42,7 @@ class SimulatedHost(NodeLockHost):
 
 class Session:
     def __init__(self, world, node, number):
-        self.world, self.node, self.owner = world, node, (node.id, number)
+        self.world, self.node, self.owner = world, node, (node.id, number + 1)
         self.incarnation = node.incarnation
         self.service = world.hosts[node.id].service
         self.held = {}
@@ -175,15 +175,14 @@ class LockWorld(World):
     def post_lock_frame(self, sender, to, frame):
         """Frames are lost, repeated and reordered in both phases. A connection does not outlive its two ends."""
         target, ends = self.nodes[to], (sender.incarnation, self.linked.get((sender.id, to)))
-
-        def deliver():
-            if target.up and ends == (sender.incarnation, target.incarnation) and (sender.id, to) not in self.cut:
-                self.say(f"{sender.id}→{to} locks {frame[1:]}")
-                self.hosts[to].service.receive(sender.id, frame[1:])
-                self.turn(target)
-
         for _ in range(self.rng.choices([0, 1, 2], [1, 30, 1])[0]):
-            self.at(1 + self.rng.randrange(8), deliver)
+            self.at(1 + self.rng.randrange(8), partial(self.deliver_lock_frame, sender, target, ends, frame))
+
+    def deliver_lock_frame(self, sender, target, ends, frame):
+        if target.up and ends == (sender.incarnation, target.incarnation) and (sender.id, target.id) not in self.cut:
+            self.say(f"{sender.id}→{target.id} locks {frame[1:]}")
+            self.hosts[target.id].service.receive(sender.id, frame[1:])
+            self.turn(target)
 
     def settle(self, forced=False):
         super().settle(forced)

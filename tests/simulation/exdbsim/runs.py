@@ -8,6 +8,7 @@ from typing import Protocol
 from unittest.mock import patch
 
 from exdbsim import broken_dots, broken_exchange, broken_stages, broken_storage
+from exdbsim.advisory_world import AdvisoryWatchWorld
 from exdbsim.blackouts import Blackouts
 from exdbsim.checks import Excused
 from exdbsim.definition_machine import DefinitionMachine, RoleMachine
@@ -59,6 +60,7 @@ KINDS: dict[str, Callable[[int, bool], Life]] = {
     "cramped": lambda seed, trace: Cramped(seed, trace=trace),
     "paced": lambda seed, trace: Paced(seed, trace=trace),
     "locks": LockWorld,
+    "advisory": AdvisoryWatchWorld,
     "scopes": Wanderings,
     "blackouts": lambda seed, trace: Blackouts(seed, trace=trace),
 }
